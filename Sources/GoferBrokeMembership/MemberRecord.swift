@@ -46,6 +46,7 @@ struct MemberDetail: Sendable {
     var nextVerificationAt = DetectorTime.zero
     var verificationBackoff: Int64 = 0
 
+    /// One for each accuser, and all of them: anybody may become its watcher, and would seem to vouch for it if its word were missing.
     var standing: [StandingAccusation] = []
     var suspectSince = DetectorTime.zero
     /// When the last look before a sentence on others' word ended without an answer.

@@ -23,7 +23,6 @@ extension PhiAccrualDetector {
                 hasVerdict: record.status == .dead,
                 since: now
             )
-            self.makeRoom(of: slot)
             self.details[detail].standing.append(accusation)
             self.accused.insert(slot)
             self.accusedByUs.insert(slot)
@@ -95,7 +94,6 @@ extension PhiAccrualDetector {
             standing.judgesSince = old.generation == standing.generation ? old.judgesSince : nil
             self.details[detail].standing[place] = standing
         } else {
-            self.makeRoom(of: slot)
             self.details[detail].standing.append(standing)
             self.accused.insert(slot)
         }
@@ -188,25 +186,6 @@ extension PhiAccrualDetector {
         }
         if self.details[detail].standing.isEmpty {
             self.accused.remove(slot)
-        }
-    }
-
-    /// Makes place for one more accusation: those that do not count go first, then those by nodes that do not judge the target;
-    /// judges are fewer than the limit.
-    private mutating func makeRoom(of slot: Int32) {
-        let detail = self.ensureDetail(slot)
-        guard self.details[detail].standing.count >= Self.accusationsPerTarget else { return }
-        let monitors = self.liveRings.neighbors(of: slot, names: self.names)
-        let standing = self.details[detail].standing
-        let others = standing.indices.filter { standing[$0].accuser != self.selfSlot }
-        let place =
-            others.first { !self.counts(standing[$0], against: slot) }
-            ?? others.first {
-                !monitors.contains(standing[$0].accuser) && !self.details[detail].judges.contains(standing[$0].accuser)
-            }
-            ?? others.first
-        if let place {
-            self.details[detail].standing.remove(at: place)
         }
     }
 

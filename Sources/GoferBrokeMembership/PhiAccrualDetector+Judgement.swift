@@ -16,11 +16,11 @@ extension PhiAccrualDetector {
     /// Watching is: over a ring edge among the live; for self also over a link; and whoever reached it by a probe lately.
     mutating func computeComponent() {
         self.isComponentStale = false
-        self.componentEpoch += 1
         self.opinions.removeAll(keepingCapacity: true)
         // Accusations that count make a live member suspect; those of the dead cut nobody off.
         self.isEverybodyInComponent = self.suspects.isEmpty
         if self.isEverybodyInComponent {
+            self.componentEpoch += 1
             self.inComponent = []
             self.componentRings = RingSet()
             self.ringEdges = []
@@ -31,71 +31,77 @@ extension PhiAccrualDetector {
     }
 
     private mutating func spreadComponent() {
-        let bystanderEdges = self.edgesToBystanders()
-        let reachedEdges = self.edgesByReachability()
-        let isMesh = self.liveRings.count <= RingPlacement.meshLimit
-        let everybody = isMesh ? self.liveRings.rings[0].map(\.slot) : []
-        let width = 2 * RingPlacement.ringCount
-        if !isMesh, self.ringEdges.isEmpty {
+        let areRingsAsBefore = !self.ringEdges.isEmpty
+        if !areRingsAsBefore, self.liveRings.count > RingPlacement.meshLimit {
             self.ringEdges = self.liveRings.edges(slotCount: self.records.count)
         }
-        self.inComponent = Array(repeating: false, count: self.records.count)
-        self.inComponent[Int(self.selfSlot)] = true
-        var frontier: [Int32] = [self.selfSlot]
-        var next = 0
-        while next < frontier.count {
-            let watcher = frontier[next]
-            next += 1
-            // Who has no detector watches nobody.
-            guard self.records[Int(watcher)].hasDetector else { continue }
-            for slot in everybody {
-                self.admit(slot, watchedBy: watcher, into: &frontier)
-            }
-            for edge in isMesh ? 0..<0 : Int(watcher) * width..<(Int(watcher) + 1) * width {
-                self.admit(self.ringEdges[edge], watchedBy: watcher, into: &frontier)
-            }
-            for slot in bystanderEdges[watcher] ?? [] {
-                self.admit(slot, watchedBy: watcher, into: &frontier)
-            }
-            for slot in reachedEdges[watcher] ?? [] {
-                self.admit(slot, watchedBy: watcher, into: &frontier)
-            }
-            if watcher == self.selfSlot {
-                for slot in self.linked.items {
-                    self.admit(slot, watchedBy: watcher, into: &frontier)
-                }
-            }
-        }
-        let members = self.inComponent
+        let members = self.membersOfComponent()
+        // Most accusations cut nobody off: then everybody has the judges that it had.
+        guard !areRingsAsBefore || members != self.inComponent else { return }
+        self.componentEpoch += 1
+        self.inComponent = members
         let isWhole = self.liveRings.rings[0].allSatisfy { members[Int($0.slot)] }
         self.componentRings = isWhole ? self.liveRings : self.liveRings.filtered { members[Int($0)] }
     }
 
-    private mutating func admit(_ slot: Int32, watchedBy watcher: Int32, into frontier: inout [Int32]) {
-        guard slot >= 0, !self.inComponent[Int(slot)], self.records[Int(slot)].isLive else { return }
-        if let detail = self.detail(slot) {
-            for accusation in self.details[detail].standing where accusation.accuser == watcher {
-                if self.counts(accusation, against: slot) {
-                    return
-                }
-            }
-        }
-        self.inComponent[Int(slot)] = true
-        frontier.append(slot)
+    /// What the search for the component needs of a member, in a byte: it visits all of them, in no order that a cache would like.
+    private struct Mark: OptionSet {
+        let rawValue: UInt8
+        /// Live, and not found yet.
+        static let open = Mark(rawValue: 1)
+        static let accused = Mark(rawValue: 2)
+        /// Who has no detector watches nobody.
+        static let watches = Mark(rawValue: 4)
+        static let watchesOffRings = Mark(rawValue: 8)
     }
 
-    private func edgesToBystanders() -> [Int32: [Int32]] {
-        var edges: [Int32: [Int32]] = [:]
+    /// By slot. A search from self, breadth first.
+    private func membersOfComponent() -> [Bool] {
+        let offRings = self.edgesOffRings()
+        var marks = self.records.map { ($0.isLive ? Mark.open : Mark()).union($0.hasDetector ? .watches : Mark()) }
+        for slot in self.accused.items { marks[Int(slot)].formUnion(.accused) }
+        for watcher in offRings.keys { marks[Int(watcher)].formUnion(.watchesOffRings) }
+        var found = [self.selfSlot]
+        found.reserveCapacity(marks.count)
+        marks[Int(self.selfSlot)].subtract(.open)
+
+        @inline(__always)
+        func admit(_ slot: Int32, watchedBy watcher: Int32) {
+            guard slot >= 0, marks[Int(slot)].contains(.open) else { return }
+            if marks[Int(slot)].contains(.accused), self.isAccused(slot, where: { $0.accuser == watcher }) { return }
+            marks[Int(slot)].subtract(.open)
+            found.append(slot)
+        }
+
+        let isMesh = self.liveRings.count <= RingPlacement.meshLimit
+        let edges = isMesh ? self.liveRings.rings[0].map(\.slot) : self.ringEdges
+        let width = 2 * RingPlacement.ringCount
+        var next = 0
+        while next < found.count {
+            let watcher = found[next]
+            next += 1
+            guard marks[Int(watcher)].contains(.watches) else { continue }
+            for edge in isMesh ? edges.indices : Int(watcher) * width..<(Int(watcher) + 1) * width {
+                admit(edges[edge], watchedBy: watcher)
+            }
+            guard marks[Int(watcher)].contains(.watchesOffRings) else { continue }
+            for slot in offRings[watcher] ?? [] {
+                admit(slot, watchedBy: watcher)
+            }
+        }
+        var members = Array(repeating: false, count: marks.count)
+        for slot in found { members[Int(slot)] = true }
+        return members
+    }
+
+    /// Whom each watches beside its neighbours: bystanders, whom it reached by a probe, and self whom it has a link to.
+    private func edgesOffRings() -> [Int32: [Int32]] {
+        var edges = [self.selfSlot: self.linked.items]
         for slot in self.bystanders.items {
             for watcher in self.liveRings.neighbors(of: slot, names: self.names) {
                 edges[watcher, default: []].append(slot)
             }
         }
-        return edges
-    }
-
-    private func edgesByReachability() -> [Int32: [Int32]] {
-        var edges: [Int32: [Int32]] = [:]
         for slot in self.reached.items {
             guard let detail = self.detail(slot) else { continue }
             if self.details[detail].ownFactAt != nil {
@@ -230,22 +236,28 @@ extension PhiAccrualDetector {
                 self.judge(slot, now: now)
             }
         }
+        var hasBuriedOutsider = false
         for slot in self.suspects.items {
             let detail = self.ensureDetail(slot)
             let waited = now.micros(since: self.details[detail].suspectSince)
             // Before its time may have come, since a last look takes some of it.
-            if isChanged || waited >= self.timing.suspicionMinimum / 2 {
-                self.judge(slot, now: now)
+            guard isChanged || waited >= self.timing.suspicionMinimum / 2 else { continue }
+            let isOutsider = !self.isComponentStale && !self.isInComponent(slot)
+            self.judge(slot, now: now)
+            // An outsider was nobody's judge: the rest of the other side of a split need not wait for a tick each.
+            if isOutsider, self.records[Int(slot)].status == .dead {
+                hasBuriedOutsider = true
+                self.isComponentStale = false
             }
         }
+        self.isComponentStale = self.isComponentStale || hasBuriedOutsider
     }
 
     /// Brings the status of a live member in line with the accusations that count.
     mutating func judge(_ slot: Int32, now: DetectorTime) {
         guard self.records[Int(slot)].isLive, slot != self.selfSlot else { return }
-        let accusers = self.countingAccusations(of: slot)
-        if accusers.isEmpty {
-            _ = self.accusingJudges(of: slot, among: [], now: now)
+        guard self.isAccused(slot) else {
+            _ = self.noteAccusingJudges(of: slot, among: [], now: now)
             if self.records[Int(slot)].status == .suspect {
                 self.declareAlive(slot, now: now)
             }
@@ -256,21 +268,22 @@ extension PhiAccrualDetector {
             self.details[detail].suspectSince = now
             self.declareSuspect(slot, now: now)
         }
-        if self.isProvedCrashed(slot, accusers, now: now) {
+        if self.isProvedCrashed(slot, now: now) {
             return
         }
         // Judges follow from the component; while that is out of date the next tick decides.
         guard !self.isComponentStale, !self.isHolding else { return }
         let judges = self.judges(of: slot)
-        let accusing = self.accusingJudges(of: slot, among: judges, now: now)
+        let accusingCount = self.noteAccusingJudges(of: slot, among: judges, now: now)
         if self.details[self.ensureDetail(slot)].toldJudges.isEmpty {
             self.nameJudges(slot, judges, now: now)
         }
-        guard accusing.count * 2 > judges.count else { return }
+        guard accusingCount * 2 > judges.count else { return }
+        let detail = self.ensureDetail(slot)
+        let accusing = self.details[detail].standing.filter { $0.judgesSince != nil }
         // Since when as many as make a majority of the present judges have counted: what one or two said alone, while the others were
         // out of reach, adds nothing to the word of those who are back.
         let majoritySince = accusing.compactMap(\.judgesSince).sorted()[judges.count / 2]
-        let detail = self.ensureDetail(slot)
         let isOthersWord = !self.accusedByUs.contains(slot) && !accusing.contains { $0.reason == .crashed }
         // Those who are linked to it and were right have had no answer to a dial by now, and accuse it too.
         let isHeardHere = self.isHeard(slot)
@@ -299,20 +312,19 @@ extension PhiAccrualDetector {
         }
     }
 
-    /// The accusations of a member that count and are made by its judges; it is noted since when each does.
-    private mutating func accusingJudges(of slot: Int32, among judges: [Int32], now: DetectorTime) -> [StandingAccusation] {
-        guard let detail = self.detail(slot) else { return [] }
-        var accusing: [StandingAccusation] = []
+    /// How many accusations of a member count and are made by its judges; it is noted since when each does.
+    private mutating func noteAccusingJudges(of slot: Int32, among judges: [Int32], now: DetectorTime) -> Int {
+        guard let detail = self.detail(slot) else { return 0 }
+        var count = 0
         for place in self.details[detail].standing.indices {
             let accusation = self.details[detail].standing[place]
-            if judges.contains(accusation.accuser), self.counts(accusation, against: slot) {
-                self.details[detail].standing[place].judgesSince = accusation.judgesSince ?? now
-                accusing.append(self.details[detail].standing[place])
-            } else {
-                self.details[detail].standing[place].judgesSince = nil
+            let isOfJudge = judges.contains(accusation.accuser) && self.counts(accusation, against: slot)
+            count += isOfJudge ? 1 : 0
+            if isOfJudge != (accusation.judgesSince != nil) {
+                self.details[detail].standing[place].judgesSince = isOfJudge ? now : nil
             }
         }
-        return accusing
+        return count
     }
 
     /// Whether a member came back from suspicion or death lately, or it is suspects who make the majority: parts of the cluster may
@@ -371,10 +383,10 @@ extension PhiAccrualDetector {
 
     /// Reset and refused at a majority of all judges that are not dead: proof, whatever the component. Not to who hears it over a link:
     /// what stands between it and the others may have restarted, and not the node.
-    private mutating func isProvedCrashed(_ slot: Int32, _ accusers: [StandingAccusation], now: DetectorTime) -> Bool {
-        guard accusers.contains(where: { $0.reason == .crashed }), !self.isHeard(slot) else { return false }
+    private mutating func isProvedCrashed(_ slot: Int32, now: DetectorTime) -> Bool {
+        guard self.isAccused(slot, where: { $0.reason == .crashed }), !self.isHeard(slot) else { return false }
         let judges = self.liveRings.neighbors(of: slot, names: self.names)
-        let crashed = accusers.count { $0.reason == .crashed && judges.contains($0.accuser) }
+        let crashed = self.countingAccusations(of: slot).count { $0.reason == .crashed && judges.contains($0.accuser) }
         guard crashed * 2 > judges.count else { return false }
         self.declareDead(slot, reason: .crashed, accusing: crashed, judges: judges.count, now: now)
         return true
@@ -434,6 +446,12 @@ extension PhiAccrualDetector {
 
     mutating func noteRevival(from before: MemberStatus) {
         self.statistics.deathsTakenBack += before == .dead ? 1 : 0
+    }
+
+    /// Whether an accusation counts against a member for which `isMeant` holds.
+    private func isAccused(_ slot: Int32, where isMeant: (StandingAccusation) -> Bool = { _ in true }) -> Bool {
+        guard let detail = self.detail(slot) else { return false }
+        return self.details[detail].standing.contains { isMeant($0) && self.counts($0, against: slot) }
     }
 
     func countingAccusations(of slot: Int32) -> [StandingAccusation] {

@@ -24,12 +24,10 @@
 /// Evidence of life is: anything heard from it, an answered probe, a retraction. That its accusers went away is none:
 /// the dead stay dead when those who saw it die leave.
 ///
-/// Bounds: state is proportional to the members that the map holds, 32 accusations and `storyLength` entries for each, and
+/// Bounds: state is proportional to the members and accusations that the map holds, with `storyLength` entries a member, and
 /// 1,024 accusations of or by nodes not known yet. A tick costs O(links + suspects); the component is computed again only
 /// after accusations, members or proofs of reachability changed, once a tick and at most eight times more, for the dead who speak.
 public struct PhiAccrualDetector: FailureDetector {
-    /// Accusations kept of one target; those by nodes that do not judge it make place first.
-    static let accusationsPerTarget = 32
     /// Accusations kept that name a node not known yet.
     static let earlyAccusations = 1_024
     /// How long judgement is held where short pauses of our own follow each other, in microseconds.

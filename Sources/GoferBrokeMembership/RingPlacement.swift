@@ -43,6 +43,12 @@ public enum RingPlacement {
             .sorted { $0.precedesByBytes($1) }
     }
 
+    /// The order of a ring: by place, then by the bytes of the name.
+    static func precedes(_ name: String, _ other: String, on ring: Int) -> Bool {
+        let (place, otherPlace) = (self.hashes(of: name)[ring], self.hashes(of: other)[ring])
+        return place != otherPlace ? place < otherPlace : name.precedesByBytes(other)
+    }
+
     static func mix(_ value: UInt64) -> UInt64 {
         var x = value
         x ^= x >> 30
@@ -87,7 +93,8 @@ struct NameKey: Hashable, Sendable {
 /// The rings of a set of members, kept sorted. Members are slots (indices into the caller's table of names).
 struct RingSet: Sendable {
     struct Point: Sendable {
-        var hash: UInt64
+        /// The upper half of its place: that nearly always decides, and the rest follows from the name.
+        var hash: UInt32
         var slot: Int32
     }
 
@@ -103,7 +110,7 @@ struct RingSet: Sendable {
         let hashes = RingPlacement.hashes(of: names[Int(slot)])
         for ring in 0..<RingPlacement.ringCount {
             let place = self.lowerBound(of: hashes[ring], slot: slot, ring: ring, names: names)
-            self.rings[ring].insert(Point(hash: hashes[ring], slot: slot), at: place)
+            self.rings[ring].insert(Point(hash: UInt32(hashes[ring] >> 32), slot: slot), at: place)
         }
     }
 
@@ -178,15 +185,16 @@ struct RingSet: Sendable {
     /// The first place on `ring` that is not before (hash, name of slot).
     private func lowerBound(of hash: UInt64, slot: Int32, ring: Int, names: [String]) -> Int {
         let points = self.rings[ring]
+        let upper = UInt32(hash >> 32)
         var low = 0
         var high = points.count
         while low < high {
             let middle = (low + high) / 2
             let point = points[middle]
             let isBefore =
-                point.hash != hash
-                ? point.hash < hash
-                : point.slot != slot && names[Int(point.slot)].precedesByBytes(names[Int(slot)])
+                point.hash != upper
+                ? point.hash < upper
+                : point.slot != slot && RingPlacement.precedes(names[Int(point.slot)], names[Int(slot)], on: ring)
             if isBefore {
                 low = middle + 1
             } else {

@@ -81,17 +81,14 @@ struct BoundsTests {
         #expect(d.detector.brokenInvariant == nil)
     }
 
-    @Test("Of one target at most 32 accusations are kept, and those of its judges are among them")
+    @Test("Of one target one accusation is kept for each accuser, however many they are and however often they say it")
     func accusationsAreBounded() {
         let names = (0..<200).map { "n\($0)" }
         var d = Dialogue(others: names, isLinked: false)
-        let judges = d.detector.member("n0", at: d.now)?.judges ?? []
-        for name in judges + names where name != "n0" && name != "a" {
+        for name in names + names where name != "n0" {
             d.accuse("n0", by: name)
         }
-        let accusers = d.detector.member("n0", at: d.now)?.accusers ?? []
-        #expect(accusers.count <= PhiAccrualDetector.accusationsPerTarget)
-        #expect(judges.filter { $0 != "a" }.allSatisfy(accusers.contains))
+        #expect(d.detector.member("n0", at: d.now)?.accusers.sorted() == names.dropFirst().sorted())
     }
 
     @Test("The story keeps the last entries, in order, also when its length changes")
@@ -233,7 +230,6 @@ extension PhiAccrualDetector {
             }
             let hasFact = detail.ownFactAt != nil || detail.helperFact != nil
             if hasFact != self.reached.contains(id) { return "\(name): reachability" }
-            if detail.standing.count > Self.accusationsPerTarget { return "\(name): too many accusations" }
         }
         for ring in self.liveRings.rings {
             for (left, right) in zip(ring, ring.dropFirst()) where left.hash > right.hash { return "ring out of order" }

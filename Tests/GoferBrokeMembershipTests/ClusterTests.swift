@@ -165,6 +165,17 @@ struct ClusterTests {
         #expect(cluster.nodes.allSatisfy { $0.lanes[$0.name]?.accusations.isEmpty == true })
     }
 
+    @Test("The other side of a split is buried together, not one member a tick")
+    func otherSideIsBuriedTogether() {
+        let cluster = TestCluster(60, seed: 23)
+        let (left, right) = (Array(0..<2), Array(2..<60))
+        cluster.run(.seconds(10))
+        cluster.split(left, right)
+        #expect(cluster.run(atMost: .seconds(40)) { cluster.everyone(left, sees: .dead, of: right) })
+        let times = cluster.deaths.filter { $0.observer == 0 }.map(\.time)
+        #expect(times.count == right.count && Set(times).count < right.count / 2)
+    }
+
     @Test("A link that is deaf in one direction kills nobody where others reach both ends", arguments: [3, 5, 20])
     func oneWayLinkKillsNobody(count: Int) throws {
         let cluster = TestCluster(count, seed: 29)

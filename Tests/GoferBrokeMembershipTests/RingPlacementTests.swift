@@ -37,7 +37,8 @@ struct RingPlacementTests {
 
     @Test("Neighbours are those beside a name in the sorted order of each ring")
     func neighborsStandBesideTheName() {
-        let names = (1...100).map { "node-\($0)" }
+        // The last four are two pairs whose places on the first ring differ in their lower halves alone.
+        let names = (Array(1...96) + [3_875, 157_296, 148_128, 249_998]).map { "node-\($0)" }
         for name in names {
             var expected: Set<String> = []
             for ring in 0..<RingPlacement.ringCount {
