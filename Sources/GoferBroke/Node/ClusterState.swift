@@ -58,7 +58,8 @@ package struct ClusterState: Sendable {
         }
     }
 
-    /// The node is part of a cluster of so many members, self included; `isNewCluster`: none of them was part of one before.
+    /// The node is part of a cluster of so many members, self included; `isNewCluster`: none of them was part of one before, or
+    /// ``isSoleKeeper(among:)``.
     package mutating func joined(memberCount: Int, isNewCluster: Bool = false, time: UInt64) -> Outcome {
         guard !self.isSettled else { return Outcome() }
         if memberCount > 1 {
@@ -69,6 +70,13 @@ package struct ClusterState: Sendable {
         self.isSettled = true
         let (publish, events) = self.replicated.foundNoCluster()
         return Outcome(events: events, publish: publish, isNewlySettled: true)
+    }
+
+    /// Whether no other live member can know the cluster's configuration: who has no detector is a node of the C library, which keeps none.
+    /// Joining those is like beginning a cluster, or the file of the only node that reads one would count for nothing.
+    package func isSoleKeeper(among members: [Member]) -> Bool {
+        let others = members.filter { $0.status < .dead && NodeName($0.name) != NodeName(self.name) }
+        return !others.isEmpty && !others.contains(where: \.hasDetector)
     }
 
     /// Each tick: settles a joiner to whom the cluster's entries have come, or that heard of none for long enough.

@@ -88,7 +88,8 @@ extension GossipNode: NodeEventSink {
         }
         self.logger.info("joined", metadata: ["members": "\(memberCount)"])
         let time = self.detector.time
-        self.carryOut { $0.joined(memberCount: memberCount, isNewCluster: isNewCluster, time: time) }
+        let members = self.handle.members()
+        self.carryOut { $0.joined(memberCount: memberCount, isNewCluster: isNewCluster || $0.isSoleKeeper(among: members), time: time) }
         self.hub.tell(.joined(memberCount: memberCount))
         self.joined.update { $0.set(.success(())) }
     }

@@ -360,8 +360,8 @@ public struct ReplicatedConfiguration: Sendable {
     /// Every known key was checked when its entry was merged; keys of newer versions change nothing here.
     private static func setting(_ value: StampedValue?, forKey key: String, in configuration: ClusterConfiguration) -> ClusterConfiguration
     {
-        guard let value, let next = try? configuration.setting(key: key, to: value.text, isRunning: false) else { return configuration }
-        return next
+        guard let value, key != mark else { return configuration }
+        return (try? configuration.setting(key: key, to: value.text, isRunning: false)) ?? configuration
     }
 
     private mutating func adopt(_ next: ClusterConfiguration) -> [ConfigurationEvent] {

@@ -60,7 +60,7 @@ extension Simulation {
             self.tell { "\(place.name) joined \(memberCount) members" }
             let outcome = place.configuration.joined(
                 memberCount: memberCount,
-                isNewCluster: isNewCluster,
+                isNewCluster: isNewCluster || self.options.hasConfiguration && place.configuration.isSoleKeeper(among: engine.members),
                 time: place.clock(self.now)
             )
             self.carryOut(outcome, at: place, engine)
