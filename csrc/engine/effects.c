@@ -137,7 +137,10 @@ bool effect_send(gb_engine *e, gb_link *link)
     }
     link->queued += link->out.len;
     e->busy_at = link->out.len > ENGINE_BUSY_BYTES ? e->now : e->busy_at;
-    e->bulk_at = link->out.len > ENGINE_QUIET_KEPT ? e->now : e->bulk_at;
+    if (link->out.len > ENGINE_QUIET_KEPT) {
+        e->bulk_at = e->now;
+        e->bulk_bytes += link->out.len;
+    }
     e->stats.bytes_sent += link->role == GB_ROLE_CLIENT ? 0 : link->out.len;
     if (e->spare_count > 0) {
         e->spare_count--;
@@ -209,8 +212,8 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 
 void gb_engine_recycle(gb_engine *e, gb_out *buffer)
 {
-    if (buffer->base != NULL && e->spare_count < ENGINE_BUFFERS_KEPT &&
-        buffer->capacity <= 2 * GB_CHUNK_SIZE) {
+    size_t most = e->bulk_bytes < ENGINE_STREAM_BYTES ? ENGINE_QUIET_KEPT : 2 * GB_CHUNK_SIZE;
+    if (buffer->base != NULL && e->spare_count < ENGINE_BUFFERS_KEPT && buffer->capacity <= most) {
         gb_out_clear(buffer);
         e->spare[e->spare_count] = *buffer;
         e->spare_count++;
@@ -230,6 +233,7 @@ void effects_trim(gb_engine *e)
     if (e->now < e->bulk_at + e->settings.gossip_interval_us) {
         return;
     }
+    e->bulk_bytes = 0;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < e->spare_count; i++) {
         if (e->spare[i].capacity > ENGINE_QUIET_KEPT || kept == ENGINE_QUIET_BUFFERS) {

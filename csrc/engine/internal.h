@@ -151,6 +151,9 @@
 /* Memory of what is over: a link that was quiet for a round keeps less than this of each kind. */
 #define ENGINE_QUIET_KEPT ((size_t)1024)
 #define ENGINE_QUIET_BUFFERS 2u
+/* Larger buffers are kept for the next message once so much has gone out in them without a quiet
+ * round. After a mere burst each link would hold one, and leave a gap in the heap later. */
+#define ENGINE_STREAM_BYTES ((uint64_t)512 * 1024)
 
 /* ---- Peers: what the engine knows of a participant beside its deltas --------------------------
  */
@@ -543,7 +546,8 @@ struct gb_engine {
     uint64_t events_lost;
     gb_out spare[ENGINE_BUFFERS_KEPT];
     uint32_t spare_count;
-    gb_time_us bulk_at; /* when a buffer over ENGINE_QUIET_KEPT was last sent */
+    gb_time_us bulk_at;  /* when a buffer over ENGINE_QUIET_KEPT was last sent */
+    uint64_t bulk_bytes; /* sent in such buffers since the last quiet round */
 
     gb_engine_stats stats;
 };

@@ -646,7 +646,9 @@ static bool feeds_us(const gb_engine *e, const gb_link *link, uint32_t slot)
 
 static void send_told(gb_engine *e, gb_link *link)
 {
-    told all = {.count = 0};
+    told all; /* clearing its lists would cost more than what is told, most of the time */
+    all.count = 0;
+    all.prune_count = 0;
     uint32_t slot_count = link->i_have_count;
     link->i_have_count = 0;
     for (uint32_t i = 0; i < slot_count && !link->is_doomed; i++) {

@@ -93,6 +93,13 @@ gb_conn *gb_conn_open(gb_node *node, uint64_t link, uint8_t role,
     return conn;
 }
 
+static void piece_free(gb_conn *conn, gb_conn_piece *piece)
+{
+    if (piece != &conn->own_piece) {
+        gb_free(conn->node->allocator, piece);
+    }
+}
+
 /* What it held has been let go of by libuv. */
 static void conn_free(gb_conn *conn)
 {
@@ -108,7 +115,7 @@ static void conn_free(gb_conn *conn)
         gb_conn_piece *piece = conn->first;
         conn->first = piece->next;
         gb_out_deinit(&piece->buffer);
-        gb_free(node->allocator, piece);
+        piece_free(conn, piece);
     }
     node->conn_count--;
     gb_free(node->allocator, conn);
@@ -225,7 +232,8 @@ void gb_conn_resume_all(gb_loop *loop)
 
 void gb_conn_send(gb_conn *conn, gb_out *buffer)
 {
-    gb_conn_piece *piece = gb_alloc(conn->node->allocator, sizeof *piece);
+    gb_conn_piece *piece =
+        conn->first == NULL ? &conn->own_piece : gb_alloc(conn->node->allocator, sizeof *piece);
     if (piece == NULL) {
         gb_engine_recycle(conn->node->engine, buffer);
         gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
@@ -278,7 +286,7 @@ static void conn_sent(gb_conn *conn, size_t size)
         left -= rest;
         conn->first = piece->next;
         gb_engine_recycle(node->engine, &piece->buffer);
-        gb_free(node->allocator, piece);
+        piece_free(conn, piece);
     }
     GB_ASSERT(left == 0);
     if (conn->state == GB_CONN_OPEN) {

@@ -45,7 +45,8 @@ typedef struct gb_conn {
     uv_shutdown_t shutdown;
     gb_conn_piece *first;
     gb_conn_piece *last;
-    gb_timer timer; /* of the dial, then of the draining */
+    gb_conn_piece own_piece; /* for a buffer that finds the queue empty, as nearly all do */
+    gb_timer timer;          /* of the dial, then of the draining */
     uint64_t read_turn;
     size_t read_size; /* in that turn */
     struct gb_dial *dial;
