@@ -14,7 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <time.h>
 
 #define CLUSTER "bench"
@@ -242,12 +241,8 @@ uint64_t gb_bench_host_count(gb_bench_host *host, const char *name)
 void gb_bench_host_read(gb_bench_host *host, gb_bench_counters *out)
 {
     gb_engine_stats stats;
-    struct rusage usage;
     gb_node_read_stats(host->node, &stats);
     *out = (gb_bench_counters){.bytes = stats.bytes_received + stats.bytes_sent,
                                .applied_count = stats.deltas_applied,
                                .live_count = stats.members_alive};
-    if (getrusage(RUSAGE_SELF, &usage) == 0) {
-        out->peak_memory = (uint64_t)usage.ru_maxrss * 1024;
-    }
 }

@@ -73,6 +73,11 @@ class BenchTests(Case):
         for name in ("seconds", "keys_per_s", "mb_s", "peak_rss_mb", "overhead_bytes_per_key", "yardstick_loopback_gb_s"):
             self.assertGreater(found[name], 0, name)
 
+    def test_peak_memory_of_sync_is_the_joiners_own(self):
+        small = self.bench("sync", "--keys", "2", "--value-bytes", "65536")
+        large = self.bench("sync", "--keys", "2000", "--value-bytes", "65536")
+        self.assertLess(large["peak_rss_mb"] - small["peak_rss_mb"], 1.3 * 2000 * 65536 / 1e6)
+
     def test_throughput(self):
         for arguments in ((), ("--nodes", "4", "--cut-links")):
             found = self.bench("throughput", "--seconds", "2", "--keys", "1000", "--rate", "5000", *arguments)

@@ -104,7 +104,6 @@ typedef struct gb_bench_counters {
     uint64_t bytes;         /* payload of TCP, both ways */
     uint64_t applied_count; /* changes of others that came here */
     uint32_t live_count;    /* members */
-    uint64_t peak_memory;   /* of the process, in bytes */
 } gb_bench_counters;
 void gb_bench_host_read(gb_bench_host *host, gb_bench_counters *out);
 

@@ -105,4 +105,11 @@ enum OwnMemory {
         guard pages.count > 2 else { return 0 }
         return (pages[1] - pages[2]) * Double(sysconf(Int32(_SC_PAGESIZE))) / 1_024
     }
+
+    /// The most that was resident, its code included. Not by `getrusage`, whose figure begins at that of the parent.
+    static var peakKilobytes: Double {
+        guard let text = try? String(contentsOfFile: "/proc/self/status", encoding: .utf8) else { return 0 }
+        let line = text.split(separator: "\n").first { $0.hasPrefix("VmHWM:") }
+        return line.flatMap { Double($0.filter(\.isNumber)) } ?? 0
+    }
 }

@@ -75,7 +75,7 @@ struct BenchJoiner: AsyncParsableCommand {
             throw CommandFailure(.failed, .failed, "the last value did not come within two minutes")
         }
         let seconds = (clock.now - begin) / .seconds(1)
-        let peak = joiner.counters.peak_memory
+        let peak = OwnMemory.peakKilobytes
         let growth = OwnMemory.kilobytes - memory
         guard joiner.count(of: "holder") == self.keys else {
             throw CommandFailure(.failed, .failed, "\(joiner.count(of: "holder")) keys came, of \(self.keys)")
@@ -85,7 +85,7 @@ struct BenchJoiner: AsyncParsableCommand {
         var report = BenchReport(bench: "joiner")
         report.add("seconds", seconds)
         report.add("bytes", Double(joiner.counters.bytes))
-        report.add("peak_mb", Double(peak) / 1e6)
+        report.add("peak_mb", peak * 1_024 / 1e6)
         report.add("growth_bytes", growth * 1_024)
         try report.show(isJSON: true)
     }
