@@ -121,6 +121,29 @@ import Testing
         #expect(first.configuration.phiThreshold == 12)
     }
 
+    @Test func whereTheFirstByNameSaysNothingTheSecondHasItsTurn() {
+        var second = self.state("b")
+        _ = second.joined(memberCount: 1, time: 0)
+        second.membersChanged()
+        let rounds = (0..<20).map { second.tick(time: $0) { ["a", "b"] }.publish.map(\.key) }
+        #expect(rounds.firstIndex(of: ["Established"]) == 2 * ClusterState.foundingRounds)
+    }
+
+    @Test(arguments: [false, true])
+    func amongNodesOfTheCLibraryTheFileCountsUnlessAnEntryIsLeft(isEntryLeft: Bool) throws {
+        var file = ClusterConfiguration()
+        file.phiThreshold = 9
+        var gone = self.state("m", file: file)
+        file.phiThreshold = 11
+        var joiner = self.state("z", file: file)
+        _ = joiner.joined(memberCount: 2, members: [Member(name: "c", generation: 1, hasDetector: false)], time: 0)
+        for publication in gone.joined(memberCount: 1, time: 0).publish where isEntryLeft {
+            _ = joiner.handle(try self.delta(publication, from: "m"))
+        }
+        #expect(joiner.settleIfDue(time: ClusterState.silenceTime).isNewlySettled)
+        #expect(joiner.configuration.phiThreshold == (isEntryLeft ? 9 : 11))
+    }
+
     /// Another's file overtook the own entry just when files ceased to count: the entry was published anew and deleted at once, for everybody.
     @Test func whatIsEstablishedIsNotWithdrawnInTheSameRound() throws {
         var file = ClusterConfiguration()

@@ -19,6 +19,8 @@ package struct ClusterState: Sendable {
     static let foundingTime: UInt64 = 1_000_000
     /// So many rounds after the first by name saw a second member, files count no more.
     static let foundingRounds = 5
+    /// Later names wait for as long again for each before them, up to so many.
+    static let foundingTurns = 6
     /// By then the entries have come, if the first has: config lanes are told right after membership.
     static let arrivalTime: UInt64 = 200_000
     /// After settling, until differences to the file are told.
@@ -39,9 +41,12 @@ package struct ClusterState: Sendable {
     private let name: String
     private var joinedAt: UInt64?
     private var isNewCluster = false
+    /// It joined members without a detector alone. Those are nodes of the C library, which pass entries on but never publish one again:
+    /// where none is left, its file is all that is known of the configuration.
+    private var isSoleKeeper = false
     package private(set) var isSettled = false
     private var isDutyDue = false
-    /// Rounds in which this node was the first by name of a cluster that has no configuration of its own yet.
+    /// Rounds in which this node was part of a cluster that has no configuration of its own yet.
     private var roundsOfFounding = 0
     private var differencesDueAt: UInt64?
     /// Entries that found no room in the own lane.
@@ -58,25 +63,20 @@ package struct ClusterState: Sendable {
         }
     }
 
-    /// The node is part of a cluster of so many members, self included; `isNewCluster`: none of them was part of one before, or
-    /// ``isSoleKeeper(among:)``.
-    package mutating func joined(memberCount: Int, isNewCluster: Bool = false, time: UInt64) -> Outcome {
+    /// The node is part of a cluster of so many members, self included; `isNewCluster`: none of them was part of one before.
+    /// `members`: as far as they are known.
+    package mutating func joined(memberCount: Int, isNewCluster: Bool = false, members: [Member] = [], time: UInt64) -> Outcome {
         guard !self.isSettled else { return Outcome() }
         if memberCount > 1 {
             self.joinedAt = time
             self.isNewCluster = isNewCluster
+            let others = members.filter { $0.status < .dead && NodeName($0.name) != NodeName(self.name) }
+            self.isSoleKeeper = !others.isEmpty && !others.contains(where: \.hasDetector)
             return Outcome()
         }
         self.isSettled = true
         let (publish, events) = self.replicated.foundNoCluster()
         return Outcome(events: events, publish: publish, isNewlySettled: true)
-    }
-
-    /// Whether no other live member can know the cluster's configuration: who has no detector is a node of the C library, which keeps none.
-    /// Joining those is like beginning a cluster, or the file of the only node that reads one would count for nothing.
-    package func isSoleKeeper(among members: [Member]) -> Bool {
-        let others = members.filter { $0.status < .dead && NodeName($0.name) != NodeName(self.name) }
-        return !others.isEmpty && !others.contains(where: \.hasDetector)
     }
 
     /// Each tick: settles a joiner to whom the cluster's entries have come, or that heard of none for long enough.
@@ -92,7 +92,7 @@ package struct ClusterState: Sendable {
         self.isDutyDue = true
         // Entries may still be under way; what differs is told when they have had their time.
         self.differencesDueAt = time + Self.differenceTime
-        if self.isNewCluster, !self.replicated.hasChanges {
+        if self.isNewCluster && !self.replicated.hasChanges || self.isSoleKeeper && self.replicated.entries.isEmpty {
             // Nodes that began together and found each other: what their files say begins the cluster's configuration, whoever says it first.
             let (publish, events) = self.replicated.foundNoCluster()
             return Outcome(events: events, publish: publish, isNewlySettled: true)
@@ -179,15 +179,16 @@ package struct ClusterState: Sendable {
         return outcome
     }
 
-    /// The first by name says that the cluster has its configuration, once all who began it had time to meet.
+    /// The first by name says that the cluster has its configuration, once all who began it had time to meet. The others have
+    /// their turns after it: it may be a node of the C library, which never does.
     private mutating func establishIfDue(_ members: [String]) -> [ConfigurationPublication] {
-        let isFirst = !members.contains { $0.utf8.lexicographicallyPrecedes(self.name.utf8) }
-        guard isFirst, members.count > 1, !self.replicated.isEstablished else {
+        let rank = members.count { $0.utf8.lexicographicallyPrecedes(self.name.utf8) }
+        guard members.count > 1, !self.replicated.isEstablished else {
             self.roundsOfFounding = 0
             return []
         }
         self.roundsOfFounding += 1
-        guard self.roundsOfFounding > Self.foundingRounds else { return [] }
+        guard self.roundsOfFounding > Self.foundingRounds * (1 + min(rank, Self.foundingTurns)) else { return [] }
         self.roundsOfFounding = 0
         return self.replicated.establish()
     }

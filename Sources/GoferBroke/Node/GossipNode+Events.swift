@@ -89,7 +89,7 @@ extension GossipNode: NodeEventSink {
         self.logger.info("joined", metadata: ["members": "\(memberCount)"])
         let time = self.detector.time
         let members = self.handle.members()
-        self.carryOut { $0.joined(memberCount: memberCount, isNewCluster: isNewCluster || $0.isSoleKeeper(among: members), time: time) }
+        self.carryOut { $0.joined(memberCount: memberCount, isNewCluster: isNewCluster, members: members, time: time) }
         self.hub.tell(.joined(memberCount: memberCount))
         self.joined.update { $0.set(.success(())) }
     }

@@ -60,7 +60,8 @@ extension Simulation {
             self.tell { "\(place.name) joined \(memberCount) members" }
             let outcome = place.configuration.joined(
                 memberCount: memberCount,
-                isNewCluster: isNewCluster || self.options.hasConfiguration && place.configuration.isSoleKeeper(among: engine.members),
+                isNewCluster: isNewCluster,
+                members: self.options.hasConfiguration ? engine.members : [],
                 time: place.clock(self.now)
             )
             self.carryOut(outcome, at: place, engine)
