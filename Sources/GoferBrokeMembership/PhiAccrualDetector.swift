@@ -25,7 +25,8 @@
 /// the dead stay dead when those who saw it die leave.
 ///
 /// Bounds: state is proportional to the members and accusations that the map holds, with `storyLength` entries a member, and
-/// 1,024 accusations of or by nodes not known yet. A tick costs O(links + suspects); the component is computed again only
+/// 1,024 accusations of or by nodes not known yet. A tick costs O(links + accusations), and so does a restart of a member;
+/// the component is computed again only
 /// after accusations, members or proofs of reachability changed, once a tick and at most eight times more, for the dead who speak.
 public struct PhiAccrualDetector: FailureDetector {
     /// Accusations kept that name a node not known yet.

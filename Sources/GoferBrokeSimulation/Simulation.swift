@@ -39,7 +39,7 @@ enum CheckLevel: Sendable, Hashable {
     /// What changed in a node's map, after every turn of the node.
     case everyTurn
     /// What a scenario asks for, and every death as it is declared.
-    case atEnd
+    case onRequest
 }
 
 /// A cluster in a made-up network and time.

@@ -20,13 +20,11 @@ extension Scenario {
 
         func note(_ observer: NodePlace, _ member: GoferBroke.Member, _ news: MemberNews, isHealthy: Bool) {
             guard isHealthy, news == .status, let before = self.alive[observer.slot] else { return }
-            let after: Int
-            switch member.status {
-            case .dead, .left: after = before - 1
-            case .alive: after = before + (self.dead.remove(Key(observer.slot, member.name)) == nil ? 0 : 1)
-            case .suspect: return
-            }
-            if after < before { self.dead.insert(Key(observer.slot, member.name)) }
+            let key = Key(observer.slot, member.name)
+            let after =
+                member.status < .dead
+                ? before + (self.dead.remove(key) == nil ? 0 : 1)
+                : before - (self.dead.insert(key).inserted ? 1 : 0)
             guard after != before else { return }
             self.alive[observer.slot] = after
             self.sizes.insert(after)
@@ -94,6 +92,7 @@ extension Scenario {
         let deaths = simulation.deaths.count - deathsBefore
         let byFaulty = simulation.deaths.countByFaulty
         simulation.changePaths { $0.heal() }
+        let healed = simulation.now
         let isBack = simulation.run(within: .seconds(60), step: .milliseconds(250)) { simulation.isConverged(run.nodeCount) }
         let back = simulation.now
         simulation.onMember = nil
@@ -104,7 +103,7 @@ extension Scenario {
         run.report("deaths_declared_by_faulty", Double(byFaulty))
         run.report("membership_sizes_seen", Double(watch.sizes.count))
         run.report("view_changes_per_healthy_node", Double(watch.changes) / Double(run.nodeCount - count))
-        run.report("agreed_again_at_s", isBack ? Double(back - 1_000_000) / 1e6 : nil)
+        run.report("agreed_again_after_s", isBack ? Double(back - healed) / 1e6 : nil)
     }
 
     static let sickAccuser = Scenario(
@@ -149,7 +148,8 @@ extension Scenario {
         }
         simulation.run(for: run.options.duration ?? .seconds(60))
         run.report("deaths_one_way", Double(simulation.deaths.countOfRunning))
-        run.finish(simulation)
+        simulation.changePaths { $0.heal() }
+        run.settle(simulation)
     }
 }
 

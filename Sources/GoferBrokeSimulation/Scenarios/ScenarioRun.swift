@@ -114,7 +114,7 @@ final class ScenarioRun {
     ) -> Simulation {
         var options = SimulationOptions(seed: seed ?? self.options.seed)
         // What every node holds is compared with the truth after each turn, where the cluster is not too large for that.
-        options.checks = self.nodeCount <= 100 ? .everyTurn : .atEnd
+        options.checks = self.nodeCount <= 100 ? .everyTurn : .onRequest
         options.hasConfiguration = false
         change(&options)
         let simulation = Simulation(options)

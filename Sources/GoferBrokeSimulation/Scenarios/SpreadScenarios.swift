@@ -97,7 +97,7 @@ extension Scenario {
         }
         let stored = Double(perNode * run.nodeCount * size)
         let (end, sent) = (simulation.now, simulation.bytesSent - received)
-        run.finish(simulation)
+        run.settle(simulation)
         run.report("user_bytes", stored)
         run.report("share_of_bytes_when_all_members_known", bytesAtMembers.map { $0 / stored }, atMost: 0.01)
         run.report("share_of_bytes_when_configuration_known", bytesAtConfiguration.map { $0 / stored }, atMost: 0.01)
