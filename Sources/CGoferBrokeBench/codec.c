@@ -68,6 +68,23 @@ static void measure_digests(uint32_t participant_count, gb_bench_codec *result)
     gb_out_deinit(&ctx.out);
 }
 
+/* Of the exchange after `count` participants, `step` apart, have gone on to `version`. */
+static void measure_change(bench_pair *pair, uint32_t count, uint32_t step, uint64_t version,
+                           uint32_t *bytes, double *bytes_per_entry)
+{
+    pair->digest_bytes = 0;
+    bench_pair_change(pair, count, step, version);
+    bench_pair_agree(pair);
+    *bytes = (uint32_t)pair->digest_bytes;
+
+    digest_ctx empty = {.entry_count = 0};
+    gb_out_init(&empty.out, NULL);
+    encode_digest(&empty);
+    *bytes_per_entry =
+        (double)(pair->first_digest_bytes - empty.out.len) / pair->first_digest_count;
+    gb_out_deinit(&empty.out);
+}
+
 static bool measure_exchange(uint32_t participant_count, uint32_t changed_count,
                              gb_bench_codec *result)
 {
@@ -80,18 +97,19 @@ static bool measure_exchange(uint32_t participant_count, uint32_t changed_count,
             bench_pair_pass(&pair, 1000);
         }
         result->digest_quiet_bytes = (uint32_t)pair.heartbeat_bytes;
+        measure_change(&pair, changed_count, 1, 2, &result->digest_exchange_bytes,
+                       &result->digest_bytes_per_entry);
 
-        pair.digest_bytes = 0;
-        bench_pair_change(&pair, changed_count, 2);
+        const uint64_t late_version = 200; /* two bytes, as up to 16,383 */
+        uint32_t step = participant_count / changed_count;
+        for (uint64_t version = 2; version < late_version; version++) {
+            bench_pair_change(&pair, changed_count, step, version);
+        }
         bench_pair_agree(&pair);
-        result->digest_exchange_bytes = (uint32_t)pair.digest_bytes;
-
-        digest_ctx empty = {.entry_count = 0};
-        gb_out_init(&empty.out, NULL);
-        encode_digest(&empty);
-        result->digest_bytes_per_entry =
-            (double)(pair.first_digest_bytes - empty.out.len) / pair.first_digest_count;
-        gb_out_deinit(&empty.out);
+        bench_pair_pass(&pair, BENCH_PAIR_REST);
+        measure_change(&pair, changed_count, step, late_version,
+                       &result->digest_exchange_bytes_scattered,
+                       &result->digest_bytes_per_entry_scattered);
         is_open = !pair.has_failed;
     }
     bench_pair_close(&pair);

@@ -20,6 +20,8 @@
 /* Keys of a probe have a group of their own: the host is told of them alone. */
 #define GROUP "bench"
 #define PROBE_GROUP "probe"
+/* When it was set, and its number. */
+#define PROBE_SIZE 16
 #define PROBE_PAUSE_NS UINT64_C(1000000)
 /* Until the loop has had its turn. */
 #define PAUSE_NS 100000
@@ -29,6 +31,9 @@ struct gb_bench_host {
     gb_loop *loop;
     gb_node *node;
     uint64_t written; /* keys that were set so far, again and again */
+    uint64_t probes_set;
+    uint64_t heard_number; /* of the last probe that came; 0: none did */
+    uint64_t heard_stamp;
 };
 
 static uint64_t probe_bit(void)
@@ -97,8 +102,10 @@ static bool set(gb_bench_host *host, const char *group, gb_slice key, gb_slice v
 
 static bool set_probe(gb_bench_host *host)
 {
-    uint8_t stamp[8];
+    uint8_t stamp[PROBE_SIZE];
+    host->probes_set++;
     gb_store_be64(stamp, bench_clock_ns());
+    gb_store_be64(stamp + 8, host->probes_set);
     return set(host, PROBE_GROUP, gb_slice_from_str("at"), gb_slice_make(stamp, sizeof stamp));
 }
 
@@ -180,21 +187,31 @@ uint64_t gb_bench_host_write(gb_bench_host *host, uint32_t key_count, uint32_t m
 
 /* ---- Hearing --------------------------------------------------------------------------------- */
 
-/* 0: it was no probe. */
-static uint64_t take_stamp(gb_bench_host *host, const gb_event *event)
+/* Releases the event. false: it was no probe. */
+static bool take_probe(gb_bench_host *host, const gb_event *event, gb_bench_probe *out)
 {
-    uint64_t stamp = 0;
+    gb_delta delta = {0};
     if (event->kind == GB_EVENT_DELTA && event->record != NULL) {
-        gb_delta delta;
         gb_record_view(event->record, &delta);
-        stamp = delta.value.len == 8 ? gb_load_be64(delta.value.base) : 0;
+    }
+    bool is_probe = delta.value.len == PROBE_SIZE;
+    if (is_probe) {
+        uint64_t stamp = gb_load_be64(delta.value.base);
+        uint64_t number = gb_load_be64(delta.value.base + 8);
+        *out = (gb_bench_probe){.lag_ns = bench_clock_ns() - stamp, .count = 1};
+        if (host->heard_number != 0 && number > host->heard_number) {
+            out->count = number - host->heard_number;
+            out->step_ns = (stamp - host->heard_stamp) / out->count;
+        }
+        host->heard_number = number;
+        host->heard_stamp = stamp;
     }
     gb_event_release(host->node, event);
-    return stamp;
+    return is_probe;
 }
 
 bool gb_bench_host_hear(gb_bench_host *const *hosts, uint32_t count, int timeout_ms,
-                        uint64_t *lag_ns)
+                        gb_bench_probe *out)
 {
     GB_ASSERT(count > 0 && count <= GB_BENCH_HOSTS_MAX);
     struct pollfd wanted[GB_BENCH_HOSTS_MAX];
@@ -204,9 +221,7 @@ bool gb_bench_host_hear(gb_bench_host *const *hosts, uint32_t count, int timeout
             wanted[i] = (struct pollfd){.fd = gb_node_event_fd(hosts[i]->node), .events = POLLIN};
             const gb_event *event;
             while (gb_node_event_next(hosts[i]->node, &event) == GB_OK) {
-                uint64_t stamp = take_stamp(hosts[i], event);
-                if (stamp != 0) {
-                    *lag_ns = bench_clock_ns() - stamp;
+                if (take_probe(hosts[i], event, out)) {
                     return true;
                 }
             }
@@ -218,9 +233,11 @@ bool gb_bench_host_hear(gb_bench_host *const *hosts, uint32_t count, int timeout
     }
 }
 
-void gb_bench_host_drop_link(gb_bench_host *host, uint32_t position)
+void gb_bench_host_drop_link(gb_bench_host *host, uint32_t lot)
 {
-    (void)gb_node_test_drop_link(host->node, position);
+    gb_engine_stats stats;
+    gb_node_read_stats(host->node, &stats);
+    (void)gb_node_test_drop_link(host->node, stats.links_open == 0 ? 0 : lot % stats.links_open);
 }
 
 static bool count_record(void *user, const gb_record *record)

@@ -204,7 +204,7 @@ static gb_err put_delta(bench_pair *pair, uint32_t index, gb_lane lane, const gb
     return gb_deltas_end(&writer, delta->version, delta->version, 0);
 }
 
-void bench_pair_change(bench_pair *pair, uint32_t count, uint64_t version)
+void bench_pair_change(bench_pair *pair, uint32_t count, uint32_t step, uint64_t version)
 {
     gb_delta delta = {.version = version,
                       .type = GB_VALUE_UINT8,
@@ -212,7 +212,7 @@ void bench_pair_change(bench_pair *pair, uint32_t count, uint64_t version)
                       .key = gb_slice_from_str("key"),
                       .value = gb_slice_from_str("1")};
     for (uint32_t i = 0; i < count; i++) {
-        tell(pair, put_delta(pair, i, GB_LANE_USER, &delta));
+        tell(pair, put_delta(pair, i * step, GB_LANE_USER, &delta));
     }
 }
 
@@ -277,10 +277,9 @@ bool bench_pair_open(bench_pair *pair, uint32_t participant_count, bool is_push_
     greet(pair);
     introduce(pair, participant_count);
     publish_records(pair, participant_count);
-    bench_pair_change(pair, participant_count, 1);
+    bench_pair_change(pair, participant_count, 1, 1);
     bench_pair_agree(pair);
-    /* Long enough for heartbeats to say that they agree. */
-    bench_pair_pass(pair, 5 * SECOND);
+    bench_pair_pass(pair, BENCH_PAIR_REST);
     return !pair->has_failed;
 }
 

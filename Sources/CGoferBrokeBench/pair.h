@@ -28,8 +28,10 @@ typedef struct bench_pair {
  * pair is to be closed all the same. */
 bool bench_pair_open(bench_pair *pair, uint32_t participant_count, bool is_push_disabled);
 void bench_pair_close(bench_pair *pair);
-/* The first engine hears of version `version` of the first `count` participants. */
-void bench_pair_change(bench_pair *pair, uint32_t count, uint64_t version);
+/* Long enough for heartbeats to say that they agree, in microseconds. */
+#define BENCH_PAIR_REST UINT64_C(5000000)
+/* The first engine hears of version `version` of `count` participants, `step` apart. */
+void bench_pair_change(bench_pair *pair, uint32_t count, uint32_t step, uint64_t version);
 /* Deliver what there is. */
 void bench_pair_settle(bench_pair *pair);
 /* Let time pass until both know the same, for a minute at most. */

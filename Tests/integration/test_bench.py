@@ -107,7 +107,7 @@ class BenchTests(Case):
 
     def test_api(self):
         found = self.bench("api", "--seconds", "1")
-        for name in ("value_of_per_s", "set_per_s", "value_of_ns_p99", "applied_per_s", "yardstick_rtt_us"):
+        for name in ("value_of_per_s", "value_of_other_per_s", "set_per_s", "value_of_ns_p99", "applied_per_s", "yardstick_rtt_us"):
             self.assertGreater(found[name], 0, name)
 
     def test_overload(self):

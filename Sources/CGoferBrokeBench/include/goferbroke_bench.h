@@ -23,6 +23,9 @@ typedef struct gb_bench_codec {
     uint32_t digest_exchange_bytes;
     double digest_bytes_per_entry;
     /* How the same two find that nothing changed: a heartbeat and its answer. */
+    /* The same two where those that changed lie far apart, and versions take two bytes. */
+    double digest_bytes_per_entry_scattered;
+    uint32_t digest_exchange_bytes_scattered;
     uint32_t digest_quiet_bytes;
     /* Deltas with a key of 32 bytes and a value of 64, as many to a message as fit 64 KiB. */
     double delta_encode_ns_per_kv;
@@ -91,12 +94,16 @@ uint64_t gb_bench_host_write(gb_bench_host *host, uint32_t key_count, uint32_t m
 /* Set each of `key_count` keys of `node`, lent for the call, to `number`. Returns how many of these
  * changes it took. */
 uint32_t gb_bench_offer(gb_node *node, uint32_t key_count, uint64_t number);
-/* Wait until a probe of another node comes to one of `count` hosts. `lag_ns`: since that was set.
- * false: none came. */
+typedef struct gb_bench_probe {
+    uint64_t lag_ns;  /* since it was set */
+    uint64_t count;   /* itself, and those before it that were overwritten on the way */
+    uint64_t step_ns; /* by which each of those is older than the next, on average */
+} gb_bench_probe;
+/* Wait until a probe of another node comes to one of `count` hosts. false: none came. */
 bool gb_bench_host_hear(gb_bench_host *const *hosts, uint32_t count, int timeout_ms,
-                        uint64_t *lag_ns);
-/* Cut one of its links, as a network would. */
-void gb_bench_host_drop_link(gb_bench_host *host, uint32_t position);
+                        gb_bench_probe *out);
+/* Cut one of its links, as a network would; any `lot` names one. */
+void gb_bench_host_drop_link(gb_bench_host *host, uint32_t lot);
 
 /* Keys of `name` that are known here, its probe included. */
 uint64_t gb_bench_host_count(gb_bench_host *host, const char *name);

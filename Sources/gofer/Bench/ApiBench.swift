@@ -18,6 +18,7 @@ struct BenchAPI: AsyncParsableCommand {
     )
 
     @Option(name: .long, help: "For how long each, 1 to 3600.") var seconds = 3
+    @Flag(name: .long, help: "Without the application that does not read its events, for comparison.") var noSleeper = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     private static let rate = 100_000
@@ -25,7 +26,7 @@ struct BenchAPI: AsyncParsableCommand {
 
     func run() async throws {
         try BenchCommand.check(self.seconds, 1...3_600, "--seconds")
-        let report = try await ProgressBar(isShown: true).show(during: .seconds(2 * self.seconds + 1)) { try await self.measure() }
+        let report = try await ProgressBar(isShown: true).show(during: .seconds(3 * self.seconds + 1)) { try await self.measure() }
         try report.show(isJSON: self.json)
     }
 
@@ -34,8 +35,9 @@ struct BenchAPI: AsyncParsableCommand {
         let cluster = "bench"
         let node = try GossipNode(configuration: .init(cluster: cluster, name: "measured"), logger: BenchCluster.silence)
         try node.start()
-        let writer = try BenchProcess(["bench", "writer", "\(node.port)", "\(2 * self.seconds + 3)", "\(Self.rate)"])
+        let writer = try BenchProcess(["bench", "writer", "\(node.port)", "\(3 * self.seconds + 3)", "\(Self.rate)"])
         let sleeper = Task {
+            guard !self.noSleeper else { return }
             for await _ in node.events { try await Task.sleep(for: .seconds(3_600)) }
         }
         defer { sleeper.cancel() }
@@ -77,18 +79,35 @@ struct BenchAPI: AsyncParsableCommand {
             sets += keys.count
         }
         let setSeconds = (clock.now - setBegin) / .seconds(1)
-        let applied = Double(node.statistics.deltasApplied - appliedBefore) / (readSeconds + setSeconds)
+        let othersPerSecond = try Self.readChanging(at: node, for: duration)
+        let applied = Double(node.statistics.deltasApplied - appliedBefore) / ((clock.now - begin) / .seconds(1))
         await node.shutdown()
         _ = try? await writer.figures()
 
-        var report = BenchReport(bench: "api", title: "one thread, \(self.seconds) s each, while a reader of events sleeps")
+        let company = self.noSleeper ? "" : ", while a reader of events sleeps"
+        var report = BenchReport(bench: "api", title: "one thread, \(self.seconds) s each\(company)")
         let (readsPerSecond, setsPerSecond) = (Double(reads) / readSeconds, Double(sets) / setSeconds)
         report.add("value_of_per_s", readsPerSecond, beside: BenchReport.perRoundTrip(readsPerSecond, roundTrip))
+        report.add("value_of_other_per_s", othersPerSecond, beside: "16 bytes each, of the node whose changes come")
         report.add("set_per_s", setsPerSecond, beside: BenchReport.perRoundTrip(setsPerSecond, roundTrip))
         report.add("value_of_ns_p99", Double(times.valueAtPercentile(99)), beside: "with the clock's own time")
         report.add("applied_per_s", applied, beside: "changes of the other process, meanwhile")
         report.addYardstick(roundTrip: roundTrip)
         return report
+    }
+
+    /// Reads a second of values of the other process, in the table that the loop is writing to.
+    private static func readChanging(at node: GossipNode, for duration: Duration) throws(CommandFailure) -> Double {
+        let keys = (0..<Self.keyCount).map(BenchHost.key)
+        let begin = ContinuousClock.now
+        var reads = 0
+        while .now - begin < duration {
+            guard keys.allSatisfy({ node.value(of: $0, from: "writer") != nil }) else {
+                throw CommandFailure(.failed, .failed, "a value of the other process is missing")
+            }
+            reads += keys.count
+        }
+        return Double(reads) / ((.now - begin) / .seconds(1))
     }
 }
 

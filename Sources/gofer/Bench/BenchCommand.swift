@@ -70,6 +70,9 @@ struct BenchCodec: AsyncParsableCommand {
         report.add("digest_decode_ns_per_entry", codec.digest_decode_ns_per_entry)
         report.add("digest_bytes_per_entry", codec.digest_bytes_per_entry)
         report.add("digest_exchange_bytes", Double(codec.digest_exchange_bytes), beside: "all digests until both know the same")
+        let scattered = "participants far apart, versions of two bytes"
+        report.add("digest_bytes_per_entry_scattered", codec.digest_bytes_per_entry_scattered, beside: scattered)
+        report.add("digest_exchange_bytes_scattered", Double(codec.digest_exchange_bytes_scattered), beside: scattered)
         report.add("digest_quiet_bytes", Double(codec.digest_quiet_bytes), beside: "to find that nothing changed")
         report.add("delta_encode_ns_per_kv", codec.delta_encode_ns_per_kv, beside: speed(codec.delta_encode_ns_per_kv))
         report.add("delta_decode_ns_per_kv", codec.delta_decode_ns_per_kv, beside: speed(codec.delta_decode_ns_per_kv))

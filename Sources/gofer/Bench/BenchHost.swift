@@ -29,6 +29,12 @@ final class BenchHost: @unchecked Sendable {
         gb_bench_host_close(self.host)
     }
 
+    /// The key with that number among those that hosts write.
+    static func key(_ number: Int) -> DeltaKey<[UInt8]> {
+        let digits = String(number, radix: 16)
+        return DeltaKey(group: "bench", key: DeltaLabel(String(repeating: "0", count: Int(GB_BENCH_KEY_SIZE) - digits.count) + digits))
+    }
+
     var port: UInt16 { gb_bench_host_port(self.host) }
 
     var counters: gb_bench_counters {
@@ -60,18 +66,18 @@ final class BenchHost: @unchecked Sendable {
         }
     }
 
-    /// How old the next probe is that comes to one of `hosts`, in nanoseconds; nil: none came.
-    static func hear(_ hosts: [BenchHost], within limit: Duration) -> UInt64? {
-        var lag: UInt64 = 0
+    /// The next probe that comes to one of `hosts`; nil: none came.
+    static func hear(_ hosts: [BenchHost], within limit: Duration) -> gb_bench_probe? {
+        var probe = gb_bench_probe()
         let isHeard = hosts.map { Optional($0.host) }.withUnsafeBufferPointer {
-            gb_bench_host_hear($0.baseAddress, UInt32($0.count), Int32(limit / .milliseconds(1)), &lag)
+            gb_bench_host_hear($0.baseAddress, UInt32($0.count), Int32(limit / .milliseconds(1)), &probe)
         }
-        return isHeard ? lag : nil
+        return isHeard ? probe : nil
     }
 
-    /// Cuts one of its links.
-    func dropLink(_ position: Int) {
-        gb_bench_host_drop_link(self.host, UInt32(position))
+    /// Cuts one of its links, by lot.
+    func dropLink() {
+        gb_bench_host_drop_link(self.host, .random(in: 0 ... .max))
     }
 }
 
@@ -79,7 +85,7 @@ final class BenchHost: @unchecked Sendable {
 struct HeardUpdates {
     /// Changes a second at each of them.
     var perSecond: [Double] = []
-    /// From `set` to the event at the host.
+    /// From `set` until the host is told of that value or a later one.
     var lag = Histogram<UInt64>(highestTrackableValue: 60_000_000, numberOfSignificantValueDigits: .three)
     /// Memory at the end of this process beyond that at the beginning.
     var growthKilobytes = 0.0
@@ -92,8 +98,9 @@ struct HeardUpdates {
         let begin = clock.now
         var next = begin.advanced(by: .seconds(1))
         while clock.now < begin.advanced(by: duration) {
-            if let lag = BenchHost.hear(hosts, within: .milliseconds(100)) {
-                self.lag.record(lag / 1_000)
+            if let probe = BenchHost.hear(hosts, within: .milliseconds(100)) {
+                // Without those that it overwrote, a stall would be one sample however long it lasts.
+                for place in 0..<probe.count { self.lag.record((probe.lag_ns + place * probe.step_ns) / 1_000) }
             }
             if clock.now >= next {
                 next = clock.now.advanced(by: .seconds(1))

@@ -11,8 +11,8 @@ struct BenchOverload: AsyncParsableCommand {
         commandName: "overload",
         abstract: "Whether a cluster holds that is offered far more changes than it can carry.",
         discussion: """
-            Nodes of one process, whose keys are set through the C library as fast as a processor can. Then that ends, and all nodes must come to the \
-            newest values.
+            Nodes of one process, on two loops, whose keys are set through the C library as fast as a processor can. Then that ends, and all \
+            nodes must come to the newest values.
             """
     )
 
@@ -61,6 +61,7 @@ struct BenchOverload: AsyncParsableCommand {
             try await Task.sleep(for: .milliseconds(5))
         }
         let settled = clock.now - end
+        try self.compareValues(cluster.nodes)
         progress.end()
         let falseDeaths = deaths.stop()
         await cluster.stop()
@@ -83,6 +84,18 @@ struct BenchOverload: AsyncParsableCommand {
         report.add("admitted_per_s", Double(admitted) / Double(self.seconds), beside: "those that others heard of")
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)
+    }
+
+    /// Fails unless each node has each value as its owner has it.
+    private func compareValues(_ nodes: [GossipNode]) throws(CommandFailure) {
+        let keys = (0..<self.keys).map(BenchHost.key)
+        for owner in nodes {
+            let name = owner.name
+            let values = keys.compactMap { owner.value(of: $0) }
+            for node in nodes where !keys.elementsEqual(values, by: { node.value(of: $0, from: name) == $1 }) {
+                throw CommandFailure(.failed, .failed, "\(node.name) has the last change of \(name), but not all before it")
+            }
+        }
     }
 }
 

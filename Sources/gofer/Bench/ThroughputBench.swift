@@ -42,8 +42,8 @@ struct BenchThroughput: AsyncParsableCommand {
         report.add("updates_per_s", figures["updates_per_s", default: 0], beside: "distinct values that came, mean of the nodes")
         report.add("updates_per_s_min_node", figures["updates_per_s_min_node", default: 0])
         report.add("offered_per_s", figures["offered_per_s", default: 0], beside: "that the writing node took")
-        report.add("lag_ms_p99", figures["lag_ms_p99", default: 0], beside: "from the change to the event elsewhere")
-        report.add("rss_growth_mb", figures["rss_growth_mb", default: 0], beside: "while it lasted")
+        report.add("lag_ms_p99", figures["lag_ms_p99", default: 0], beside: "from a change until it, or a later one, is heard elsewhere")
+        report.add("rss_growth_mb", figures["rss_growth_mb", default: 0], beside: "of all nodes, while it lasted")
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)
     }
@@ -51,9 +51,12 @@ struct BenchThroughput: AsyncParsableCommand {
     /// The other node in a process of its own.
     private func besideAnother(_ writer: BenchHost, _ duration: Duration) async throws -> [String: Double] {
         let hearer = try BenchProcess(["bench", "hearer", "\(writer.port)", "\(self.seconds)"])
-        let offered = await writer.write(keys: self.keys, for: duration + Self.warmUp + .seconds(1), rate: self.rate)
+        async let offered = writer.write(keys: self.keys, for: duration + Self.warmUp + .seconds(1), rate: self.rate)
+        try await Task.sleep(for: Self.warmUp)
+        let memory = OwnMemory.kilobytes
         var figures = try await hearer.figures()
-        figures["offered_per_s"] = offered
+        figures["rss_growth_mb", default: 0] += (OwnMemory.kilobytes - memory) / 1_000
+        figures["offered_per_s"] = await offered
         return figures
     }
 
@@ -64,7 +67,7 @@ struct BenchThroughput: AsyncParsableCommand {
         _ = HeardUpdates(others, for: Self.warmUp)
         let heard = HeardUpdates(others, for: duration) {
             if self.cutLinks {
-                others.randomElement()?.dropLink(Int.random(in: 0..<8))
+                others.randomElement()?.dropLink()
             }
         }
         var figures = heard.figures
