@@ -1060,8 +1060,11 @@ static void note_buried(gb_engine *e, gb_peer *peer, const gb_link *link)
  * have heard of it. Returns when to look again. */
 static gb_time_us doubt_unrecorded(gb_engine *e, gb_peer *peer)
 {
-    if (!peer_is_live(peer) || !peer->is_announced || peer->has_record || peer->link != NULL) {
+    if (!peer_is_live(peer) || !peer->is_announced || peer->has_record) {
         return GB_NO_TIME;
+    }
+    if (peer->link != NULL) {
+        return e->now + ENGINE_RECORD_PATIENCE; /* the link may end without having brought it */
     }
     if (e->now >= peer->known_since + ENGINE_RECORD_PATIENCE) {
         leave_to_us(e, peer, gb_slice_make(NULL, 0));
