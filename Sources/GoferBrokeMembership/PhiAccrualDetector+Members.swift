@@ -68,6 +68,8 @@ extension PhiAccrualDetector {
             self.records[Int(slot)] = MemberRecord()
         } else {
             slot = Int32(self.records.count)
+            self.names.reserveSparingly()
+            self.records.reserveSparingly()
             self.names.append(member.name)
             self.records.append(MemberRecord())
         }

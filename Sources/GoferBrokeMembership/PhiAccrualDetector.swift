@@ -352,6 +352,7 @@ public struct PhiAccrualDetector: FailureDetector {
             self.records[Int(slot)].detail = free
             return Int(free)
         }
+        self.details.reserveSparingly()
         self.details.append(MemberDetail())
         self.records[Int(slot)].detail = Int32(self.details.count - 1)
         return self.details.count - 1

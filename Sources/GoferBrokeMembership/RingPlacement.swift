@@ -110,6 +110,7 @@ struct RingSet: Sendable {
         let hashes = RingPlacement.hashes(of: names[Int(slot)])
         for ring in 0..<RingPlacement.ringCount {
             let place = self.lowerBound(of: hashes[ring], slot: slot, ring: ring, names: names)
+            self.rings[ring].reserveSparingly()
             self.rings[ring].insert(Point(hash: UInt32(hashes[ring] >> 32), slot: slot), at: place)
         }
     }

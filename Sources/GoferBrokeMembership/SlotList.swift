@@ -73,3 +73,11 @@ struct SlotQueue: Sendable {
         self.items.removeAll { $0 == slot }
     }
 }
+
+extension Array {
+    /// Makes room for one more element, and an eighth beyond: doubling leaves up to half unused, in each table that has all members.
+    mutating func reserveSparingly() {
+        guard self.count == self.capacity else { return }
+        self.reserveCapacity(self.count + self.count / 8 + 4)
+    }
+}

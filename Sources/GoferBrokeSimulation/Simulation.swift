@@ -25,7 +25,7 @@ struct SimulationOptions: Sendable {
     /// Whether who starts with its data tries the members it knew, as a data directory allows.
     var areAddressesKept = false
     /// What is compared with the truth, and how often.
-    var checks = CheckLevel.everyTurn
+    var checks = CheckLevel.everybody
     var makeDetector: @Sendable (String, UInt64, DetectorSettings, UInt64) -> any FailureDetector = {
         PhiAccrualDetector(name: $0, generation: $1, settings: $2, seed: $3)
     }
@@ -35,11 +35,21 @@ struct SimulationOptions: Sendable {
     }
 }
 
+/// Whose deltas are compared with the truth, wherever they are held, after every turn that changed them.
 enum CheckLevel: Sendable, Hashable {
-    /// What changed in a node's map, after every turn of the node.
-    case everyTurn
-    /// What a scenario asks for, and every death as it is declared.
-    case onRequest
+    case everybody
+    /// The first `sampleSize` nodes: what all hold of all would take more memory than the nodes do.
+    case sample
+
+    static let sampleSize: Int32 = 16
+
+    init(nodeCount: Int) {
+        self = nodeCount <= 100 ? .everybody : .sample
+    }
+
+    func covers(_ slot: @autoclosure () -> Int32) -> Bool {
+        self == .everybody || slot() < Self.sampleSize
+    }
 }
 
 /// A cluster in a made-up network and time.
@@ -310,7 +320,7 @@ final class Simulation {
                 self.violate(.init(kind: .spinning, observer: place.name, text: "engine and host never come to rest"))
                 return
             }
-            if self.options.checks == .everyTurn, engine.changeNumber != place.checkedNumber {
+            if self.options.checks.covers(place.slot), engine.changeNumber != place.checkedNumber {
                 // What has gone out now may be superseded by what the host answers to it.
                 self.history.note(place, engine)
             }

@@ -77,7 +77,7 @@ static gb_err count_change(gb_engine *e, gb_err err, bool was_at_once, uint32_t 
 {
     gb_flow *flow = &e->flow;
     if (err == GB_OK) {
-        flow->offered++;
+        flow_offered(e);
         flow->admitted += was_at_once ? 1 : 0;
         e->stats.pacing_waits += gb_map_waiting_count(e->map) > waiting_before ? 1 : 0;
     } else if (was_at_once && flow->is_on) {

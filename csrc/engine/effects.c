@@ -48,11 +48,27 @@ static void copy_slice(gb_slice *slice, uint8_t **at)
     *at += slice->len;
 }
 
+static size_t event_bytes(const gb_event *event)
+{
+    return event->name.len + event->accuser.len + event->text.len + event->host.len +
+           event->payload.len;
+}
+
+static gb_event *event_alloc(gb_engine *e, size_t bytes)
+{
+    if (bytes > ENGINE_EVENT_BYTES) {
+        return gb_alloc(e->allocator, sizeof(gb_event) + bytes);
+    }
+    if (e->spare_event_count == 0) {
+        return gb_alloc(e->allocator, sizeof(gb_event) + ENGINE_EVENT_BYTES);
+    }
+    e->spare_event_count--;
+    return e->spare_events[e->spare_event_count];
+}
+
 static gb_event *event_copy(gb_engine *e, const gb_event *event)
 {
-    size_t size = sizeof *event + event->name.len + event->accuser.len + event->text.len +
-                  event->host.len + event->payload.len;
-    gb_event *copy = gb_alloc(e->allocator, size);
+    gb_event *copy = event_alloc(e, event_bytes(event));
     if (copy == NULL) {
         return NULL;
     }
@@ -79,7 +95,12 @@ static void event_free(gb_engine *e, gb_event *event)
     }
     gb_record_release(e->allocator, event->record);
     gb_record_release(e->allocator, event->before);
-    gb_free(e->allocator, event);
+    if (event_bytes(event) > ENGINE_EVENT_BYTES || e->spare_event_count == ENGINE_EVENTS_KEPT) {
+        gb_free(e->allocator, event);
+        return;
+    }
+    e->spare_events[e->spare_event_count] = event;
+    e->spare_event_count++;
 }
 
 void effect_notify(gb_engine *e, const gb_event *event)
@@ -257,6 +278,9 @@ void effects_deinit(gb_engine *e)
     }
     for (uint32_t i = 0; i < e->spare_count; i++) {
         gb_out_deinit(&e->spare[i]);
+    }
+    for (uint32_t i = 0; i < e->spare_event_count; i++) {
+        gb_free(e->allocator, e->spare_events[i]);
     }
     gb_free(e->allocator, e->effects);
 }

@@ -159,7 +159,7 @@ static bool is_unsettled(const gb_engine *e)
         return false;
     }
     if (e->is_stopping || e->is_ring_dirty || e->is_probe_due ||
-        e->renew_generation > e->self->generation || e->refute_incarnation > e->incarnation) {
+        e->renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
     return e->has_doomed;
@@ -683,7 +683,7 @@ static void flush_work(gb_engine *e)
     join_check(e);
     at = earlier(at, join_due(e));
     at = earlier(at, ring_due(e));
-    e->next_due = at;
+    e->next_due = earlier(at, self_refutation_due(e));
     GB_LIST_EACH(node, &e->links)
     {
         if (!e->is_leaving) {

@@ -111,6 +111,7 @@ void flow_switch(gb_engine *e)
         return;
     }
     flow->is_on = is_on;
+    flow->pressed_at = e->now;
     flow->tokens = 0;
     flow->fraction = 0;
     flow->refilled_at = e->now;
@@ -125,6 +126,16 @@ void flow_switch(gb_engine *e)
 
 /* ---- Measuring ----------------------------------------------------------------------------------
  */
+
+void flow_offered(gb_engine *e)
+{
+    gb_flow *flow = &e->flow;
+    flow->offered++;
+    if (flow->is_on && flow->pressed_at != e->now &&
+        rate_of(flow->offered, e->settings.gossip_interval_us) > flow->tau / 2) {
+        flow->pressed_at = e->now;
+    }
+}
 
 uint64_t flow_rho(const gb_engine *e)
 {
@@ -199,7 +210,9 @@ static void overloaded(gb_engine *e, uint64_t admitted)
     if (admitted == 0) {
         return; /* it is not for what we write */
     }
-    uint64_t tau = admitted < flow->tau ? admitted : flow->tau;
+    /* Offers come in bursts: what one pause has seen of them may be next to nothing. */
+    uint64_t rate = admitted > flow->rho ? admitted : flow->rho;
+    uint64_t tau = rate < flow->tau ? rate : flow->tau;
     tau = tau * e->settings.flow_decrease_ppm / PPM;
     flow->tau = tau > FLOW_RATE_MIN ? tau : FLOW_RATE_MIN;
 }
@@ -214,6 +227,11 @@ static void calm(gb_engine *e)
     /* The setting speaks of a gossip interval. */
     uint64_t part = e->settings.flow_increase_ppm * FLOW_JUDGE_PAUSE;
     uint64_t tau = flow->tau + flow->tau / PPM * part / e->settings.gossip_interval_us;
+    /* What a burst has left behind is bounded by the keys: it goes as fast as links take it. */
+    bool is_burst_over = e->now >= flow->pressed_at + e->settings.gossip_interval_us;
+    if (is_burst_over && gb_map_waiting_count(e->map) > 0) {
+        tau += flow->tau;
+    }
     tau = tau > FLOW_RATE_MIN ? tau : FLOW_RATE_MIN;
     bool is_unused = gb_map_waiting_count(e->map) == 0 && flow->rho <= tau / 2;
     flow->calm_count = is_unused ? flow->calm_count + 1 : 0;

@@ -35,6 +35,7 @@ typedef struct gb_flow {
     gb_time_us refilled_at;
     gb_time_us interval_at; /* the present interval's begin */
     uint64_t offered;       /* in it */
+    gb_time_us pressed_at;  /* when more than half of tau was last offered, or pacing began */
     bool has_backlog;       /* a link had more to send than room when it was looked at last */
     gb_time_us judged_at;   /* when links were judged last; 0: there is no cause to */
     uint64_t admitted;      /* since then */
@@ -62,6 +63,8 @@ void flow_configure(gb_engine *e, const gb_engine_settings *before);
 uint64_t flow_ceiling(const gb_engine *e);
 /* What this node wants to admit. */
 uint64_t flow_rho(const gb_engine *e);
+/* A change was offered. */
+void flow_offered(gb_engine *e);
 /* An interval is over: rates are measured. */
 void flow_round(gb_engine *e);
 /* Default mode: tau follows the links. Returns when to look again. */

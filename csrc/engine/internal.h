@@ -58,6 +58,9 @@
 #define ENGINE_FRESH_DEATH (60 * ENGINE_S)
 /* A link outside the rings is closed by its dialler after this grace. */
 #define ENGINE_UNWANTED_GRACE (30 * ENGINE_S)
+/* One of a short life whose place on the rings another has taken: time for the other end to hear
+ * of that one too. */
+#define ENGINE_DISPLACED_GRACE (500 * ENGINE_MS)
 /* Links to seeds, once there are ENGINE_SETTLED_LINKS of the rings: others want their places. */
 #define ENGINE_SEED_GRACE (2 * ENGINE_S)
 #define ENGINE_SETTLED_LINKS 2
@@ -111,6 +114,9 @@
 /* An accusation of a former life stands so long after the later one has come. Taken back at once it
  * would reach others before they hear of the later life, and mean that the former one is back. */
 #define ENGINE_RETRACT_PAUSE (2 * ENGINE_S)
+/* Between refutations, or a quarter of the heartbeat interval if that is less. Each is news to the
+ * whole cluster, and sick accusers ask for one each; those who are well wait for a second. */
+#define ENGINE_REFUTE_PAUSE (500 * ENGINE_MS)
 /* Asked again after this whether a later life of ours answers. */
 #define ENGINE_CONFLICT_PAUSE (2 * ENGINE_S)
 /* Bytes that chatter may put off the judgement that a pull has stalled: so many times the stall. */
@@ -128,6 +134,10 @@
 #define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
 /* Effects whose memory stays between batches. */
 #define ENGINE_EFFECTS_KEPT 4096u
+/* Events with up to so many bytes of names have one size, and so many of them are used again: those
+ * of a turn with heartbeats. */
+#define ENGINE_EVENT_BYTES 64u
+#define ENGINE_EVENTS_KEPT 4u
 /* What there was no memory for is tried again after this. */
 #define ENGINE_RETRY (10 * ENGINE_MS)
 /* Durations of settings lie between a millisecond and a hundred years: no timer spins, and no sum
@@ -458,6 +468,7 @@ struct gb_engine {
     bool is_stopped;
     gb_time_us leave_deadline;
     uint64_t refute_incarnation;  /* an accusation to be answered after the present event */
+    gb_time_us refute_at;         /* but not before: see ENGINE_REFUTE_PAUSE */
     uint64_t conflict_generation; /* a later life of our name that somebody told of; 0: none */
     uint64_t conflict_link;
     gb_time_us conflict_retry_at;
@@ -543,6 +554,8 @@ struct gb_engine {
     uint32_t effect_count;
     uint32_t effect_capacity;
     gb_event *lent_event;
+    gb_event *spare_events[ENGINE_EVENTS_KEPT];
+    uint32_t spare_event_count;
     uint64_t events_lost;
     gb_out spare[ENGINE_BUFFERS_KEPT];
     uint32_t spare_count;
@@ -596,6 +609,13 @@ gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_
 gb_err self_publish_kept(gb_engine *e);
 void self_release_kept(gb_engine *e);
 gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
+/* Our incarnation must become greater than that one. */
+void self_refute(gb_engine *e, uint64_t incarnation);
+/* When an accusation of us is to be refuted; GB_NO_TIME: none stands. */
+static inline gb_time_us self_refutation_due(const gb_engine *e)
+{
+    return e->refute_incarnation > e->incarnation ? e->refute_at : GB_NO_TIME;
+}
 /* The part of engine_settle that concerns our own participant. */
 void self_settle(gb_engine *e);
 static inline gb_time_us earlier(gb_time_us a, gb_time_us b)

@@ -268,7 +268,11 @@ void paper_round(gb_engine *e)
         }
         gb_link *link = peer->link;
         if (link == NULL || !link_is_member(link)) {
-            bool is_on_its_way = peer->dialling != NULL || ring_dial(e, peer, PURPOSE_VISIT);
+            /* Whom others have declared dead is dialled for that, and believed so when none of our
+             * dials is left. */
+            bool is_condemned = !e->has_detector && e->verdicts[peer->slot].since != GB_NO_TIME;
+            bool is_on_its_way =
+                peer->dialling != NULL || (!is_condemned && ring_dial(e, peer, PURPOSE_VISIT));
             peer->is_visit_due = is_on_its_way;
         } else if ((link->features & GB_FEATURE_LOAD) != 0) {
             paper_begin(e, link);

@@ -410,8 +410,10 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
         peer_say_accusations(e, peer);
         return err;
     }
-    gb_link *old = peer->link;
-    if (old != NULL) {
+    /* The end of its link names the later life on others, which must inherit neither. */
+    peer->incarnation = 0;
+    peer->departed_at = GB_NO_TIME;
+    if (peer->link != NULL) {
         ENGINE_EACH_LINK(e, link)
         {
             if (link->peer == peer) {
@@ -841,8 +843,9 @@ static void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_
                       accusation.generation == e->self->generation &&
                       accusation.incarnation >= e->incarnation && !accuser->is_self;
         if (stands && incarnation_is_credible(e->incarnation, accusation.incarnation)) {
-            e->refute_incarnation =
-                GB_PLANTED(GB_PLANTED_REFUTATION_LOST) ? 0 : accusation.incarnation + 1;
+            if (!GB_PLANTED(GB_PLANTED_REFUTATION_LOST)) {
+                self_refute(e, accusation.incarnation);
+            }
             gb_event event = event_make(e, GB_EVENT_SELF_ACCUSED);
             event.accuser = gb_participant_name(accuser);
             event.incarnation = e->refute_incarnation;

@@ -392,23 +392,35 @@ static bool is_settled(const gb_engine *e)
     return count >= ENGINE_SETTLED_LINKS;
 }
 
+/* While a cluster grows each node has one neighbour after the other, and every link that it keeps
+ * hears of everybody. Those are of no use once all present neighbours are linked. */
+static uint64_t unwanted_grace(const gb_link *link, bool has_all_neighbours)
+{
+    if (link->purpose == PURPOSE_SEED) {
+        return ENGINE_SEED_GRACE;
+    }
+    bool was_brief = link->unwanted_since < link->established_at + ENGINE_UNWANTED_GRACE;
+    bool is_displaced = link->purpose == PURPOSE_RING && was_brief && has_all_neighbours &&
+                        link->peer->status == GB_STATUS_ALIVE;
+    return is_displaced ? ENGINE_DISPLACED_GRACE : ENGINE_UNWANTED_GRACE;
+}
+
 /* Our link is outside the rings: its dialler closes it after a grace. Returns when. */
-static gb_time_us drop_unwanted(gb_engine *e, gb_link *link)
+static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighbours)
 {
     if (!link_is_member(link) || !link->is_dialled || link->purpose == PURPOSE_VISIT ||
         link->peer->is_wanted) {
         link->unwanted_since = GB_NO_TIME;
         return GB_NO_TIME;
     }
-    bool is_seed = link->purpose == PURPOSE_SEED;
     if (link->pull_count > 0) {
         link->unwanted_since = GB_NO_TIME;
-        return e->now + (is_seed ? ENGINE_S : ENGINE_UNWANTED_GRACE); /* it is of use for now */
+        return e->now + ENGINE_S; /* it is of use for now */
     }
     if (link->unwanted_since == GB_NO_TIME) {
         link->unwanted_since = e->now;
     }
-    gb_time_us at = link->unwanted_since + (is_seed ? ENGINE_SEED_GRACE : ENGINE_UNWANTED_GRACE);
+    gb_time_us at = link->unwanted_since + unwanted_grace(link, has_all_neighbours);
     if (at > e->now) {
         return at;
     }
@@ -419,12 +431,17 @@ static gb_time_us drop_unwanted(gb_engine *e, gb_link *link)
     return GB_NO_TIME;
 }
 
-static gb_time_us dial_wanted(gb_engine *e)
+static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
 {
+    *has_all_neighbours = true;
     gb_time_us next = GB_NO_TIME;
     for (uint32_t slot = 0; slot < e->peer_count; slot++) {
         gb_peer *peer = e->peers[slot];
-        if (peer == NULL || !peer->is_wanted || peer->link != NULL || peer->dialling != NULL) {
+        if (peer == NULL || !peer->is_wanted || peer->link != NULL) {
+            continue;
+        }
+        *has_all_neighbours = false;
+        if (peer->dialling != NULL) {
             continue;
         }
         gb_time_us at = peer->dial_at;
@@ -448,10 +465,11 @@ gb_time_us ring_due(gb_engine *e)
     if (e->now < e->dial_check_at) {
         return e->dial_check_at;
     }
-    gb_time_us next = dial_wanted(e);
+    bool has_all_neighbours;
+    gb_time_us next = dial_wanted(e, &has_all_neighbours);
     ENGINE_EACH_LINK(e, link)
     {
-        gb_time_us at = drop_unwanted(e, link);
+        gb_time_us at = drop_unwanted(e, link, has_all_neighbours);
         next = at < next ? at : next;
     }
     e->dial_check_at = next;

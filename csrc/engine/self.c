@@ -180,6 +180,7 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
     know_forget_slot(e, self->slot);
     e->incarnation = 0;
     e->refute_incarnation = 0;
+    e->refute_at = 0;
     peer->generation = generation;
     peer->incarnation = 0;
     gb_event event = event_make(e, GB_EVENT_GENERATION);
@@ -218,6 +219,13 @@ static void ask_conflict(gb_engine *e)
     }
 }
 
+void self_refute(gb_engine *e, uint64_t incarnation)
+{
+    if (incarnation >= e->refute_incarnation) {
+        e->refute_incarnation = incarnation + 1;
+    }
+}
+
 void self_settle(gb_engine *e)
 {
     if (e->renew_generation > e->self->generation) {
@@ -226,7 +234,8 @@ void self_settle(gb_engine *e)
     if (e->kept_count > 0) {
         (void)self_publish_kept(e);
     }
-    if (e->refute_incarnation > e->incarnation) {
+    if (e->now >= self_refutation_due(e)) {
+        e->refute_at = e->now + earlier(e->settings.heartbeat_interval_us / 4, ENGINE_REFUTE_PAUSE);
         e->incarnation = e->refute_incarnation;
         gb_peer *peer = peer_at(e, e->self->slot);
         GB_ASSERT(peer != NULL);

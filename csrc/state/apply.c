@@ -35,7 +35,7 @@ typedef struct apply_plan {
     bool is_stuck;       /* nobody we asked can complete the staged lane */
     uint64_t version;    /* of the lane it goes to: entries up to it are known */
     bool has_tombstones; /* among the entries that are not known yet */
-    uint32_t new_count;  /* keys that are not there yet */
+    uint32_t new_count;  /* keys that are not there yet, at most */
     gb_lane_state *lane; /* the served one */
 } apply_plan;
 
@@ -142,11 +142,16 @@ static gb_err classify_records(const gb_map *map, const gb_deltas *deltas,
                                const gb_lane_state *target, const gb_record *records,
                                apply_plan *plan)
 {
+    uint64_t kept = keys_kept(plan->lane, target, deltas);
+    uint64_t limit = gb_map_key_count_max((gb_lane)deltas->lane, map->options.key_count_max);
+    uint32_t most = deltas->entries.left;
+    if (target != NULL && kept + most <= limit && gb_table_has_room(&target->table, most)) {
+        plan->new_count = most; /* it fits even so: no key need be looked for twice */
+        return GB_OK;
+    }
     for (const gb_record *record = records; record != NULL; record = record->newer) {
         plan->new_count += target == NULL || record_is_new(target, deltas, record) ? 1 : 0;
     }
-    uint64_t kept = keys_kept(plan->lane, target, deltas);
-    uint64_t limit = gb_map_key_count_max((gb_lane)deltas->lane, map->options.key_count_max);
     return plan->new_count > 0 && kept + plan->new_count > limit ? GB_EKEYS : GB_OK;
 }
 

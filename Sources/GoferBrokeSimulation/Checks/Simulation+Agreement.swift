@@ -84,13 +84,26 @@ extension Simulation {
 
     /// Bounds that hold in the calm, some time after agreement.
     func calmViolation() -> Violation? {
-        for place in self.running {
+        for place in self.running { place.engine?.check() }
+        return self.linkViolation()
+    }
+
+    /// Runs on until links have become few, which they must within their grace.
+    func checkLinks() {
+        guard self.violations.isEmpty, self.linkViolation() != nil else { return }
+        _ = self.run(within: FaultScenario.watch, step: .milliseconds(250)) { self.linkViolation() == nil }
+        if let violation = self.linkViolation() { self.violate(violation) }
+    }
+
+    /// The first node with more links than a calm cluster needs.
+    private func linkViolation() -> Violation? {
+        let running = self.running
+        for place in running {
             guard let engine = place.engine else { continue }
             let links = engine.statistics.linksOpen
-            if links > self.linkBound(self.running.count) {
-                return Violation(kind: .links, observer: place.name, text: "\(links) links among \(self.running.count) nodes")
+            if links > self.linkBound(running.count) {
+                return Violation(kind: .links, observer: place.name, text: "\(links) links among \(running.count) nodes")
             }
-            engine.check()
         }
         return nil
     }

@@ -33,18 +33,18 @@ extension Simulation {
 
     /// After a turn: what changed in the node's map. Its own deeds are the truth; those of others must agree with it.
     func check(_ place: NodePlace, _ engine: EngineHandle) {
-        guard self.options.checks == .everyTurn else { return }
-        if self.turnCount % Self.turnsBetweenInspections == 0 {
+        let checks = self.options.checks
+        if checks == .everybody, self.turnCount % Self.turnsBetweenInspections == 0 {
             engine.check()
         }
         let number = engine.changeNumber
         guard number != place.checkedNumber else { return }
         let changed = engine.participants(changedAfter: place.checkedNumber)
         place.checkedNumber = number
-        for known in changed where known.isSelf {
+        for known in changed where known.isSelf && checks.covers(place.slot) {
             self.history.note(known, engine)
         }
-        for known in changed where !known.isSelf {
+        for known in changed where !known.isSelf && checks.covers(self.placeByName[known.name] ?? 0) {
             self.check(known, at: place, engine)
         }
     }
@@ -201,7 +201,7 @@ extension Simulation {
     /// A life that was forgotten is taken up again only when it answers itself, or has refuted: while its grave lasts, third parties can't
     /// bring it back.
     func checkGhost(_ member: GoferBroke.Member, at place: NodePlace) {
-        guard self.options.checks == .everyTurn, let grave = place.forgotten[member.name], grave.generation == member.generation,
+        guard let grave = place.forgotten[member.name], grave.generation == member.generation,
             grave.incarnation >= member.incarnation,
             let slot = self.placeByName[member.name]
         else { return }
@@ -220,7 +220,7 @@ extension Simulation {
     /// Who stood still for long enough, with well nodes around it, is suspected by somebody, whatever still accepts its connections.
     func checkNoticed(_ place: NodePlace, frozenFor time: UInt64) {
         let since = self.now > Self.noticeTime ? self.now - Self.noticeTime : 0
-        guard self.options.checks == .everyTurn, time >= Self.noticeTime, self.deaths.epochs.last.map({ $0.from < since }) ?? true else {
+        guard time >= Self.noticeTime, self.deaths.epochs.last.map({ $0.from < since }) ?? true else {
             return
         }
         let around = self.running.filter {

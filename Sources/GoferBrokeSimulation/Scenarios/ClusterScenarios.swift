@@ -88,7 +88,7 @@ extension Scenario {
 
     private static func split(_ run: ScenarioRun, _ left: Int, _ right: Int) {
         let label = "\(left)_\(right)"
-        let simulation = run.makeSimulation()
+        let simulation = run.makeSimulation { $0.checks = CheckLevel(nodeCount: left + right) }
         guard run.build(simulation, label, nodes: left + right) else { return }
         simulation.run(for: .seconds(35))
         let order = simulation.roll { [places = simulation.places] in $0.sample(places.count, of: places) }
@@ -149,6 +149,7 @@ extension Scenario {
             // A node that restarted hears of the dead for the first time, and as dead, as long as others remember them.
             let isOver = simulation.now > end + 86_400_000_000 + 120_000_000
             if news == .joined, member.status < .dead || isOver { ghosts += 1 }
+            if news == .status, member.status < .dead, simulation.now > end + 60_000_000 { ghosts += 1 }
             if news == .forgotten, simulation.now + 60_000_000 < end + 86_400_000_000 { early += 1 }
             if news == .forgotten, isOver { late += 1 }
         }

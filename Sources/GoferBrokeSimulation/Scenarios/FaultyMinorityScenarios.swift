@@ -124,7 +124,9 @@ extension Scenario {
             }
             guard run.build(simulation, "accusers_\(name)") else { return }
             simulation.deaths.faulty = Set((0..<count).compactMap { simulation.placeByName["n\(7 + $0 * (run.nodeCount / count))"] })
-            simulation.run(for: run.options.duration ?? .seconds(40))
+            simulation.run(for: SickDetector.timeWell + (run.options.duration ?? .seconds(25)))
+            let refuters = simulation.running.count { ($0.engine?.member($0.name)?.incarnation ?? 0) > 0 }
+            run.report("nodes_that_refuted_\(name)", Double(refuters), atLeast: Double(run.nodeCount - count))
             run.report("deaths_\(name)", Double(simulation.deaths.countOfRunning))
             // The sick never fall silent, so agreement on who is suspect never comes; deaths are what counts.
             run.finish(simulation)
@@ -158,6 +160,9 @@ struct SickDetector: FailureDetector {
     private var detector: PhiAccrualDetector
     private var ticks = 0
     private static let victims = 8
+    /// For the cluster to form, and for its nodes to have run for so long that the death of one counts as false.
+    static let timeWell = Duration.seconds(15)
+    private static let ticksPerRound = 150
 
     init(_ detector: PhiAccrualDetector) {
         self.detector = detector
@@ -173,8 +178,8 @@ struct SickDetector: FailureDetector {
         }
         guard case .tick = input else { return actions }
         self.ticks += 1
-        guard self.ticks % 10 == 1 else { return actions }
-        let isForAll = self.ticks % 150 == 1
+        guard self.ticks > Self.ticksPerRound, self.ticks % 10 == 1 else { return actions }
+        let isForAll = self.ticks % Self.ticksPerRound == 1
         let known =
             isForAll
             ? self.detector.members(at: now)

@@ -204,11 +204,11 @@ private struct PaperLoad {
         run.report("oldest_key_s", curve: ages)
         run.report("rate_per_limit", full / Double(self.limit), atLeast: self.isOwnSize ? 1.28 : 0)
         run.report("rate_per_limit_halved", half / Double(self.limit / 2))
-        // After the fall below it, five seconds each, since updates come in whole numbers.
+        // After the fall below it, five seconds each, since updates come in whole numbers. The end of the first five counts.
         let means = (0..<175).map { Sample.mean(Array(rates[$0..<($0 + 5)])) ?? 0 }
         let lowest = (90..<130).min { means[$0] < means[$1] } ?? 90
         let settled = (lowest..<175).first { abs(means[$0] - half) <= half / 10 }
-        run.report("settled_s_after_halving", settled.map { Double($0 - 90) })
+        run.report("settled_s_after_halving", settled.map { Double($0 + 5 - 90) })
         run.report("tau_spread", Sample.mean(Array(spreads[60..<90])))
         run.report("oldest_key_s_steady", ages[60..<90].max())
     }

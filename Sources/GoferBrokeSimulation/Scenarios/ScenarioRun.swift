@@ -113,8 +113,7 @@ final class ScenarioRun {
         _ change: (inout SimulationOptions) -> Void = { _ in }
     ) -> Simulation {
         var options = SimulationOptions(seed: seed ?? self.options.seed)
-        // What every node holds is compared with the truth after each turn, where the cluster is not too large for that.
-        options.checks = self.nodeCount <= 100 ? .everyTurn : .onRequest
+        options.checks = CheckLevel(nodeCount: self.nodeCount)
         options.hasConfiguration = false
         change(&options)
         let simulation = Simulation(options)
@@ -148,11 +147,12 @@ final class ScenarioRun {
         self.finish(simulation)
     }
 
-    /// Takes over what a simulation found.
+    /// Takes over what a simulation found, after links have become few, which they must within their grace.
     func finish(_ simulation: Simulation) {
         if self.timeAfterwards > .zero {
             simulation.run(for: self.timeAfterwards)
         }
+        simulation.checkLinks()
         self.violations += simulation.violations
         self.falseDeaths += simulation.deaths.falseDeaths.count
         self.virtualSeconds += simulation.seconds

@@ -71,6 +71,7 @@ extension FaultScenario {
                 if self.seed % 4 == 1 {
                     simulation.checkDeath()
                 }
+                simulation.checkLinks()
                 if isWatched {
                     simulation.run(for: Self.watch)
                     simulation.checkRest()
@@ -250,11 +251,11 @@ extension Simulation {
     }
 
     /// Whether a node has another's present address, as a seed or from its record. A record of a life before is no help where it has
-    /// moved since.
+    /// moved since, nor is the mere name of its present life.
     private func canDial(_ place: NodePlace, _ other: NodePlace) -> Bool {
         guard !other.isBehindNAT else { return false }
         let known = place.engine?.member(other.name)
-        return other.moves == 0 ? known != nil || place.seeds.contains(other.slot) : known?.generation == other.generation
+        return other.moves == 0 ? known != nil || place.seeds.contains(other.slot) : known?.address == other.endpoint
     }
 
     /// Whether each node has of its own what it was told to set. What others have of it is compared with what it has.

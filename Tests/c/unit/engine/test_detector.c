@@ -485,6 +485,23 @@ GB_TEST(detector, who_is_accused_and_lives_refutes_it)
     world_close(w);
 }
 
+GB_TEST(detector, a_flood_of_accusations_is_refuted_four_times_a_heartbeat_interval)
+{
+    world *w = open_watched(t, 5, 1, 0);
+    for (uint32_t i = 0; i < 100; i++) {
+        watcher_act(&w->nodes[1], GB_ACT_ACCUSE, "node-2", GB_ACCUSE_SILENT);
+        world_flush(w, 1);
+        world_run(w, 10 * WORLD_MS);
+    }
+    world_run(w, 5 * WORLD_MS);
+    gb_member member;
+    expect_true(gb_engine_member(w->nodes[3].engine, gb_slice_from_str("node-2"), &member));
+    expect_uint(member.incarnation, 1 + 2 * 4);
+    expect_uint(member.accusers, 0);
+    world_check(w);
+    world_close(w);
+}
+
 /* Found by the simulator, seed 840 of the swarm: the last word of who refuted and left. */
 GB_TEST(detector, who_left_with_a_later_incarnation_is_accused_by_nobody)
 {

@@ -221,6 +221,32 @@ GB_TEST(flow, of_a_key_that_waits_the_newest_value_is_told_and_in_its_turn)
     world_close(w);
 }
 
+GB_TEST(flow, what_waits_when_offers_have_ended_goes_as_fast_as_links_take_it)
+{
+    world_options options = {.node_count = 2};
+    world *w = world_open(t, &options);
+    world_start(w, 0, 0);
+    world_start(w, 1, 0);
+    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    pace(w, 0, 1);
+    (void)offer(w, 0, 1000, 1000, 10 * WORLD_MS);
+    expect_true(world_run_until(w, nothing_waits, NULL, 2 * WORLD_S));
+    world_close(w);
+}
+
+GB_TEST(flow, a_trickle_of_changes_does_not_hold_back_what_a_burst_has_left)
+{
+    world *w = start_slow(t, 2);
+    pace(w, 0, 20);
+    (void)offer(w, 0, 500, 500, 10 * WORLD_MS);
+    for (uint32_t i = 0; i < 8; i++) {
+        (void)offer(w, 0, 1, 1, 10 * WORLD_MS);
+        world_run(w, 490 * WORLD_MS);
+    }
+    expect_true(nothing_waits(w, NULL));
+    world_close(w);
+}
+
 GB_TEST(flow, deletes_wait_and_their_reader_sees_them_at_once)
 {
     world_options options = {.node_count = 2};

@@ -140,3 +140,19 @@ GB_TEST(footprint, news_told_by_i_have_is_asked_for_also_after_an_agreement)
     expect_true(world_has(w, 2, 0, "k", "2"));
     world_close(w);
 }
+
+GB_TEST(footprint, a_cluster_that_has_grown_keeps_no_links_to_former_neighbours)
+{
+    world_options options = {.node_count = 64};
+    world *w = world_open(t, &options);
+    for (uint32_t i = 0; i < options.node_count; i++) {
+        world_start(w, i, 0);
+        world_run(w, 20 * WORLD_MS);
+    }
+    world_run(w, 4 * WORLD_S);
+    expect_true(world_is_converged(w, NULL));
+    for (uint32_t i = 0; i < options.node_count; i++) {
+        expect_true(world_links(w, i) <= 2 * GB_RING_COUNT + 2); /* and visits */
+    }
+    world_close(w);
+}
