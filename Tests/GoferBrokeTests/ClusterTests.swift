@@ -277,13 +277,19 @@ import Testing
         try await withCluster(of: 2) { cluster in
             let (a, b) = (cluster.nodes[0], cluster.nodes[1])
             var slow = b.changes(of: .limit).makeAsyncIterator()
-            let fast = Task {
-                for await change in b.changes(of: .limit) where change.value == 2_000 { return true }
-                return false
-            }
             try await a.set(.limit, to: 0)
             let first = await slow.next()
             #expect(first?.participant == "n1")
+            // Who begins later reads the map, which is ahead of what consumers were told.
+            let (begun, begin) = AsyncStream<Void>.makeStream()
+            let fast = Task {
+                for await change in b.changes(of: .limit) {
+                    begin.finish()
+                    if change.value == 2_000 { return true }
+                }
+                return false
+            }
+            try await within("the fast consumer has begun") { for await _ in begun {} }
             for value in 1...2_000 {
                 try await a.set(.limit, to: value)
             }
