@@ -24,7 +24,7 @@ struct SimulationOptions: Sendable {
     var hasConfiguration = true
     /// Whether who starts with its data tries the members it knew, as a data directory allows.
     var areAddressesKept = false
-    /// What is compared with the truth, and how often.
+    /// What is compared with the truth.
     var checks = CheckLevel.everybody
     var makeDetector: @Sendable (String, UInt64, DetectorSettings, UInt64) -> any FailureDetector = {
         PhiAccrualDetector(name: $0, generation: $1, settings: $2, seed: $3)

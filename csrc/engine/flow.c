@@ -9,10 +9,11 @@
  * In the paper's mode overload is a message of deltas that has more to say than it may, several
  * times in a row: tau is multiplied by alpha; room in as many adds beta. In the default mode there
  * is no such limit; overload is a link whose queue is full for a whole interval and whose peer
- * falls behind in our own changes meanwhile. tau then becomes alpha times what was admitted, grows
- * by a part of itself in each calm interval, and pacing ends when tau is at its ceiling, or when
- * half of it is not needed for a while. A peer that catches up (a joiner, or after an overload)
- * paces nobody, nor does a frozen one: that is the detector's business.
+ * falls behind in our own changes meanwhile. tau then becomes alpha times the rate in use, grows
+ * by a part of itself in each calm interval (it doubles for what a burst has left), and pacing ends
+ * when tau is at its ceiling, or when half of it is not needed for a while. A peer that catches up
+ * (a joiner, or after an overload) paces nobody, nor does a frozen one: that is the detector's
+ * business.
  *
  * Nodes that are not paced take no part in moves: their ceiling is nobody's capacity. */
 #include "engine/internal.h"

@@ -108,11 +108,6 @@ void gb_record_release(const gb_allocator *allocator, gb_record *record)
     if (record == NULL) {
         return;
     }
-    /* Nobody can take a reference from the last one, and a plain load stalls no pipeline. */
-    if (atomic_load_explicit(&record->refs, memory_order_acquire) == 1) {
-        gb_free(allocator, record);
-        return;
-    }
     /* Release: what this thread read of it came before; acquire: before the memory is reused. */
     uint32_t before = atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel);
     GB_ASSERT(before > 0);

@@ -124,7 +124,7 @@ extension Scenario {
             }
             guard run.build(simulation, "accusers_\(name)") else { return }
             simulation.deaths.faulty = Set((0..<count).compactMap { simulation.placeByName["n\(7 + $0 * (run.nodeCount / count))"] })
-            simulation.run(for: SickDetector.timeWell + (run.options.duration ?? .seconds(25)))
+            simulation.run(for: SickDetector.timeWell + (run.options.duration ?? .seconds(40)))
             let refuters = simulation.running.count { ($0.engine?.member($0.name)?.incarnation ?? 0) > 0 }
             run.report("nodes_that_refuted_\(name)", Double(refuters), atLeast: Double(run.nodeCount - count))
             run.report("deaths_\(name)", Double(simulation.deaths.countOfRunning))

@@ -71,7 +71,6 @@ extension FaultScenario {
                 if self.seed % 4 == 1 {
                     simulation.checkDeath()
                 }
-                simulation.checkLinks()
                 if isWatched {
                     simulation.run(for: Self.watch)
                     simulation.checkRest()
@@ -81,6 +80,7 @@ extension FaultScenario {
                         simulation.violate(violation)
                     }
                 }
+                simulation.checkLinks()
             } else if let violation = simulation.disagreement(), simulation.violations.isEmpty {
                 simulation.violate(violation)
             }

@@ -22,6 +22,16 @@ static world *start_slow(gb_test *t, uint32_t count)
     return w;
 }
 
+static world *start_pair(gb_test *t)
+{
+    world_options options = {.node_count = 2};
+    world *w = world_open(t, &options);
+    world_start(w, 0, 0);
+    world_start(w, 1, 0);
+    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    return w;
+}
+
 static gb_engine_stats stats_of(world *w, uint32_t index)
 {
     gb_engine_stats stats;
@@ -148,11 +158,7 @@ GB_TEST(flow, a_slow_link_paces_its_writer_and_lets_go_afterwards)
 /* A loop that has much to do comes to each of its nodes seldom. */
 GB_TEST(flow, what_waits_gets_its_rate_however_seldom_it_is_looked_at)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     w->nodes[0].engine->flow.tau = 1000 * FLOW_ONE;
     world_flush(w, 0);
     for (uint32_t i = 0; i < 1000; i++) {
@@ -196,11 +202,7 @@ static void pace(world *w, uint32_t index, uint64_t per_second)
 
 GB_TEST(flow, of_a_key_that_waits_the_newest_value_is_told_and_in_its_turn)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     pace(w, 0, 10);
     gb_participant *self = world_participant(w, 0, 0);
     for (uint64_t i = 1; i <= 50; i++) {
@@ -223,11 +225,7 @@ GB_TEST(flow, of_a_key_that_waits_the_newest_value_is_told_and_in_its_turn)
 
 GB_TEST(flow, what_waits_when_offers_have_ended_goes_as_fast_as_links_take_it)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     pace(w, 0, 1);
     (void)offer(w, 0, 1000, 1000, 10 * WORLD_MS);
     expect_true(world_run_until(w, nothing_waits, NULL, 2 * WORLD_S));
@@ -272,11 +270,7 @@ GB_TEST(flow, deletes_wait_and_their_reader_sees_them_at_once)
 
 GB_TEST(flow, membership_and_configuration_never_wait)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     pace(w, 0, 0);
     w->nodes[0].engine->settings.flow_increase_ppm = 1;
     expect_ok(set_value(w, 0, "a", 1));
@@ -333,11 +327,7 @@ GB_TEST(flow, a_joiner_that_pulls_much_paces_nobody)
 /* Facts travel by exchanges alone: that a peer lacks them says nothing about the link. */
 GB_TEST(flow, facts_that_the_peer_lacks_pace_nobody)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     gb_engine *e = w->nodes[0].engine;
     gb_link *link = link_of(e->links.head.next);
     gb_slice word = gb_slice_from_str("fact");
@@ -356,11 +346,7 @@ GB_TEST(flow, facts_that_the_peer_lacks_pace_nobody)
 
 GB_TEST(flow, a_leave_tells_what_still_waits)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     pace(w, 0, 1);
     for (uint32_t i = 0; i < 100; i++) {
         char key[16];
@@ -421,11 +407,7 @@ GB_TEST(flow, a_node_alone_is_not_paced)
 
 GB_TEST(flow, switched_off_while_changes_wait_it_lets_them_go)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     pace(w, 0, 1);
     (void)offer(w, 0, 10, 500, WORLD_S);
     expect_true(stats_of(w, 0).pending_count > 400);
@@ -492,11 +474,7 @@ GB_TEST(flow, two_paced_nodes_come_to_the_same_tau)
 
 GB_TEST(flow, an_answer_that_comes_late_or_twice_moves_nothing)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     gb_engine *e = w->nodes[0].engine;
     pace(w, 0, 100);
     gb_link *link = link_of(e->links.head.next);
@@ -526,11 +504,7 @@ GB_TEST(flow, an_answer_that_comes_late_or_twice_moves_nothing)
 
 GB_TEST(flow, a_link_that_goes_takes_its_request_with_it)
 {
-    world_options options = {.node_count = 2};
-    world *w = world_open(t, &options);
-    world_start(w, 0, 0);
-    world_start(w, 1, 0);
-    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+    world *w = start_pair(t);
     gb_engine *e = w->nodes[0].engine;
     pace(w, 0, 100);
     gb_load load;
