@@ -282,7 +282,11 @@ final class Simulation {
         case .connected(let connection, let use):
             guard self.isUsed(connection, use), self.connections[Int(connection)].ends[0].isOpen else { return }
             engine.connected(self.connections[Int(connection)].ends[0].link, now: local)
-        case .bytes(let link, let payload, let connection, let use, let side):
+        case .bytes(var link, let payload, let connection, let use, let side):
+            if link == 0, self.isUsed(connection, use) {
+                // They came before the process had accepted the connection, and its host has kept them.
+                link = self.connections[Int(connection)].ends[1 - Int(side)].link
+            }
             if place.links[link] != nil {
                 self.onRead?(StreamName(connection: connection, use: use, side: side), self.payloads.bytes(payload))
                 engine.received(self.payloads.bytes(payload), on: link, now: local)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import GoferBrokeConfiguration
 import GoferBrokeMembership
 import Testing
 
@@ -42,6 +43,15 @@ import Testing
     private static func bendDeeds(_ simulation: Simulation, _ change: (inout [Deed]) -> Void) {
         let life = simulation.history.lives[0].count - 1
         change(&simulation.history.lives[0][life].lanes[Self.userLane].deeds)
+    }
+
+    @Test func aChangeOfTheConfigurationThatWasOvertakenMustNotWin() throws {
+        let simulation = try Self.pair()
+        let key = "Cluster.PhiThreshold"
+        simulation.places[1].stamps[key] = ConfigurationStamp(number: 100, writer: "n1")
+        try simulation.changeConfiguration(key, to: "11", through: simulation.places[0])
+        simulation.run(for: .seconds(1))
+        #expect(simulation.violations.map(\.kind) == [.stamp])
     }
 
     @Test func nothingIsReportedWhereNothingIsBent() throws {

@@ -154,6 +154,13 @@ import Testing
         #expect(world.simulation.violations.isEmpty)
     }
 
+    @Test func whatComesBeforeAConnectionIsAcceptedIsKept() throws {
+        let world = try World(seed: 26, nodes: 1)
+        world.simulation.freeze(world[0], for: .milliseconds(100))
+        world.simulation.start(world.simulation.addPlace("n1"), .init(seeds: [0]))
+        #expect(world.simulation.run(within: .milliseconds(200), step: .milliseconds(1)) { world.simulation.isConverged(2) })
+    }
+
     @Test func aSlowProcessTakesItsTime() throws {
         let world = try World(seed: 27, nodes: 2)
         world.simulation.setTurnCost(.milliseconds(300), of: world[1])

@@ -141,7 +141,9 @@ static gb_time_us verdict_due(const gb_engine *e, const gb_peer *peer)
         return silent_at > at ? silent_at : at;
     }
     if (peer->dialling != NULL && peer->dialling->state == LINK_HELLO_SENT) {
-        return peer->dialling->opened_at + ENGINE_VERDICT_AGE; /* its host answers, it does not */
+        /* Its host answers, it does not. That dial may be older than the verdict. */
+        gb_time_us silent_at = peer->dialling->opened_at + ENGINE_VERDICT_AGE;
+        return silent_at > at ? silent_at : at;
     }
     bool is_looked_for = peer->dialling != NULL || verdict->dial_count < ENGINE_VERDICT_DIALS;
     return is_looked_for ? e->now + ENGINE_VERDICT_AGE : at;

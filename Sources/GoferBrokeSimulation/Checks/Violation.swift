@@ -9,6 +9,8 @@ public struct Violation: Sendable, Hashable, CustomStringConvertible {
         case scuttlebutt
         /// What a node knows of somebody has shrunk (S2).
         case monotony
+        /// A key of the cluster configuration went back to a change that had been overtaken.
+        case stamp
         /// A version or life that its owner never had: somebody else wrote it (S3).
         case forgery
         /// A deleted key is back (S4).

@@ -44,6 +44,8 @@ final class NodePlace {
     var engine: EngineHandle?
     var detector: any FailureDetector
     var configuration: ClusterState
+    /// Of the change that last gave each key of it another value.
+    var stamps: [String: ConfigurationStamp] = [:]
     var life: UInt32 = 0
     /// The last one on a host that lost its power and was left for another.
     var lastDarkLife: UInt32 = 0

@@ -201,6 +201,7 @@ extension Simulation {
             try? engine.delete(lane: .config, group: ClusterState.group, key: DeltaLabel(key), now: local)
         }
         if !outcome.events.changedKeys.isEmpty {
+            self.checkStamps(outcome.events, at: place)
             let configuration = place.configuration.configuration
             engine.configure(EngineSettings(configuration, leaveTimeout: Self.leaveTimeout), now: local)
             self.judge(.settingsChanged(DetectorSettings(configuration)), time: local, at: place, engine)

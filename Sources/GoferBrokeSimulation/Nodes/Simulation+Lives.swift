@@ -106,6 +106,7 @@ extension Simulation {
         let detectorSeed = self.roll { $0.next() }
         place.detector = self.options.makeDetector(place.name, generation, DetectorSettings(self.options.cluster), detectorSeed)
         place.configuration = self.freshConfiguration(place.name, own: deltas.filter { $0.lane == .config })
+        place.stamps = [:]
         self.open(place, start, deltas: deltas)
     }
 

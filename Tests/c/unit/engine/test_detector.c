@@ -376,6 +376,29 @@ GB_TEST(detector, who_is_cut_off_visits_whoever_answers_its_probe)
     world_close(w);
 }
 
+/* Found by the simulator, seed 20270103009623 of the swarm. */
+GB_TEST(detector, a_dial_from_before_a_verdict_does_not_shorten_the_time_to_refute)
+{
+    world_options options = {.node_count = 3, .has_detector = true};
+    world *w = world_open(t, &options);
+    w->nodes[2].is_blind = true;
+    for (uint32_t i = 0; i < 3; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 5 * WORLD_S);
+    w->nodes[1].is_frozen = true;
+    expect_true(world_cut_link(w, 2, 1));
+    world_run(w, 4 * WORLD_S);
+    watcher_act(&w->nodes[0], GB_ACT_ACCUSE, w->nodes[1].name, GB_ACCUSE_SILENT);
+    watcher_act(&w->nodes[0], GB_ACT_DEAD, w->nodes[1].name, 0);
+    world_flush(w, 0);
+    world_run(w, 500 * WORLD_MS);
+    expect_uint(status_of(w, 2, 1), GB_STATUS_SUSPECT);
+    world_run(w, 5 * WORLD_S);
+    expect_uint(status_of(w, 2, 1), GB_STATUS_DEAD);
+    world_close(w);
+}
+
 GB_TEST(detector, a_node_without_detector_takes_the_verdict_of_those_who_have_one)
 {
     world *w = open_watched(t, 6, 2, 0);
