@@ -68,7 +68,7 @@ public struct ClusterConfiguration: KeyedConfiguration {
     /// Changes per second by which the admitted rate grows, with ``GossipMode/paper``.
     public var flowStep = 0.2
     /// So many messages in a row that had more to tell than `deltaLimit` are an overload, with ``GossipMode/paper``.
-    public var flowOverCount = 5
+    public var flowOverCount = 4
     /// After so many in a row that had less to tell the admitted rate grows, with ``GossipMode/paper``.
     public var flowUnderCount = 10
     /// How often heartbeats cross a link.

@@ -45,7 +45,7 @@ void flow_fill_settings(gb_engine_settings *s)
     /* The printed curves grow by 0.042 updates a second each second, which is beta every ten
      * messages at two a second; to come down sooner than to go up leaves less of a backlog after a
      * halving. */
-    s->flow_over_count = (uint32_t)bounded(s->flow_over_count, 5, UINT32_MAX);
+    s->flow_over_count = (uint32_t)bounded(s->flow_over_count, 4, UINT32_MAX);
     s->flow_under_count = (uint32_t)bounded(s->flow_under_count, 10, UINT32_MAX);
 }
 

@@ -62,7 +62,7 @@ typedef struct gb_engine_settings {
                                    second; default 200,000 (the paper's beta is 0.2), at most
                                    GB_RATE_MAX */
     uint32_t flow_over_count;   /* paper's mode: so many messages in a row over the limit decrease
-                                   tau; default 5 */
+                                   tau; default 4 */
     uint32_t flow_under_count;  /* so many under the limit let it grow; default 10 */
 } gb_engine_settings;
 
