@@ -316,6 +316,7 @@ static void loop_free(gb_loop *loop)
     while (loop->shells != NULL) {
         gb_node *shell = loop->shells;
         loop->shells = shell->next_shell;
+        gb_event_pool_clear(&shell->event_pool, loop->allocator);
         gb_free(loop->allocator, shell);
     }
     gb_heap_deinit(&loop->timers);

@@ -74,6 +74,7 @@ struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
     const gb_allocator *allocator;
+    gb_event_pool event_pool;
     gb_node *next_shell;
     gb_node *next_free;
     gb_node *posted_next;

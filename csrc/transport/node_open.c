@@ -117,8 +117,8 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     if (options->poller != NULL && gb_poll_entry_open(options->poller, node, &entry) != GB_OK) {
         return GB_ENOMEM;
     }
-    gb_err err = gb_event_queue_init(&node->events, node->allocator, event_count_max,
-                                     GB_EVENTS_SIZE_MAX, entry);
+    gb_err err = gb_event_queue_init(&node->events, node->allocator, &node->event_pool,
+                                     event_count_max, GB_EVENTS_SIZE_MAX, entry);
     if (err != GB_OK) {
         return err;
     }

@@ -275,5 +275,5 @@ gb_err gb_node_event_next(gb_node *node, const gb_event **out)
 
 void gb_event_release(gb_node *node, const gb_event *event)
 {
-    gb_queued_event_release(node->allocator, event);
+    gb_event_pool_put(&node->event_pool, node->allocator, event);
 }

@@ -18,7 +18,8 @@
 struct gb_queued_event {
     gb_event event; /* what the host holds */
     gb_queued_event *next;
-    size_t size; /* counted against size_max */
+    size_t size;     /* counted against size_max */
+    size_t capacity; /* of the allocation */
     uint8_t bytes[];
 };
 
@@ -77,11 +78,13 @@ static void queue_clear_signal(gb_event_queue *queue)
 
 /* ---- Life ----------------------------------------------------------------------------------- */
 
-gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator, uint32_t count_max,
-                           size_t size_max, gb_poll_entry *entry)
+gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator,
+                           gb_event_pool *pool, uint32_t count_max, size_t size_max,
+                           gb_poll_entry *entry)
 {
     memset(queue, 0, sizeof *queue);
     queue->allocator = allocator;
+    queue->pool = pool;
     queue->count_max = count_max;
     queue->size_max = size_max;
     atomic_init(&queue->published, NULL);
@@ -129,6 +132,61 @@ void gb_queued_event_release(const gb_allocator *allocator, const gb_event *even
     gb_free(allocator, (void *)(uintptr_t)event); /* ours; `const` was for the host */
 }
 
+/* ---- The pool ------------------------------------------------------------------------------- */
+
+#define KEPT_SIZE_MAX 512
+
+/* Changes of keys come by the thousand: a few kept ones would only add contention. */
+static bool suits_pool(const gb_event *event, size_t size)
+{
+    return event->record == NULL && event->before == NULL && size <= KEPT_SIZE_MAX;
+}
+
+void gb_event_pool_put(gb_event_pool *pool, const gb_allocator *allocator, const gb_event *event)
+{
+    gb_queued_event *queued = (gb_queued_event *)(uintptr_t)event;
+    bool suits = event != NULL && suits_pool(event, queued->capacity);
+    for (size_t i = 0; suits && i < GB_EVENT_POOL_SIZE; i++) {
+        gb_queued_event *there = atomic_load(&pool->kept[i]);
+        if (there == NULL && atomic_compare_exchange_strong(&pool->kept[i], &there, queued)) {
+            return;
+        }
+    }
+    gb_queued_event_release(allocator, event);
+}
+
+static gb_queued_event *pool_take(gb_event_pool *pool)
+{
+    for (size_t i = 0; pool != NULL && i < GB_EVENT_POOL_SIZE; i++) {
+        if (atomic_load(&pool->kept[i]) != NULL) {
+            return atomic_exchange(&pool->kept[i], NULL);
+        }
+    }
+    return NULL;
+}
+
+void gb_event_pool_clear(gb_event_pool *pool, const gb_allocator *allocator)
+{
+    for (size_t i = 0; i < GB_EVENT_POOL_SIZE; i++) {
+        gb_free(allocator, atomic_exchange(&pool->kept[i], NULL));
+    }
+}
+
+/* At least `size` bytes for a copy of `event`; NULL: no memory. */
+static gb_queued_event *event_memory(gb_event_queue *queue, const gb_event *event, size_t size)
+{
+    gb_queued_event *queued = suits_pool(event, size) ? pool_take(queue->pool) : NULL;
+    if (queued != NULL && queued->capacity >= size) {
+        return queued;
+    }
+    gb_free(queue->allocator, queued);
+    queued = gb_alloc(queue->allocator, size);
+    if (queued != NULL) {
+        queued->capacity = size;
+    }
+    return queued;
+}
+
 /* ---- Producer ------------------------------------------------------------------------------- */
 
 static void copy_slice(gb_slice *slice, uint8_t **at)
@@ -147,11 +205,11 @@ static size_t record_size(const gb_record *record)
                : sizeof *record + record->value_size + record->key_size + record->group_size;
 }
 
-static gb_queued_event *event_copy(const gb_allocator *allocator, const gb_event *event)
+static gb_queued_event *event_copy(gb_event_queue *queue, const gb_event *event)
 {
     size_t size = sizeof(gb_queued_event) + event->name.len + event->accuser.len + event->text.len +
                   event->host.len + event->payload.len;
-    gb_queued_event *queued = gb_alloc(allocator, size);
+    gb_queued_event *queued = event_memory(queue, event, size);
     if (queued == NULL) {
         return NULL;
     }
@@ -217,7 +275,7 @@ static gb_queued_event *queue_take_spare(gb_event_queue *queue, uint64_t time_us
     const gb_event event = {.kind = GB_EVENT_LAGGED, .time_us = time_us};
     gb_queued_event *queued = queue->spare;
     if (queued == NULL) {
-        return event_copy(queue->allocator, &event);
+        return event_copy(queue, &event);
     }
     queued->event = event;
     queue->spare = NULL;
@@ -248,7 +306,7 @@ bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
     bool is_exempt = is_last_word(event->kind) || event->kind == GB_EVENT_CLIENT_CLOSED;
     if (queue->spare == NULL) {
         const gb_event blank = {.kind = GB_EVENT_LAGGED};
-        queue->spare = event_copy(queue->allocator, &blank);
+        queue->spare = event_copy(queue, &blank);
     }
     if (is_of_client(event->kind)) {
         if (!is_exempt && queue_is_over(queue, 2)) {
@@ -262,7 +320,7 @@ bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
         queue->uncounted--; /* queue_lag counts itself */
         queue_lag(queue, event->time_us);
     }
-    gb_queued_event *queued = event_copy(queue->allocator, event);
+    gb_queued_event *queued = event_copy(queue, event);
     if (queued == NULL) {
         queue_lag(queue, event->time_us);
         return !is_of_client(event->kind);

@@ -14,8 +14,23 @@
 
 typedef struct gb_queued_event gb_queued_event;
 
+/* What a quiet node's host takes between two ticks: an event for each link at most. */
+#define GB_EVENT_POOL_SIZE 16
+
+/* Memory of small events that were given back, so that heartbeats need no allocation. Any thread
+ * may use it. It is not part of the queue, because events outlive that. Zeroed, it is empty. */
+typedef struct gb_event_pool {
+    _Atomic(gb_queued_event *) kept[GB_EVENT_POOL_SIZE];
+} gb_event_pool;
+
+/* As gb_queued_event_release, but the memory stays here if it suits and there is room. */
+void gb_event_pool_put(gb_event_pool *pool, const gb_allocator *allocator, const gb_event *event);
+/* Frees what is kept. */
+void gb_event_pool_clear(gb_event_pool *pool, const gb_allocator *allocator);
+
 typedef struct gb_event_queue {
     const gb_allocator *allocator;
+    gb_event_pool *pool;
     uint32_t count_max;
     size_t size_max;
     gb_poll_entry *entry; /* where the host waits for many nodes; NULL: for a descriptor */
@@ -37,11 +52,13 @@ typedef struct gb_event_queue {
     gb_queued_event *taken; /* oldest first */
 } gb_event_queue;
 
-/* Borrows `allocator`, which must be thread-safe. Takes `entry`, which is told of urgent events;
- * where it is NULL, a descriptor is opened that is readable then. Errors: GB_EIO (no descriptor).
+/* Borrows `allocator`, which must be thread-safe, and `pool`, which may be NULL. Takes `entry`,
+ * which is told of urgent events; where it is NULL, a descriptor is opened that is readable then.
+ * Errors: GB_EIO (no descriptor).
  */
-gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator, uint32_t count_max,
-                           size_t size_max, gb_poll_entry *entry);
+gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator,
+                           gb_event_pool *pool, uint32_t count_max, size_t size_max,
+                           gb_poll_entry *entry);
 /* Frees what waits. Events that were taken stay valid. */
 void gb_event_queue_deinit(gb_event_queue *queue);
 

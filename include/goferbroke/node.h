@@ -191,6 +191,7 @@ GB_EXTERN int gb_node_event_fd(gb_node *node);
  * a snapshot: one GB_EVENT_MEMBER a member. One consumer.
  * Errors: GB_EAGAIN (none waits). */
 GB_EXTERN gb_err gb_node_event_next(gb_node *node, const gb_event **out);
+/* Also after the node was closed, but before its loop is. NULL is allowed for `event`. */
 GB_EXTERN void gb_event_release(gb_node *node, const gb_event *event);
 
 /* For hosts of many nodes: one thread waits for the events of all that were opened with it, and

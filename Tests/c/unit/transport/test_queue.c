@@ -38,7 +38,7 @@ static void expect_empty(gb_test *t, gb_event_queue *queue)
 GB_TEST(queue, events_come_in_order_and_the_descriptor_tells)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 10, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 10, 100000, NULL));
     expect_false(is_readable(&queue));
     stage(&queue, GB_EVENT_EXCHANGE, 1);
     stage(&queue, GB_EVENT_EXCHANGE, 2);
@@ -59,7 +59,7 @@ GB_TEST(queue, events_come_in_order_and_the_descriptor_tells)
 GB_TEST(queue, that_somebody_was_heard_wakes_nobody_and_is_there_with_the_next_event)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 10, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 10, 100000, NULL));
     stage(&queue, GB_EVENT_HEARTBEAT, 1);
     gb_event_queue_publish(&queue);
     expect_false(is_readable(&queue));
@@ -75,7 +75,7 @@ GB_TEST(queue, that_somebody_was_heard_wakes_nobody_and_is_there_with_the_next_e
 GB_TEST(queue, slices_and_records_outlive_the_caller_and_the_queue)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 10, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 10, 100000, NULL));
     const gb_delta delta = {.type = GB_VALUE_STRING,
                             .group = gb_slice_from_str("g"),
                             .key = gb_slice_from_str("k"),
@@ -100,7 +100,7 @@ GB_TEST(queue, slices_and_records_outlive_the_caller_and_the_queue)
 GB_TEST(queue, a_slow_host_is_told_once_how_many_it_missed)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 3, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 3, 100000, NULL));
     for (uint64_t i = 1; i <= 10; i++) {
         stage(&queue, GB_EVENT_EXCHANGE, i);
         gb_event_queue_publish(&queue);
@@ -123,7 +123,7 @@ GB_TEST(queue, a_slow_host_is_told_once_how_many_it_missed)
 GB_TEST(queue, a_full_queue_still_takes_last_words_and_clients)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 2, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 2, 100000, NULL));
     for (uint64_t i = 1; i <= 3; i++) {
         stage(&queue, GB_EVENT_EXCHANGE, i);
     }
@@ -146,7 +146,7 @@ GB_TEST(queue, a_full_queue_still_takes_last_words_and_clients)
 GB_TEST(queue, events_that_hold_much_memory_are_bounded_too)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 1000, 4096, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 1000, 4096, NULL));
     static const uint8_t bytes[1500];
     for (int i = 0; i < 5; i++) {
         const gb_event event = {.kind = GB_EVENT_EXCHANGE,
@@ -161,10 +161,40 @@ GB_TEST(queue, events_that_hold_much_memory_are_bounded_too)
     gb_event_queue_deinit(&queue);
 }
 
+static void pass_heartbeats(gb_test *t, gb_event_queue *queue, uint64_t count)
+{
+    for (uint64_t i = 0; i < count; i++) {
+        stage(queue, GB_EVENT_HEARTBEAT, i);
+    }
+    gb_event_queue_publish(queue);
+    for (uint64_t i = 0; i < count; i++) {
+        const gb_event *event;
+        expect_ok(gb_event_queue_next(queue, &event));
+        expect_uint(event->count, i);
+        gb_event_pool_put(queue->pool, t->allocator, event);
+    }
+}
+
+GB_TEST(queue, heartbeats_need_no_new_memory_and_a_burst_leaves_little_behind)
+{
+    gb_event_pool pool = {0};
+    gb_event_queue queue;
+    expect_ok(gb_event_queue_init(&queue, t->allocator, &pool, 1000, SIZE_MAX / 2, NULL));
+    pass_heartbeats(t, &queue, 500);
+    expect_true(t->counted.blocks < 20);
+    uint64_t allocations = t->counted.count;
+    for (int round = 0; round < 100; round++) {
+        pass_heartbeats(t, &queue, 15);
+    }
+    expect_uint(t->counted.count, allocations);
+    gb_event_queue_deinit(&queue);
+    gb_event_pool_clear(&pool, t->allocator);
+}
+
 GB_TEST(queue, events_without_memory_count_as_lag)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 10, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 10, 100000, NULL));
     stage(&queue, GB_EVENT_EXCHANGE, 1);
     gb_failing_allocator_exhaust(&t->counted, 0);
     stage(&queue, GB_EVENT_EXCHANGE, 2);
@@ -180,7 +210,7 @@ GB_TEST(queue, events_without_memory_count_as_lag)
 GB_TEST(queue, who_came_to_the_lag_before_the_members_were_up_to_date_is_told_again)
 {
     gb_event_queue queue;
-    expect_ok(gb_event_queue_init(&queue, t->allocator, 1, 100000, NULL));
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 1, 100000, NULL));
     stage(&queue, GB_EVENT_EXCHANGE, 1);
     stage(&queue, GB_EVENT_EXCHANGE, 2);
     gb_event_queue_publish(&queue);
@@ -225,7 +255,7 @@ GB_TEST(queue, two_threads_agree_on_every_event)
 {
     static gb_event_queue queue;
     const gb_allocator *allocator = gb_allocator_default();
-    expect_ok(gb_event_queue_init(&queue, allocator, 64, 1000000, NULL));
+    expect_ok(gb_event_queue_init(&queue, allocator, NULL, 64, 1000000, NULL));
     pthread_t thread;
     expect_int(pthread_create(&thread, NULL, produce, &queue), 0);
     uint64_t seen = 0;
