@@ -146,14 +146,17 @@ bool gb_deltas_try_add(gb_deltas_writer *w, const gb_delta *delta)
     if (w->err != GB_OK) {
         return false;
     }
-    uint8_t *at = w->out->base + w->out->len;
-    size_t size = (size_t)(delta_write(at, delta, delta->version - w->previous) - at);
-    if (w->out->len + size > w->end) {
+    /* Copies: whatever is read after a byte was stored has to be loaded anew. */
+    const gb_delta entry = *delta;
+    gb_out *out = w->out;
+    uint8_t *base = out->base;
+    size_t len = (size_t)(delta_write(base + out->len, &entry, entry.version - w->previous) - base);
+    if (len > w->end) {
         return false;
     }
-    w->out->len += size;
+    out->len = len;
     w->end = w->end_later;
-    w->previous = delta->version;
+    w->previous = entry.version;
     w->count++;
     return true;
 }

@@ -96,7 +96,11 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
 {
     GB_ASSERT(bits <= GB_BUCKET_BITS_MAX);
     memset(out, 0, sizeof *out << bits);
-    for (const gb_participant *p = map->changed_newest; p != NULL; p = p->changed_older) {
-        out[gb_participant_bucket(p, bits)] += p->hash;
+    /* By slot: along the order of change each cache miss would wait for the one before. */
+    for (uint32_t slot = 0; slot < map->slot_end; slot++) {
+        const gb_participant *p = map->slots[slot];
+        if (p != NULL) {
+            out[gb_participant_bucket(p, bits)] += p->hash;
+        }
     }
 }

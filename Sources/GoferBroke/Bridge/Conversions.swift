@@ -5,6 +5,11 @@ internal import CGoferBroke
 internal import GoferBrokeConfiguration
 
 extension gb_slice {
+    /// The same bytes, for as long as they are lent.
+    init(_ buffer: UnsafeBufferPointer<UInt8>) {
+        self.init(base: buffer.baseAddress, len: buffer.count)
+    }
+
     /// A copy of the bytes.
     var bytes: [UInt8] {
         guard let base, len > 0 else { return [] }
@@ -19,20 +24,12 @@ extension gb_slice {
 }
 
 /// Calls `body` with a slice of the bytes, lent for the call.
+@inline(__always)
 func withSlice<Result>(
     _ bytes: [UInt8],
     _ body: (gb_slice) throws(GoferBrokeError) -> Result
 ) throws(GoferBrokeError) -> Result {
-    // The closure that the standard library calls can't throw a typed error through it on every platform, so the outcome is
-    // carried out as a value.
-    let outcome: Swift.Result<Result, GoferBrokeError> = bytes.withUnsafeBufferPointer { buffer in
-        do throws(GoferBrokeError) {
-            return .success(try body(gb_slice(base: buffer.baseAddress, len: buffer.count)))
-        } catch {
-            return .failure(error)
-        }
-    }
-    return try outcome.get()
+    try bytes.withUnsafeBufferPointer { buffer throws(GoferBrokeError) in try body(gb_slice(buffer)) }
 }
 
 extension String {

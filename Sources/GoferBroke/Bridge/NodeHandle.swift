@@ -400,23 +400,24 @@ final class NodeHandle: @unchecked Sendable {
         return result ?? nil
     }
 
-    /// Type and bytes of a value alone: what typed reads need. Nil as for ``delta(lane:group:key:from:)``.
-    func value(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel, from participant: [UInt8]) -> (type: UInt8, bytes: [UInt8])? {
-        let result = try? self.withNode("read") { node throws(GoferBrokeError) -> (type: UInt8, bytes: [UInt8])? in
-            try withSlice(participant) { name throws(GoferBrokeError) in
-                try withSlice(group.bytes) { group throws(GoferBrokeError) in
-                    try withSlice(key.bytes) { key throws(GoferBrokeError) -> (type: UInt8, bytes: [UInt8])? in
-                        var record: OpaquePointer?
-                        guard gb_node_get(node, name, lane.rawValue, group, key, &record, nil) == GB_OK, let record else { return nil }
-                        defer { gb_node_record_release(node, record) }
-                        var view = gb_delta()
-                        gb_record_view(record, &view)
-                        return (view.type, view.value.bytes)
-                    }
+    /// The bytes of a value alone: what typed reads need. Nil as for ``delta(lane:group:key:from:)``, and for another type.
+    func value(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, from participant: String) -> [UInt8]? {
+        guard self.enter() else { return nil }
+        defer { self.exit() }
+        var participant = participant
+        var record: OpaquePointer?
+        let err = participant.withUTF8 { name in
+            group.bytes.withUnsafeBufferPointer { group in
+                key.bytes.withUnsafeBufferPointer { key in
+                    gb_node_get(self.node, gb_slice(name), lane.rawValue, gb_slice(group), gb_slice(key), &record, nil)
                 }
             }
         }
-        return result ?? nil
+        guard err == GB_OK, let record else { return nil }
+        defer { gb_node_record_release(self.node, record) }
+        var view = gb_delta()
+        gb_record_view(record, &view)
+        return view.type == type.rawValue ? view.value.bytes : nil
     }
 
     /// Whose changes are events from now on. Who reads after this has missed none of them.

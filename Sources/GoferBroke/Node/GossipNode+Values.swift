@@ -90,21 +90,15 @@ extension GossipNode {
 
     /// The own value of a key; nil if there is none, or it was set with another type. Never waits.
     public func value<Value: DeltaValue>(of key: DeltaKey<Value>) -> Value? {
-        self.value(of: key, fromBytes: self.nameBytes)
+        self.value(of: key, from: self.name)
     }
 
     /// A participant's value of a key, the newest that this node knows; nil if there is none, the participant is not known, or
     /// it set the key with another type (``delta(group:key:from:)`` shows it). Never waits.
     public func value<Value: DeltaValue>(of key: DeltaKey<Value>, from participant: String) -> Value? {
-        self.value(of: key, fromBytes: Array(participant.utf8))
-    }
-
-    private func value<Value: DeltaValue>(of key: DeltaKey<Value>, fromBytes participant: [UInt8]) -> Value? {
-        guard
-            let raw = self.handle.value(lane: key.lane, group: key.group, key: key.key, from: participant),
-            raw.type == Value.deltaValueType.rawValue
-        else { return nil }
-        return Value(deltaBytes: raw.bytes)
+        let bytes = self.handle.value(lane: key.lane, group: key.group, key: key.key, type: Value.deltaValueType, from: participant)
+        guard let bytes else { return nil }
+        return Value(deltaBytes: bytes)
     }
 
     /// Every participant's value of a key, self's included, dead and departed ones' too as long as they are remembered. Values

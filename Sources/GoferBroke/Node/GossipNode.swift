@@ -87,7 +87,6 @@ public final class GossipNode: Service {
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
-    let nameBytes: [UInt8]
     /// The cluster configuration that core and detector have: what `clusterState` holds, once it was handed on.
     let inForce: Mutex<SettingsInForce>
     let seedProvider: (any SeedProvider)?
@@ -125,7 +124,6 @@ public final class GossipNode: Service {
         logger[metadataKey: "node"] = "\(handle.name)"
         logger[metadataKey: "cluster"] = "\(handle.cluster)"
         self.logger = logger
-        self.nameBytes = Array(handle.name.utf8)
         self.inForce = Mutex(SettingsInForce(configuration.cluster.configuration))
         self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name)
         self.seedProvider = configuration.seedProvider
