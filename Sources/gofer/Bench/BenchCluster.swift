@@ -47,8 +47,6 @@ struct BenchCluster: Sendable {
 
     /// Starts nodes, and returns when all know all.
     init(of nodes: [GossipNode], progress: ProgressBar) async throws {
-        let patience = Self.patience(for: nodes.count)
-        let end = ContinuousClock.now + patience
         self.nodes = nodes
         // Many at once, since what is new of them goes into one message; not all, since each would dial neighbours that it has only
         // until it hears of the others.
@@ -59,17 +57,24 @@ struct BenchCluster: Sendable {
             for node in next { try await node.waitUntilJoined() }
             started = next.endIndex
         }
+        try await self.waitUntilAll("find all others", progress) { $0.statistics.membersAlive == nodes.count }
+    }
+
+    /// Returns when `isDone` holds for all nodes; fails where they don't reach that `goal` in time.
+    func waitUntilAll(_ goal: String, _ progress: ProgressBar, isDone: (GossipNode) -> Bool) async throws {
+        let count = self.nodes.count
+        let patience = Self.patience(for: count)
+        let end = ContinuousClock.now + patience
+        defer { progress.end() }
         while true {
-            let complete = nodes.count { $0.statistics.membersAlive == nodes.count }
-            progress.show(Double(complete) / Double(nodes.count))
-            if complete == nodes.count { break }
+            let done = self.nodes.count(where: isDone)
+            progress.show(Double(done) / Double(count))
+            if done == count { return }
             guard ContinuousClock.now < end else {
-                let text = "\(nodes.count - complete) of \(nodes.count) nodes did not find all others within \(patience)"
-                throw CommandFailure(.failed, .failed, text)
+                throw CommandFailure(.failed, .failed, "\(count - done) of \(count) nodes did not \(goal) within \(patience)")
             }
             try await Task.sleep(for: .milliseconds(10))
         }
-        progress.end()
     }
 
     /// Stops all of them at once: one after the other, those who remain would look for each that has gone.

@@ -51,11 +51,7 @@ struct BenchIdle: AsyncParsableCommand {
         defer { if interface >= 0 { close(interface) } }
         let progress = ProgressBar(isShown: true)
         let cluster = try await BenchCluster(of: nodes, progress: progress)
-        for number in 0..<self.keys {
-            for node in cluster.nodes {
-                try await node.set(DeltaKey<Int>(group: "bench", key: DeltaLabel("key-\(number)")), to: number)
-            }
-        }
+        try await self.fill(cluster, progress)
         // Where not all are linked, links outside the rings close after 30 s.
         try await Self.wait(.seconds(self.nodes > 16 ? 40 : 5), progress)
         let before = Self.counters(cluster, interface)
@@ -80,6 +76,20 @@ struct BenchIdle: AsyncParsableCommand {
         report.add("links_per_node", Double(links) / Double(self.nodes))
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)
+    }
+
+    /// Gives each node its keys, and returns when all hold the same: with many nodes on one thread that takes minutes.
+    private func fill(_ cluster: BenchCluster, _ progress: ProgressBar) async throws {
+        let key = { (number: Int) in DeltaKey<Int>(group: "bench", key: DeltaLabel("key-\(number)")) }
+        for number in 0..<self.keys {
+            for node in cluster.nodes { try await node.set(key(number), to: number) }
+        }
+        let first = cluster.nodes[0]
+        try await cluster.waitUntilAll("agree with the first", progress) { node in
+            // Hashes are equal before the keys set out, too.
+            let hasArrived = self.keys == 0 || first.value(of: key(self.keys - 1), from: node.name) != nil
+            return hasArrived && node.statistics.mapHash == first.statistics.mapHash
+        }
     }
 
     private static func wait(_ duration: Duration, _ progress: ProgressBar) async throws {
