@@ -53,7 +53,7 @@ extension PhiAccrualDetector {
         // After an alarm there is no last heartbeat: such a silence is not the peer's rhythm.
         if let last = self.details[detail].lastHeartbeat {
             let gap = now.micros(since: last)
-            self.details[detail].tally.record(gap: gap)
+            self.details[detail].tally.record(gap: gap, now: now)
             // Nor is a burst after a stall.
             if gap * 4 >= self.timing.heartbeatInterval {
                 self.details[detail].window?.record(gap)

@@ -29,8 +29,8 @@ extension PhiAccrualDetector {
     public func story(of name: String) -> [StoryEntry] {
         guard let slot = self.slot(of: name), let detail = self.detail(slot) else { return [] }
         var entries = self.details[detail].story.inOrder
-        if let heartbeats = self.details[detail].tally.event {
-            entries.append(StoryEntry(time: self.clock, event: heartbeats))
+        if let heartbeats = self.details[detail].tally.entry {
+            entries.append(heartbeats)
         }
         return entries
     }

@@ -47,6 +47,8 @@ public struct PhiAccrualDetector: FailureDetector {
     var lastTick: DetectorTime?
     /// What was asked for last, in microseconds.
     var tickPeriod: Int64
+    /// Until when the next tick is on time although a sooner one was asked for: the request may have been late itself.
+    var tickExcusedUntil = DetectorTime.zero
     /// When something was last going on that needs all ticks.
     var lastStir = DetectorTime.zero
     var holdUntil = DetectorTime.zero
@@ -193,7 +195,7 @@ public struct PhiAccrualDetector: FailureDetector {
         }
 
         self.startQueuedChecks(now: now)
-        self.adaptTicks(now: now)
+        self.adaptTicks(after: input, now: now)
         var result: [DetectorAction] = []
         swap(&result, &self.actions)
         return result
@@ -203,6 +205,7 @@ public struct PhiAccrualDetector: FailureDetector {
 
     private mutating func tick(now: DetectorTime) {
         self.lastTick = now
+        self.tickExcusedUntil = .zero
         self.weighingsLeft = Self.weighingsPerTick
         self.health.settle(now: now, interval: self.timing.heartbeatInterval)
         self.refreshWatched()
@@ -230,7 +233,7 @@ public struct PhiAccrualDetector: FailureDetector {
             return
         }
         let gap = now.micros(since: last)
-        guard gap > self.tickPeriod + self.timing.latenessAllowed else { return }
+        guard gap > self.tickPeriod + self.timing.latenessAllowed, now > self.tickExcusedUntil else { return }
         let pause = gap - self.tickPeriod
         let lastEnd = self.lastPauseEnd
         self.statistics.ownPauses += 1
@@ -271,7 +274,7 @@ public struct PhiAccrualDetector: FailureDetector {
     ///
     /// Links may be silent for seconds before they say anything: until shortly before, a tick changes nothing. Whoever is to be
     /// watched without a link is looked at with each tick.
-    private mutating func adaptTicks(now: DetectorTime) {
+    private mutating func adaptTicks(after input: DetectorInput, now: DetectorTime) {
         let isBusy =
             !self.checked.isEmpty || !self.held.isEmpty || !self.suspects.isEmpty || !self.reached.isEmpty
             || self.urgentQueue.count + self.bulkQueue.count > 0 || !self.toReconsider.isEmpty || now < self.holdUntil
@@ -287,6 +290,12 @@ public struct PhiAccrualDetector: FailureDetector {
             && (self.tickPeriod == calmPeriod || self.watched.allSatisfy(self.linked.contains))
         let period = isCalm ? calmPeriod : self.timing.tickInterval
         guard period != self.tickPeriod else { return }
+        switch input {
+        case .heartbeat where !isCalm, .activity where !isCalm:
+            // Signs of life wake nobody: they may have waited for the very tick that this is to replace.
+            self.tickExcusedUntil = next.advanced(by: period + self.timing.latenessAllowed)
+        default: break
+        }
         self.tickPeriod = period
         // The next tick is counted from here.
         self.lastTick = now
@@ -360,9 +369,9 @@ public struct PhiAccrualDetector: FailureDetector {
 
     mutating func tell(_ slot: Int32, _ event: StoryEvent, now: DetectorTime) {
         let detail = self.ensureDetail(slot)
-        if let heartbeats = self.details[detail].tally.event {
+        if let heartbeats = self.details[detail].tally.entry {
             self.details[detail].tally = HeartbeatTally()
-            self.details[detail].story.append(StoryEntry(time: now, event: heartbeats), limit: self.settings.storyLength)
+            self.details[detail].story.append(heartbeats, limit: self.settings.storyLength)
         }
         self.details[detail].story.append(StoryEntry(time: now, event: event), limit: self.settings.storyLength)
     }

@@ -322,8 +322,8 @@ extension PlainPhiDetector {
     /// What is remembered of `name`, oldest first; empty where it is unknown.
     public func story(of name: String) -> [StoryEntry] {
         guard let slot = self.slot(of: name) else { return [] }
-        let heartbeats = self.watchIndex(of: slot).flatMap { self.watches[$0].tally.event }
-        return self.peers[Int(slot)].story.inOrder + (heartbeats.map { [StoryEntry(time: self.clock, event: $0)] } ?? [])
+        let heartbeats = self.watchIndex(of: slot).flatMap { self.watches[$0].tally.entry }
+        return self.peers[Int(slot)].story.inOrder + (heartbeats.map { [$0] } ?? [])
     }
 
     /// Nobody: it asks for no probe.

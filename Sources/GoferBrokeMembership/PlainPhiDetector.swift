@@ -242,7 +242,7 @@ public struct PlainPhiDetector: FailureDetector {
         if !self.watches[place].isFirst {
             let gap = now.micros(since: self.watches[place].since)
             self.watches[place].window.record(gap)
-            self.watches[place].tally.record(gap: gap)
+            self.watches[place].tally.record(gap: gap, now: now)
         }
         self.watches[place].isFirst = false
         self.watches[place].since = now
@@ -273,9 +273,9 @@ public struct PlainPhiDetector: FailureDetector {
     }
 
     mutating func tell(_ slot: Int32, _ event: StoryEvent, now: DetectorTime) {
-        if let place = self.watchIndex(of: slot), let heartbeats = self.watches[place].tally.event {
+        if let place = self.watchIndex(of: slot), let heartbeats = self.watches[place].tally.entry {
             self.watches[place].tally = HeartbeatTally()
-            self.peers[Int(slot)].story.append(StoryEntry(time: now, event: heartbeats), limit: self.settings.storyLength)
+            self.peers[Int(slot)].story.append(heartbeats, limit: self.settings.storyLength)
         }
         self.peers[Int(slot)].story.append(StoryEntry(time: now, event: event), limit: self.settings.storyLength)
     }

@@ -26,7 +26,7 @@ public enum StoryEvent: Hashable, Sendable, CustomStringConvertible {
     case linkOpened
     /// A link is gone.
     case linkClosed(LinkCloseCause)
-    /// Heartbeats since the last entry of this kind, and the gaps between them.
+    /// Heartbeats since the last entry of this kind, and the gaps between them. The entry has the time of the last one.
     case heartbeats(count: Int, meanGap: Duration, longestGap: Duration)
     /// Phi exceeded the threshold after this silence.
     case phiCrossed(phi: Double, silence: Duration)
@@ -156,19 +156,22 @@ struct HeartbeatTally: Sendable {
     var count = 0
     var sum: Int64 = 0
     var longest: Int64 = 0
+    var last = DetectorTime.zero
 
-    mutating func record(gap: Int64) {
+    mutating func record(gap: Int64, now: DetectorTime) {
+        self.last = now
         self.count += 1
         self.sum += gap
         self.longest = max(self.longest, gap)
     }
 
-    var event: StoryEvent? {
+    var entry: StoryEntry? {
         guard self.count > 0 else { return nil }
-        return .heartbeats(
+        let event = StoryEvent.heartbeats(
             count: self.count,
             meanGap: .microseconds(self.sum / Int64(self.count)),
             longestGap: .microseconds(self.longest)
         )
+        return StoryEntry(time: self.last, event: event)
     }
 }

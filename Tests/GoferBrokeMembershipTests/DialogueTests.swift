@@ -634,6 +634,31 @@ struct DialogueTests {
         #expect(d.detector.handle(input, now: d.now).contains(.tick(every: .milliseconds(100))))
     }
 
+    @Test(
+        "A heartbeat that waited for the next slow tick is no pause of ours; a tick later than that is",
+        arguments: [(510, 0), (1_500, 1)]
+    )
+    func heartbeatThatWaited(tickAfter: Int, pauses: Int) {
+        var d = Dialogue(others: ["b", "c", "d"])
+        d.pass(.seconds(10), hearing: ["b", "c", "d"])
+        d.say(.memberUpdated(Member(name: "e", generation: 1)))
+        let actions = d.detector.handle(.heartbeat(name: "e", generation: 1, roundTrip: nil), now: d.now)
+        #expect(actions == [.tick(every: .milliseconds(100))])
+        d.now += .milliseconds(tickAfter)
+        d.say(.tick)
+        #expect(d.detector.statistics.ownPauses == pauses)
+    }
+
+    @Test("The story says when a silent member was last heard, whenever it is read", arguments: [1, 5])
+    func storyDatesHeartbeats(silentFor seconds: Int) {
+        var d = Dialogue(others: ["b"])
+        d.pass(.seconds(10), hearing: ["b"])
+        let heardAt = d.now
+        d.pass(.seconds(seconds))
+        let entry = d.detector.story(of: "b").last { if case .heartbeats = $0.event { true } else { false } }
+        #expect(entry?.time == heardAt)
+    }
+
     @Test("A newcomer alone needs no decision, and no more ticks")
     func newcomerBringsNoTicks() {
         var d = Dialogue(others: ["b", "c", "d"])
