@@ -6,7 +6,7 @@ import signal
 
 from cluster import loopback_bytes
 
-SETTLE_SECONDS = 15  # after 5 s nodes still send half as much again as later
+SETTLE_SECONDS = 30  # from then on memberlist and serf exchange their whole state, once in 30 s
 UPDATE_SECONDS_MAX = 10
 DEATH_SECONDS_MAX = 90
 
