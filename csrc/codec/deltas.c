@@ -146,17 +146,14 @@ bool gb_deltas_try_add(gb_deltas_writer *w, const gb_delta *delta)
     if (w->err != GB_OK) {
         return false;
     }
-    /* Copies: whatever is read after a byte was stored has to be loaded anew. */
-    const gb_delta entry = *delta;
-    gb_out *out = w->out;
-    uint8_t *base = out->base;
-    size_t len = (size_t)(delta_write(base + out->len, &entry, entry.version - w->previous) - base);
-    if (len > w->end) {
+    uint8_t *at = w->out->base + w->out->len;
+    size_t size = (size_t)(delta_write(at, delta, delta->version - w->previous) - at);
+    if (w->out->len + size > w->end) {
         return false;
     }
-    out->len = len;
+    w->out->len += size;
     w->end = w->end_later;
-    w->previous = entry.version;
+    w->previous = delta->version;
     w->count++;
     return true;
 }

@@ -182,25 +182,22 @@ void gb_digest_put_load(gb_digest_writer *w, const gb_load *load)
 
 void gb_digest_put_entry(gb_digest_writer *w, const gb_digest_entry *entry)
 {
-    if (GB_UNLIKELY(w->err != GB_OK || !gb_digest_entry_is_valid(entry) ||
-                    w->entry_count == GB_LIST_COUNT_MAX)) {
+    if (!gb_digest_entry_is_valid(entry) || w->entry_count == GB_LIST_COUNT_MAX) {
         digest_writer_fail(w, GB_EINVAL);
         return;
     }
-    gb_err err = gb_out_reserve(w->out, GB_DIGEST_ENTRY_SIZE_MAX);
-    if (err != GB_OK) {
-        digest_writer_fail(w, err);
+    if (w->err == GB_OK) {
+        w->err = gb_out_reserve(w->out, GB_DIGEST_ENTRY_SIZE_MAX);
+    }
+    if (w->err != GB_OK) {
         return;
     }
-    /* Bytes last: whatever is read after one was stored has to be loaded anew. */
-    gb_out *out = w->out;
-    uint8_t *base = out->base;
-    uint8_t *at = base + out->len;
-    uint32_t previous = w->previous_index;
+    uint8_t *base = w->out->base;
+    uint8_t *end = gb_digest_entry_write(base + w->out->len, entry, w->previous_index);
+    w->out->len = (size_t)(end - base);
     w->previous_index = entry->index;
     w->entry_count++;
     w->stage = STAGE_ENTRIES;
-    out->len = (size_t)(gb_digest_entry_write(at, entry, previous) - base);
 }
 
 gb_err gb_digest_end(gb_digest_writer *w)

@@ -144,10 +144,9 @@ static inline bool gb_digest_entry_is_valid(const gb_digest_entry *entry)
 static GB_ALWAYS_INLINE uint8_t *gb_digest_entry_write(uint8_t *at, const gb_digest_entry *entry,
                                                        uint32_t previous)
 {
-    uint8_t lane_mask = entry->lane_mask;
     at += gb_varint_encode(at, gb_zigzag_encode((int64_t)entry->index - (int64_t)previous));
-    *at++ = lane_mask;
-    for (unsigned left = lane_mask; left != 0; left &= left - 1) {
+    *at++ = entry->lane_mask;
+    for (unsigned left = entry->lane_mask; left != 0; left &= left - 1) {
         at += gb_varint_encode(at, entry->version[__builtin_ctz(left)]);
     }
     return at;

@@ -19,7 +19,7 @@ gb_err gb_out_grow(gb_out *out, size_t extra);
  * Errors: GB_ENOMEM: nothing changed. */
 static inline gb_err gb_out_reserve(gb_out *out, size_t extra)
 {
-    return GB_UNLIKELY(extra > out->capacity - out->len) ? gb_out_grow(out, extra) : GB_OK;
+    return extra <= out->capacity - out->len ? GB_OK : gb_out_grow(out, extra);
 }
 
 /* Reserve a header and `payload_size` bytes, and set `writer` to those payload bytes. The writer

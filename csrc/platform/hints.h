@@ -9,12 +9,9 @@
 /* For the inner steps of loops over thousands of entries, where a call costs as much as the step.
  */
 #define GB_ALWAYS_INLINE inline __attribute__((always_inline))
-/* For the same steps: the usual way through them is laid out without jumps. */
-#define GB_UNLIKELY(condition) __builtin_expect((condition), 0)
 #else
 #define GB_PREFETCH(address) ((void)(address))
 #define GB_ALWAYS_INLINE inline
-#define GB_UNLIKELY(condition) (condition)
 #endif
 
 #endif
