@@ -241,6 +241,8 @@ final class Hub: Sendable {
     }
 
     private func tellLater(_ telling: Telling) {
+        // No thread is woken for nobody: who subscribes later begins with what is there.
+        guard self.state.withLock({ !$0.changes.isEmpty }) else { return }
         let isFirst = self.backlog.withLock { backlog in
             if backlog.waiting.count >= Self.backlogMax || backlog.byteCount >= Self.backlogBytesMax {
                 backlog.waiting = [.relist]
