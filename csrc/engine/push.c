@@ -12,6 +12,8 @@
 
 /* In gb_know.told_soon, beside the bits of lanes. */
 #define TOLD_PRUNE GB_LANE_BIT(GB_LANE_COUNT)
+/* So many versions that a peer lacks are weighed with each change. */
+#define WEIGHED_LAG_MAX 256
 
 /* System facts are never pushed: they are not worth a message each. */
 static bool lane_is_pushed(const gb_engine *e, gb_lane lane)
@@ -66,8 +68,13 @@ static bool lacks_much(const gb_link *link, const gb_participant *p, gb_lane lan
                        uint64_t before)
 {
     const gb_know *know = known < before ? know_find(link, p->slot) : NULL;
-    bool is_queued = know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0;
-    return known < before && !is_queued && gb_map_bytes_after(p, lane, known) > GB_CHUNK_SIZE / 2;
+    if (known >= before || (know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0)) {
+        return false;
+    }
+    /* Weighing walks what it lacks: in a burst once for each I-HAVE, not for each change. */
+    bool is_told_soon = know != NULL && (know->told_soon & GB_LANE_BIT(lane)) != 0;
+    return (lane == GB_LANE_USER && is_told_soon && before - known > WEIGHED_LAG_MAX) ||
+           gb_map_bytes_after(p, lane, known) > GB_CHUNK_SIZE / 2;
 }
 
 static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,

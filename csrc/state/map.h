@@ -108,8 +108,8 @@ uint64_t gb_map_floor(const gb_participant *participant, gb_lane lane);
  * false: none. */
 bool gb_map_staged(const gb_participant *participant, gb_lane lane, uint64_t *version,
                    uint64_t *floor);
-/* Bytes of the entries after `from`; walks at most GB_CHUNK_SIZE worth of them: a measure for
- * "small first". */
+/* Bytes of the entries after `from`; counts at most GB_CHUNK_SIZE worth of them: a measure for
+ * "small first". Finding the first may walk half the lane. */
 uint64_t gb_map_bytes_after(const gb_participant *participant, gb_lane lane, uint64_t from);
 
 /* Deltas after `from`, tombstones included; at most `count_max` are counted. Costs what it counts.

@@ -200,6 +200,20 @@ static void sync_keys(bench *b)
     bench_pair_agree(&b->pair);
 }
 
+/* One has many keys that the other lacks and has not asked for. */
+static void prepare_burst(bench *b)
+{
+    gb_engine *engine = b->pair.engines[1];
+    gb_engine_configure(engine, b->pair.now, &(gb_engine_settings){.is_push_disabled = true});
+    set_keys(b, engine, SYNC_KEYS);
+    gb_engine_configure(engine, b->pair.now, &(gb_engine_settings){0});
+}
+
+static void set_burst(bench *b)
+{
+    set_keys(b, b->pair.engines[1], MESSAGE_KEYS);
+}
+
 /* ---- All of them ----------------------------------------------------------------------------- */
 
 typedef struct scenario {
@@ -218,6 +232,7 @@ static const scenario scenarios[] = {
     {"heartbeat_exchange", prepare_heartbeat, exchange_heartbeats},
     {"set_and_push", set_and_push, set_and_push},
     {"sync_10000_keys", prepare_sync, sync_keys},
+    {"burst_beside_slow_peer", prepare_burst, set_burst},
 };
 #define SCENARIO_COUNT (sizeof scenarios / sizeof scenarios[0])
 
