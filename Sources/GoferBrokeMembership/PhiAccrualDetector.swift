@@ -261,10 +261,12 @@ public struct PhiAccrualDetector: FailureDetector {
                 self.details[detail].standing[place].since = min(accusation.since.advanced(by: pause), now)
                 self.details[detail].standing[place].judgesSince = accusation.judgesSince.map { min($0.advanced(by: pause), now) }
             }
-            if let deadline = self.details[detail].check?.deadline {
+            // Asked of the list, since a look at `check` copies the whole detail, and a loop that is late has no time for that.
+            let isChecked = self.checked.contains(Int32(slot))
+            if isChecked, let deadline = self.details[detail].check?.deadline {
                 self.details[detail].check?.deadline = deadline.advanced(by: pause)
             }
-            if self.details[detail].isLinked || self.details[detail].check != nil {
+            if self.details[detail].isLinked || isChecked {
                 self.tell(Int32(slot), .ownPause(.microseconds(pause)), now: now)
             }
         }
