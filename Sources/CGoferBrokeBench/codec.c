@@ -40,10 +40,15 @@ static void encode_digest(void *user)
     gb_digest_writer writer;
     gb_out_clear(&ctx->out);
     gb_digest_begin(&writer, &ctx->out, GB_FRAME_SYN, 1, 1);
-    for (uint32_t i = 0; i < ctx->entry_count; i++) {
-        gb_digest_entry entry = {.index = i, .lane_mask = 1u << GB_LANE_USER};
-        entry.version[GB_LANE_USER] = 100;
-        gb_digest_put_entry(&writer, &entry);
+    /* In batches, as the engine has them. */
+    for (uint32_t i = 0, count = ctx->entry_count; i < count;) {
+        gb_digest_entry batch[GB_DIGEST_BATCH_COUNT];
+        uint32_t filled = 0;
+        for (; filled < GB_DIGEST_BATCH_COUNT && i < count; i++) {
+            batch[filled++] = (gb_digest_entry){
+                .index = i, .lane_mask = 1u << GB_LANE_USER, .version[GB_LANE_USER] = 100};
+        }
+        gb_digest_put_entries(&writer, batch, filled);
     }
     GB_ASSERT(gb_digest_end(&writer) == GB_OK);
 }

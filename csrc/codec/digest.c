@@ -180,23 +180,26 @@ void gb_digest_put_load(gb_digest_writer *w, const gb_load *load)
     w->stage = STAGE_LOAD;
 }
 
-void gb_digest_put_entry(gb_digest_writer *w, const gb_digest_entry *entry)
+void gb_digest_put_entries(gb_digest_writer *w, const gb_digest_entry *entries, uint32_t count)
 {
-    if (!gb_digest_entry_is_valid(entry) || w->entry_count == GB_LIST_COUNT_MAX) {
+    if (count > GB_LIST_COUNT_MAX - w->entry_count) {
+        digest_writer_fail(w, GB_EINVAL);
+    }
+    if (w->err == GB_OK) {
+        w->err = gb_out_reserve(w->out, count * GB_DIGEST_ENTRY_SIZE_MAX);
+    }
+    if (w->err != GB_OK || count == 0) {
+        return;
+    }
+    uint8_t *end =
+        gb_digest_entries_write(w->out->base + w->out->len, entries, count, w->previous_index);
+    if (end == NULL) {
         digest_writer_fail(w, GB_EINVAL);
         return;
     }
-    if (w->err == GB_OK) {
-        w->err = gb_out_reserve(w->out, GB_DIGEST_ENTRY_SIZE_MAX);
-    }
-    if (w->err != GB_OK) {
-        return;
-    }
-    uint8_t *base = w->out->base;
-    uint8_t *end = gb_digest_entry_write(base + w->out->len, entry, w->previous_index);
-    w->out->len = (size_t)(end - base);
-    w->previous_index = entry->index;
-    w->entry_count++;
+    w->out->len = (size_t)(end - w->out->base);
+    w->previous_index = entries[count - 1].index;
+    w->entry_count += count;
     w->stage = STAGE_ENTRIES;
 }
 

@@ -6,6 +6,25 @@
 _Static_assert(5 + (size_t)GB_LIST_COUNT_MAX * GB_DIGEST_ENTRY_SIZE_MAX <= GB_FRAME_PAYLOAD_MAX,
                "a GRAFT of every participant fits a frame");
 
+uint8_t *gb_digest_entries_write(uint8_t *at, const gb_digest_entry *entries, uint32_t count,
+                                 uint32_t previous)
+{
+    for (const gb_digest_entry *entry = entries; count > 0; count--, entry++) {
+        uint32_t index = entry->index;
+        unsigned mask = entry->lane_mask;
+        if (GB_UNLIKELY(index >= GB_PARTICIPANTS_MAX || mask > GB_LANE_MASK_ALL)) {
+            return NULL;
+        }
+        at += gb_varint_encode(at, gb_zigzag_encode((int64_t)index - (int64_t)previous));
+        previous = index;
+        *at++ = (uint8_t)mask;
+        for (; mask != 0; mask &= mask - 1) {
+            at += gb_varint_encode(at, entry->version[__builtin_ctz(mask)]);
+        }
+    }
+    return at;
+}
+
 bool gb_digest_entry_next(gb_list_cursor *cursor, gb_digest_entry *entry)
 {
     if (cursor->left == 0) {
@@ -37,11 +56,6 @@ gb_err gb_graft_encode(gb_out *out, const gb_digest_entry *entries, uint32_t cou
     if (count > GB_LIST_COUNT_MAX) {
         return GB_EINVAL;
     }
-    for (uint32_t i = 0; i < count; i++) {
-        if (!gb_digest_entry_is_valid(&entries[i])) {
-            return GB_EINVAL;
-        }
-    }
     gb_err err = gb_out_reserve(out, GB_FRAME_HEADER_SIZE + GB_VARINT_SIZE_MAX +
                                          (size_t)count * GB_DIGEST_ENTRY_SIZE_MAX);
     if (err != GB_OK) {
@@ -50,8 +64,9 @@ gb_err gb_graft_encode(gb_out *out, const gb_digest_entry *entries, uint32_t cou
     size_t start = out->len;
     uint8_t *at = out->base + start + GB_FRAME_HEADER_SIZE;
     at += gb_varint_encode(at, count);
-    for (uint32_t i = 0; i < count; i++) {
-        at = gb_digest_entry_write(at, &entries[i], i == 0 ? 0 : entries[i - 1].index);
+    at = gb_digest_entries_write(at, entries, count, 0);
+    if (at == NULL) {
+        return GB_EINVAL;
     }
     out->len = (size_t)(at - out->base);
     return gb_out_frame_finish(out, start, GB_FRAME_GRAFT, 0);

@@ -133,24 +133,11 @@ void gb_load_read(gb_reader *reader, gb_load *load);
 /* Index step, lane mask, a version per lane. */
 #define GB_DIGEST_ENTRY_SIZE_MAX (5 + 1 + (size_t)GB_LANE_COUNT * GB_VARINT_SIZE_MAX)
 
-/* Entries of digests and of GRAFT; `previous` is the index of the entry before, 0 for the first. */
-static inline bool gb_digest_entry_is_valid(const gb_digest_entry *entry)
-{
-    return entry->index < GB_PARTICIPANTS_MAX && entry->lane_mask <= GB_LANE_MASK_ALL;
-}
-
-/* Write the entry at `at`, which has room for GB_DIGEST_ENTRY_SIZE_MAX bytes. Returns the place
- * behind it. */
-static GB_ALWAYS_INLINE uint8_t *gb_digest_entry_write(uint8_t *at, const gb_digest_entry *entry,
-                                                       uint32_t previous)
-{
-    at += gb_varint_encode(at, gb_zigzag_encode((int64_t)entry->index - (int64_t)previous));
-    *at++ = entry->lane_mask;
-    for (unsigned left = entry->lane_mask; left != 0; left &= left - 1) {
-        at += gb_varint_encode(at, entry->version[__builtin_ctz(left)]);
-    }
-    return at;
-}
+/* Write entries of a digest or of GRAFT at `at`, which has room for GB_DIGEST_ENTRY_SIZE_MAX bytes
+ * each; `previous` is the index of the entry before them, 0 where there is none. Returns the place
+ * behind them; NULL: one has an index or a lane that does not exist. */
+uint8_t *gb_digest_entries_write(uint8_t *at, const gb_digest_entry *entries, uint32_t count,
+                                 uint32_t previous);
 
 static GB_ALWAYS_INLINE void gb_digest_entry_read(gb_reader *reader, uint64_t previous,
                                                   gb_digest_entry *entry)

@@ -127,10 +127,14 @@ bool gossip_send(gb_engine *e, gb_link *link, const gb_digest_plan *plan, uint32
     if (plan->load != NULL) {
         gb_digest_put_load(&w, plan->load);
     }
-    for (uint32_t i = 0; i < count; i++) {
-        const gb_participant *p = gb_map_at(e->map, e->scratch[i]);
-        gb_digest_entry entry = make_entry(link, p, plan->buckets != NULL);
-        gb_digest_put_entry(&w, &entry);
+    for (uint32_t i = 0; i < count;) {
+        gb_digest_entry batch[GB_DIGEST_BATCH_COUNT];
+        uint32_t filled = 0;
+        for (; filled < GB_DIGEST_BATCH_COUNT && i < count; i++) {
+            const gb_participant *p = gb_map_at(e->map, e->scratch[i]);
+            batch[filled++] = make_entry(link, p, plan->buckets != NULL);
+        }
+        gb_digest_put_entries(&w, batch, filled);
     }
     return link_encoded(e, link, gb_digest_end(&w));
 }

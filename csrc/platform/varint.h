@@ -8,6 +8,7 @@
 
 #include "goferbroke/err.h"
 #include "goferbroke/types.h"
+#include "platform/hints.h"
 
 /* Bytes of the longest: 64 bits in sevens. */
 #define GB_VARINT_SIZE_MAX 10
@@ -27,7 +28,7 @@ static inline size_t gb_varint_size(uint64_t value)
 static inline size_t gb_varint_encode(uint8_t *out, uint64_t value)
 {
     size_t size = 0;
-    while (value >= 0x80) {
+    while (GB_UNLIKELY(value >= 0x80)) {
         out[size++] = (uint8_t)(value | 0x80);
         value >>= 7;
     }

@@ -188,7 +188,7 @@ typedef struct gb_digest {
  *   gb_digest_put_buckets(&w, bits, numbers, count);   at most once, second; ascending
  *   gb_digest_put_direct(&w);                          at most once, before the entries
  *   gb_digest_put_load(&w, &load);                     at most once, third
- *   gb_digest_put_entry(&w, &entry); …                 any order of indexes
+ *   gb_digest_put_entries(&w, entries, count); …       any order of indexes
  *   err = gb_digest_end(&w);                           errors are sticky and told here
  */
 typedef struct gb_digest_writer {
@@ -212,7 +212,11 @@ GB_EXTERN void gb_digest_put_buckets(gb_digest_writer *w, uint8_t bucket_bits,
                                      const uint32_t *buckets, uint32_t count);
 GB_EXTERN void gb_digest_put_direct(gb_digest_writer *w);
 GB_EXTERN void gb_digest_put_load(gb_digest_writer *w, const gb_load *load);
-GB_EXTERN void gb_digest_put_entry(gb_digest_writer *w, const gb_digest_entry *entry);
+/* Borrows `entries`. A call costs as much as an entry does, and `out` grows for the longest that
+ * they could be: GB_DIGEST_BATCH_COUNT at a time keep both small. */
+#define GB_DIGEST_BATCH_COUNT 32
+GB_EXTERN void gb_digest_put_entries(gb_digest_writer *w, const gb_digest_entry *entries,
+                                     uint32_t count);
 GB_EXTERN gb_err gb_digest_end(gb_digest_writer *w);
 
 GB_EXTERN gb_err gb_digest_decode(gb_slice payload, gb_digest *digest);

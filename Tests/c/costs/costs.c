@@ -45,11 +45,16 @@ static void encode_digest(bench *b)
 {
     gb_digest_writer writer;
     gb_digest_begin(&writer, &b->out, GB_FRAME_SYN, 1, 1);
-    for (uint32_t i = 0; i < PARTICIPANTS; i++) {
-        gb_digest_entry entry = {.index = i,
-                                 .lane_mask = 1u << GB_LANE_MEMBERSHIP | 1u << GB_LANE_USER,
-                                 .version = {[GB_LANE_MEMBERSHIP] = 3, [GB_LANE_USER] = i}};
-        gb_digest_put_entry(&writer, &entry);
+    for (uint32_t i = 0; i < PARTICIPANTS;) {
+        gb_digest_entry batch[GB_DIGEST_BATCH_COUNT];
+        uint32_t filled = 0;
+        for (; filled < GB_DIGEST_BATCH_COUNT && i < PARTICIPANTS; i++) {
+            batch[filled++] =
+                (gb_digest_entry){.index = i,
+                                  .lane_mask = 1u << GB_LANE_MEMBERSHIP | 1u << GB_LANE_USER,
+                                  .version = {[GB_LANE_MEMBERSHIP] = 3, [GB_LANE_USER] = i}};
+        }
+        gb_digest_put_entries(&writer, batch, filled);
     }
     GB_ASSERT(gb_digest_end(&writer) == GB_OK);
 }

@@ -185,7 +185,7 @@ static inline gb_err walk_digest(uint8_t type, gb_slice payload, gb_out *out)
     walk_digest_parts(&w, &digest);
     gb_digest_entry entry;
     while (gb_digest_entry_next(&digest.entries, &entry)) {
-        gb_digest_put_entry(&w, &entry);
+        gb_digest_put_entries(&w, &entry, 1);
     }
     GB_ASSERT(digest.entries.rest.len == 0);
     GB_ASSERT(gb_digest_end(&w) == GB_OK);

@@ -266,7 +266,7 @@ static void make_digest(fuzz_state *s, fuzz_bytes *b)
     for (uint32_t count = take_u8(b) % 6u; count > 0; count--) {
         gb_digest_entry entry;
         make_entry(b, &entry);
-        gb_digest_put_entry(&w, &entry);
+        gb_digest_put_entries(&w, &entry, 1);
     }
     (void)gb_digest_end(&w);
 }

@@ -219,7 +219,7 @@ static gb_err encode_syn(gb_out *out)
     gb_digest_writer w;
     gb_digest_begin(&w, out, GB_FRAME_SYN, 20, UINT64_C(0x0102030405060708));
     for (size_t i = 0; i < sizeof entries / sizeof entries[0]; i++) {
-        gb_digest_put_entry(&w, &entries[i]);
+        gb_digest_put_entries(&w, &entries[i], 1);
     }
     return gb_digest_end(&w);
 }
@@ -240,7 +240,7 @@ static gb_err encode_syn_ack(gb_out *out)
     gb_digest_writer w;
     gb_digest_begin(&w, out, GB_FRAME_SYN_ACK, 21, 6);
     gb_digest_put_buckets(&w, 8, buckets, 4);
-    gb_digest_put_entry(&w, &entry);
+    gb_digest_put_entries(&w, &entry, 1);
     return gb_digest_end(&w);
 }
 
@@ -253,7 +253,7 @@ static gb_err encode_ack(gb_out *out)
     gb_digest_begin(&w, out, GB_FRAME_ACK, 21, 7);
     gb_digest_put_fingerprints(&w, 0, &fingerprint);
     gb_digest_put_buckets(&w, 0, &bucket, 1);
-    gb_digest_put_entry(&w, &entry);
+    gb_digest_put_entries(&w, &entry, 1);
     return gb_digest_end(&w);
 }
 
@@ -267,7 +267,7 @@ static gb_err encode_syn_direct(gb_out *out)
     gb_digest_put_buckets(&w, 0, &bucket, 1);
     gb_digest_put_direct(&w);
     gb_digest_put_load(&w, &load);
-    gb_digest_put_entry(&w, &entry);
+    gb_digest_put_entries(&w, &entry, 1);
     return gb_digest_end(&w);
 }
 

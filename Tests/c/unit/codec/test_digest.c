@@ -24,6 +24,27 @@ GB_TEST(digest, the_smallest_is_hash_content_and_count)
     gb_out_deinit(&out);
 }
 
+GB_TEST(digest, entries_are_the_same_bytes_wherever_their_list_is_cut)
+{
+    const gb_digest_entry entries[] = {
+        {7, 0x1, {1}}, {3, 0x9, {200, 0, 0, UINT64_MAX}}, {900, 0, {0}}, {901, 0x4, {0, 0, 5}}};
+    const uint32_t count = sizeof entries / sizeof entries[0];
+    gb_out outs[sizeof entries / sizeof entries[0] + 1];
+    for (uint32_t cut = 0; cut <= count; cut++) {
+        gb_digest_writer w;
+        gb_out_init(&outs[cut], t->allocator);
+        gb_digest_begin(&w, &outs[cut], GB_FRAME_SYN, 1, 1);
+        gb_digest_put_entries(&w, entries, cut);
+        gb_digest_put_entries(&w, entries + cut, count - cut);
+        expect_ok(gb_digest_end(&w));
+        expect_true(gb_slice_equal(gb_slice_make(outs[cut].base, outs[cut].len),
+                                   gb_slice_make(outs[0].base, outs[0].len)));
+    }
+    for (uint32_t cut = 0; cut <= count; cut++) {
+        gb_out_deinit(&outs[cut]);
+    }
+}
+
 /* Everything at its greatest: all buckets, all participants. */
 GB_TEST(digest, the_greatest_survives_behind_another_frame)
 {
@@ -43,7 +64,7 @@ GB_TEST(digest, the_greatest_survives_behind_another_frame)
     for (uint32_t i = 0; i < GB_PARTICIPANTS_MAX; i++) {
         const gb_digest_entry entry = {
             GB_PARTICIPANTS_MAX - 1 - i, 0xf, {UINT64_MAX, UINT64_MAX - 1, UINT64_MAX - 2, i}};
-        gb_digest_put_entry(&w, &entry);
+        gb_digest_put_entries(&w, &entry, 1);
     }
     expect_ok(gb_digest_end(&w));
 
@@ -142,7 +163,7 @@ static void misuse_load(gb_digest_writer *w, int misuse)
         gb_digest_put_buckets(w, 1, ascending, 2);
         break;
     case MISUSE_DIRECT_LATE:
-        gb_digest_put_entry(w, &entry);
+        gb_digest_put_entries(w, &entry, 1);
         gb_digest_put_direct(w);
         break;
     default:
@@ -171,7 +192,7 @@ static void misuse_digest(gb_digest_writer *w, int misuse)
         gb_digest_put_fingerprints(w, 1, fingerprints);
         break;
     case MISUSE_BUCKETS_AFTER_ENTRY:
-        gb_digest_put_entry(w, &entry);
+        gb_digest_put_entries(w, &entry, 1);
         gb_digest_put_buckets(w, 1, ascending, 2);
         break;
     case MISUSE_BUCKETS_DESCENDING:
@@ -189,15 +210,15 @@ static void misuse_digest(gb_digest_writer *w, int misuse)
         break;
     case MISUSE_INDEX:
         entry.index = GB_PARTICIPANTS_MAX;
-        gb_digest_put_entry(w, &entry);
+        gb_digest_put_entries(w, &entry, 1);
         break;
     case MISUSE_MASK:
         entry.lane_mask = 0x10;
-        gb_digest_put_entry(w, &entry);
+        gb_digest_put_entries(w, &entry, 1);
         break;
     case MISUSE_TOO_MANY:
         for (int i = 0; i <= GB_PARTICIPANTS_MAX; i++) {
-            gb_digest_put_entry(w, &entry);
+            gb_digest_put_entries(w, &entry, 1);
         }
         break;
     default:
@@ -217,7 +238,7 @@ GB_TEST(digest, misuse_is_told_at_the_end_and_leaves_nothing)
         gb_digest_begin(&w, &out, type, 1, 1);
         misuse_digest(&w, misuse);
         const gb_digest_entry entry = {1, 1, {1}};
-        gb_digest_put_entry(&w, &entry);
+        gb_digest_put_entries(&w, &entry, 1);
         expect_err(gb_digest_end(&w), GB_EINVAL);
         expect_uint(codec_payload(t, &out, GB_FRAME_PING, 1).len, 0);
         gb_out_deinit(&out);
@@ -267,7 +288,7 @@ static bool attempt_digest(gb_test *t, const gb_allocator *allocator)
     gb_digest_put_buckets(&w, 6, buckets, 3);
     for (uint32_t i = 0; i < 1000; i++) {
         const gb_digest_entry entry = {i, 0xf, {i, i, i, i}};
-        gb_digest_put_entry(&w, &entry);
+        gb_digest_put_entries(&w, &entry, 1);
     }
     gb_err err = gb_digest_end(&w);
     if (err != GB_OK) {

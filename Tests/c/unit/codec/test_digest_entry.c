@@ -9,8 +9,8 @@ GB_TEST(digest_entry, neighbours_with_small_versions_take_three_bytes)
 {
     const gb_digest_entry entry = {8, 0x8, {0, 0, 0, 100}};
     uint8_t bytes[GB_DIGEST_ENTRY_SIZE_MAX];
-    expect_uint(gb_digest_entry_write(bytes, &entry, 7) - bytes, 3);
-    expect_uint(gb_digest_entry_write(bytes, &entry, 9) - bytes, 3);
+    expect_uint(gb_digest_entries_write(bytes, &entry, 1, 7) - bytes, 3);
+    expect_uint(gb_digest_entries_write(bytes, &entry, 1, 9) - bytes, 3);
 }
 
 GB_TEST(digest_entry, random_grafts_survive)

@@ -207,7 +207,7 @@ GB_TEST(hostile, versions_at_the_end_of_their_range_do_no_harm)
     for (uint32_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         entry.version[lane] = UINT64_MAX;
     }
-    gb_digest_put_entry(&w, &entry);
+    gb_digest_put_entries(&w, &entry, 1);
     expect_ok(gb_digest_end(&w));
     expect_ok(gb_graft_encode(&f.out, &entry, 1));
     gb_lane_entry pull = {
@@ -733,7 +733,7 @@ GB_TEST(hostile, indexes_that_mean_nobody_are_ignored_everywhere)
         gb_digest_begin(&w, &f.out, GB_FRAME_SYN, 1, 1);
         gb_digest_entry entry = {
             .index = index, .lane_mask = GB_LANES_ALL, .version = {9, 9, 9, 9}};
-        gb_digest_put_entry(&w, &entry);
+        gb_digest_put_entries(&w, &entry, 1);
         expect_ok(gb_digest_end(&w));
         expect_ok(gb_graft_encode(&f.out, &entry, 1));
         expect_ok(gb_prune_encode(&f.out, &index, 1));
@@ -970,7 +970,7 @@ static void chatter(gb_test *t, void (*say_something)(foe *f))
     gb_digest_begin(&w, &f.out, GB_FRAME_SYN, 1, 1);
     gb_digest_entry entry = {.lane_mask = GB_LANE_BIT(GB_LANE_USER),
                              .version = {[GB_LANE_USER] = 9}};
-    gb_digest_put_entry(&w, &entry);
+    gb_digest_put_entries(&w, &entry, 1);
     expect_ok(gb_digest_end(&w));
     say(&f);
     expect_uint(f.frames[GB_FRAME_PULL], 1);
