@@ -79,7 +79,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     e->leave_deadline = e->now + e->settings.leave_timeout_us;
     gb_peer *peer = peer_at(e, e->self->slot);
     GB_ASSERT(peer != NULL);
-    peer->status = GB_STATUS_LEFT;
+    peer_put_status(e, peer, GB_STATUS_LEFT);
     e->is_ring_dirty = true; /* nobody is wanted any more */
     (void)engine_publish_self(e);
     ENGINE_EACH_LINK(e, link)

@@ -481,6 +481,8 @@ struct gb_engine {
 
     gb_peer **peers; /* by slot */
     uint32_t peer_count;
+    /* Announced peers by status, self too: statistics are read all the time, at any size. */
+    uint32_t member_counts[GB_STATUS_LEFT + 1];
     uint32_t departed_count; /* other peers that are dead or left */
     gb_list accusers;        /* peers whose membership lane accuses somebody */
     gb_list links;
@@ -730,6 +732,8 @@ static inline gb_participant *peer_participant(const gb_engine *e, const gb_peer
 gb_slice peer_name(const gb_engine *e, const gb_peer *peer);
 bool peer_is_self(const gb_engine *e, const gb_peer *peer);
 bool peer_is_live(const gb_peer *peer); /* neither dead nor left */
+/* The status and `member_counts` alone: what follows from it is the caller's. */
+void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status);
 /* An accuser is about to go with all that it said: nobody counts it any more. */
 void peer_unsay_accusations(gb_engine *e, gb_peer *accuser);
 /* It stays after all. */

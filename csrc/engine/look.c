@@ -24,16 +24,10 @@ void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
         out->queued_bytes += link->queued;
         out->links_open += link_is_member(link) ? 1 : 0;
     }
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
-        if (peer == NULL || !peer->is_announced) {
-            continue;
-        }
-        out->members_alive += peer->status == GB_STATUS_ALIVE;
-        out->members_suspect += peer->status == GB_STATUS_SUSPECT;
-        out->members_dead += peer->status == GB_STATUS_DEAD;
-        out->members_left += peer->status == GB_STATUS_LEFT;
-    }
+    out->members_alive = e->member_counts[GB_STATUS_ALIVE];
+    out->members_suspect = e->member_counts[GB_STATUS_SUSPECT];
+    out->members_dead = e->member_counts[GB_STATUS_DEAD];
+    out->members_left = e->member_counts[GB_STATUS_LEFT];
 }
 
 bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
@@ -169,6 +163,7 @@ void gb_engine_check(const gb_engine *e)
     GB_ASSERT(clients == e->client_count);
     GB_ASSERT(dials == e->dial_count);
     uint32_t departed = 0;
+    uint32_t members[GB_STATUS_LEFT + 1] = {0};
     for (uint32_t slot = 0; slot < e->peer_count; slot++) {
         const gb_peer *peer = e->peers[slot];
         const gb_participant *p = gb_map_at(e->map, slot);
@@ -177,6 +172,7 @@ void gb_engine_check(const gb_engine *e)
             continue;
         }
         departed += peer_is_live(peer) || peer_is_self(e, peer) ? 0 : 1;
+        members[peer->status] += peer->is_announced;
         GB_ASSERT(peer->slot == slot && peer->generation == p->generation);
         GB_ASSERT(peer->link == NULL || peer->link->peer == peer);
         peer_check_accusers(e, peer);
@@ -187,6 +183,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(peer_addresses(e, peer, &memory, &addresses) == peer->address_count);
     }
     GB_ASSERT(e->departed_count == departed);
+    GB_ASSERT(memcmp(e->member_counts, members, sizeof members) == 0);
     GB_ASSERT(e->kept_at <= e->kept_count);
     GB_ASSERT(e->flow.tau <= flow_ceiling(e));
     GB_ASSERT(e->flow.is_on || engine_is_paper(e) || e->flow.tau == flow_ceiling(e));

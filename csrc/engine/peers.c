@@ -94,13 +94,20 @@ static void plan_forgetting(gb_engine *e, const gb_peer *peer)
     e->departed_check_at = at < e->departed_check_at ? at : e->departed_check_at;
 }
 
+void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
+{
+    e->member_counts[peer->status] -= peer->is_announced;
+    peer->status = status & 7u;
+    e->member_counts[peer->status] += peer->is_announced;
+}
+
 void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
 {
     if (peer->status == status) {
         return;
     }
     bool was_live = peer_is_live(peer);
-    peer->status = status & 7u;
+    peer_put_status(e, peer, status);
     bool is_live = peer_is_live(peer);
     e->departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
     if (was_live && !is_live) {
@@ -246,7 +253,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->is_diallable = false;
     peer->is_link_lost = false;
     e->departed_count -= peer_is_live(peer) ? 0 : 1;
-    peer->status = GB_STATUS_ALIVE;
+    peer_put_status(e, peer, GB_STATUS_ALIVE);
     peer->departed_at = GB_NO_TIME;
     peer->known_since = e->now;
     peer->dial_at = e->now;
@@ -304,6 +311,7 @@ static void peer_remove(gb_engine *e, gb_peer *peer)
     know_life_ends(e, p);
     e->is_ring_dirty = e->is_ring_dirty || (peer->is_announced && peer_is_live(peer));
     e->departed_count -= peer_is_live(peer) ? 0 : 1;
+    e->member_counts[peer->status] -= peer->is_announced;
     e->peers[peer->slot] = NULL;
     gb_map_remove(e->map, p);
     peer_free(e, peer);
@@ -509,6 +517,7 @@ static void announce(gb_engine *e, gb_peer *peer, bool is_changed)
         peer_set_status(e, peer, GB_STATUS_DEAD);
     }
     peer->is_announced = true;
+    e->member_counts[peer->status]++;
     if (!peer_is_self(e, peer) && peer_is_live(peer)) {
         ring_joined(e, peer); /* the rings go by who is announced */
     }
