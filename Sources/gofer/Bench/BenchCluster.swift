@@ -15,17 +15,20 @@ struct BenchCluster: Sendable {
 
     private static let seedCount = 3
     private static let batch = 32
+    /// While a cluster starts, the work of each node grows with their number: more would keep one thread late for good.
+    private static let nodesPerLoop = 512
     /// What a node has open while a cluster starts: its own, and its ends of links, half of which close later. 17.6 were seen.
     private static let filesPerNode = 19
 
-    /// How long the start of so many may take: each has to hear of each, and one thread does the work of all.
+    /// How long the start of so many may take: each has to hear of each, and a thread or two do the work of all.
     private static func patience(for count: Int) -> Duration {
         .seconds(60 + count / 4)
     }
 
     /// Makes nodes that listen, on a thread of their own for their network. All of them are made by the calling thread, and have its
-    /// network. With more than one loop they take turns on them.
-    static func makeNodes(count: Int, areSystemFactsOff: Bool = true, loopCount: Int = 1) throws -> [GossipNode] {
+    /// network. With more than one loop they take turns on them; without `loopCount` there are as few as will do.
+    static func makeNodes(count: Int, areSystemFactsOff: Bool = true, loopCount: Int? = nil) throws -> [GossipNode] {
+        let loopCount = loopCount ?? (count + Self.nodesPerLoop - 1) / Self.nodesPerLoop
         let files = UInt64(count * Self.filesPerNode + 200)
         let allowed = gb_bench_allow_files(files)
         guard allowed >= files else {
@@ -56,6 +59,7 @@ struct BenchCluster: Sendable {
             for node in next { try node.start() }
             for node in next { try await node.waitUntilJoined() }
             started = next.endIndex
+            progress.show(Double(started) / Double(nodes.count))
         }
         try await self.waitUntilAll("find all others", progress) { $0.statistics.membersAlive == nodes.count }
     }

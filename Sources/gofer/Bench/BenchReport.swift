@@ -37,6 +37,11 @@ struct BenchReport {
         roundTrip > 0 ? "\(SimulationText.number(perSecond * roundTrip / 1e6)) in the time of a round trip" : ""
     }
 
+    /// What people compare a time with: how often a message goes over loopback and back meanwhile.
+    static func inRoundTrips(microseconds: Double, _ roundTrip: Double) -> String {
+        roundTrip > 0 ? "\(Int(microseconds / roundTrip)) round trips" : ""
+    }
+
     /// One object with the name of the benchmark, and a number for each name of a figure.
     var json: String {
         JSONText.object([("bench", .text(self.bench))] + self.figures.map { ($0.name, .number($0.value)) })

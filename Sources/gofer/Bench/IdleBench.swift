@@ -50,8 +50,12 @@ struct BenchIdle: AsyncParsableCommand {
         let nodes = try BenchCluster.makeNodes(count: self.nodes, areSystemFactsOff: self.noFacts)
         defer { if interface >= 0 { close(interface) } }
         let progress = ProgressBar(isShown: true)
+        // Keys come with their nodes: the first changes of a thousand at once are more than one machine carries in time.
+        for node in nodes {
+            for number in 0..<self.keys { try await node.set(Self.key(number), to: number) }
+        }
         let cluster = try await BenchCluster(of: nodes, progress: progress)
-        try await self.fill(cluster, progress)
+        try await self.waitForAgreement(cluster, progress)
         // Where not all are linked, links outside the rings close after 30 s.
         try await Self.wait(.seconds(self.nodes > 16 ? 40 : 5), progress)
         let before = Self.counters(cluster, interface)
@@ -64,7 +68,8 @@ struct BenchIdle: AsyncParsableCommand {
         let nodeSeconds = Double(self.nodes * self.seconds)
         var report = BenchReport(bench: "idle", title: "\(self.nodes) nodes in one process, \(self.seconds) s, \(self.keys) keys each")
         report.add("nodes", Double(self.nodes))
-        report.add("cpu_us_per_node_s", Double((after.processor - before.processor) / .microseconds(1)) / nodeSeconds)
+        let processor = (after.processor - before.processor) / .microseconds(1) / nodeSeconds
+        report.add("cpu_us_per_node_s", processor, beside: BenchReport.inRoundTrips(microseconds: processor, roundTrip))
         report.add(
             "bytes_per_node_s",
             Double(after.interfaceBytes - before.interfaceBytes) / nodeSeconds,
@@ -78,16 +83,16 @@ struct BenchIdle: AsyncParsableCommand {
         try report.show(isJSON: self.json)
     }
 
-    /// Gives each node its keys, and returns when all hold the same: with many nodes on one thread that takes minutes.
-    private func fill(_ cluster: BenchCluster, _ progress: ProgressBar) async throws {
-        let key = { (number: Int) in DeltaKey<Int>(group: "bench", key: DeltaLabel("key-\(number)")) }
-        for number in 0..<self.keys {
-            for node in cluster.nodes { try await node.set(key(number), to: number) }
-        }
+    private static func key(_ number: Int) -> DeltaKey<Int> {
+        DeltaKey(group: "bench", key: DeltaLabel("key-\(number)"))
+    }
+
+    /// Returns when all hold the same: with many nodes that takes minutes.
+    private func waitForAgreement(_ cluster: BenchCluster, _ progress: ProgressBar) async throws {
         let first = cluster.nodes[0]
         try await cluster.waitUntilAll("agree with the first", progress) { node in
             // Hashes are equal before the keys set out, too.
-            let hasArrived = self.keys == 0 || first.value(of: key(self.keys - 1), from: node.name) != nil
+            let hasArrived = self.keys == 0 || first.value(of: Self.key(self.keys - 1), from: node.name) != nil
             return hasArrived && node.statistics.mapHash == first.statistics.mapHash
         }
     }
