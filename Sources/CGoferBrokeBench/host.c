@@ -17,23 +17,30 @@
 #include <time.h>
 
 #define CLUSTER "bench"
-/* Keys of a probe have a group of their own: the host is told of them alone. */
 #define GROUP "bench"
+/* Probes are keys whose value says when it was set. They have a group of their own: the host is
+ * told of them alone. */
 #define PROBE_GROUP "probe"
-/* When it was set, and its number. */
-#define PROBE_SIZE 16
-#define PROBE_PAUSE_NS UINT64_C(1000000)
+/* Among the keys that are changed in turn; few, so that their events cost next to nothing. */
+#define PROBE_COUNT_MAX 256
+#define PROBE_STEP_MIN 64
+/* Changes between two looks at the clock, at most. */
+#define BURST_MAX 64
 /* Until the loop has had its turn. */
 #define PAUSE_NS 100000
+
+/* The last change of a probe that came. */
+typedef struct heard_probe {
+    uint64_t stamp_ns; /* 0: none did */
+    uint32_t turn;
+} heard_probe;
 
 struct gb_bench_host {
     gb_loop *own_loop; /* NULL: it is a guest */
     gb_loop *loop;
     gb_node *node;
     uint64_t written; /* keys that were set so far, again and again */
-    uint64_t probes_set;
-    uint64_t heard_number; /* of the last probe that came; 0: none did */
-    uint64_t heard_stamp;
+    heard_probe heard[PROBE_COUNT_MAX];
 };
 
 static uint64_t probe_bit(void)
@@ -100,15 +107,6 @@ static bool set(gb_bench_host *host, const char *group, gb_slice key, gb_slice v
     return err == GB_OK;
 }
 
-static bool set_probe(gb_bench_host *host)
-{
-    uint8_t stamp[PROBE_SIZE];
-    host->probes_set++;
-    gb_store_be64(stamp, bench_clock_ns());
-    gb_store_be64(stamp + 8, host->probes_set);
-    return set(host, PROBE_GROUP, gb_slice_from_str("at"), gb_slice_make(stamp, sizeof stamp));
-}
-
 static gb_slice key_of(uint64_t number, char *key)
 {
     static const char digits[] = "0123456789abcdef";
@@ -118,14 +116,30 @@ static gb_slice key_of(uint64_t number, char *key)
     return gb_slice_make(key, GB_BENCH_KEY_SIZE);
 }
 
-/* The next of `key_count` keys, with another value than last time. */
-static bool write_next(gb_bench_host *host, uint32_t key_count, gb_slice value)
+/* `turn`: how often it was set before. */
+static bool set_probe(gb_bench_host *host, uint32_t number, uint32_t turn)
 {
     char key[GB_BENCH_KEY_SIZE];
-    gb_slice next = key_of(host->written % key_count, key);
+    uint8_t value[GB_BENCH_PROBE_SIZE];
+    gb_store_be64(value, bench_clock_ns());
+    gb_store_be32(value + 8, number);
+    gb_store_be32(value + 12, turn);
+    return set(host, PROBE_GROUP, key_of(number, key), gb_slice_make(value, sizeof value));
+}
+
+/* The next of `key_count` keys, with another value than last time. Of each `probe_step` keys the
+ * first is a probe; 0: none is. */
+static bool write_next(gb_bench_host *host, uint32_t key_count, uint32_t probe_step, gb_slice value)
+{
+    uint32_t turn = (uint32_t)(host->written / key_count);
+    uint32_t number = (uint32_t)(host->written % key_count);
     host->written++;
+    if (probe_step > 0 && number % probe_step == 0) {
+        return set_probe(host, number / probe_step, turn);
+    }
+    char key[GB_BENCH_KEY_SIZE];
     gb_store_be64((uint8_t *)(uintptr_t)value.base, host->written);
-    return set(host, GROUP, next, value);
+    return set(host, GROUP, key_of(number, key), value);
 }
 
 uint32_t gb_bench_offer(gb_node *node, uint32_t key_count, uint64_t number)
@@ -147,10 +161,10 @@ bool gb_bench_host_fill(gb_bench_host *host, uint32_t key_count, uint32_t value_
     uint8_t *value = calloc(1, value_size);
     bool is_done = value != NULL;
     for (uint32_t i = 0; i < key_count && is_done; i++) {
-        is_done = write_next(host, key_count, gb_slice_make(value, value_size));
+        is_done = write_next(host, key_count, 0, gb_slice_make(value, value_size));
     }
     free(value);
-    is_done = is_done && set_probe(host);
+    is_done = is_done && set_probe(host, 0, 0);
     gb_engine_stats stats = {0};
     while (is_done && stats.map_keys < key_count + 2) { /* the probe, and its node record */
         pause_shortly();
@@ -160,24 +174,23 @@ bool gb_bench_host_fill(gb_bench_host *host, uint32_t key_count, uint32_t value_
 }
 
 uint64_t gb_bench_host_write(gb_bench_host *host, uint32_t key_count, uint32_t milliseconds,
-                             uint32_t rate)
+                             uint32_t rate, bool has_probes)
 {
-    uint8_t value[16] = {0};
+    uint8_t value[GB_BENCH_PROBE_SIZE] = {0};
+    uint32_t step = key_count / PROBE_COUNT_MAX + 1;
+    step = !has_probes ? 0 : step < PROBE_STEP_MIN ? PROBE_STEP_MIN : step;
+    /* What is asked for in a millisecond. */
+    uint32_t burst = rate == 0 || rate / 1000 >= BURST_MAX ? BURST_MAX : rate / 1000 + 1;
     uint64_t begin = bench_clock_ns();
     uint64_t end = begin + milliseconds * UINT64_C(1000000);
     uint64_t before = host->written;
-    uint64_t probe_at = begin;
     for (uint64_t now = begin; now < end; now = bench_clock_ns()) {
         if (rate > 0 && (host->written - before) * UINT64_C(1000000000) / rate > now - begin) {
             pause_shortly();
             continue;
         }
-        if (now >= probe_at) {
-            probe_at = now + PROBE_PAUSE_NS;
-            (void)set_probe(host);
-        }
-        for (int i = 0; i < 64; i++) {
-            if (!write_next(host, key_count, gb_slice_make(value, sizeof value))) {
+        for (uint32_t i = 0; i < burst; i++) {
+            if (!write_next(host, key_count, step, gb_slice_make(value, sizeof value))) {
                 return 0;
             }
         }
@@ -194,17 +207,18 @@ static bool take_probe(gb_bench_host *host, const gb_event *event, gb_bench_prob
     if (event->kind == GB_EVENT_DELTA && event->record != NULL) {
         gb_record_view(event->record, &delta);
     }
-    bool is_probe = delta.value.len == PROBE_SIZE;
+    /* Other groups may have the same bit. */
+    bool is_probe = gb_slice_equal(delta.group, gb_slice_from_str(PROBE_GROUP)) &&
+                    delta.value.len == GB_BENCH_PROBE_SIZE;
     if (is_probe) {
-        uint64_t stamp = gb_load_be64(delta.value.base);
-        uint64_t number = gb_load_be64(delta.value.base + 8);
-        *out = (gb_bench_probe){.lag_ns = bench_clock_ns() - stamp, .count = 1};
-        if (host->heard_number != 0 && number > host->heard_number) {
-            out->count = number - host->heard_number;
-            out->step_ns = (stamp - host->heard_stamp) / out->count;
+        heard_probe probe = {gb_load_be64(delta.value.base), gb_load_be32(delta.value.base + 12)};
+        heard_probe *before = &host->heard[gb_load_be32(delta.value.base + 8) % PROBE_COUNT_MAX];
+        *out = (gb_bench_probe){.lag_ns = bench_clock_ns() - probe.stamp_ns, .count = 1};
+        if (before->stamp_ns != 0 && probe.turn > before->turn) {
+            out->count = probe.turn - before->turn;
+            out->step_ns = (probe.stamp_ns - before->stamp_ns) / out->count;
         }
-        host->heard_number = number;
-        host->heard_stamp = stamp;
+        *before = probe;
     }
     gb_event_release(host->node, event);
     return is_probe;

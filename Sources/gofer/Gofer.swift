@@ -106,7 +106,8 @@ enum Main {
         }
         let parsers = Gofer.message(for: error).split(separator: "\n").first.map(String.init) ?? "the command line is wrong"
         let sentence = CommandLineFixes.unknownCommand(in: arguments) ?? parsers
-        Console.complain(CommandFailure.usage(isJSON ? sentence : "\(sentence); see gofer help").line(isJSON: isJSON))
+        let hint = sentence.hasSuffix(".") || sentence.hasSuffix("?") ? " See gofer help." : "; see gofer help"
+        Console.complain(CommandFailure.usage(isJSON ? sentence : sentence + hint).line(isJSON: isJSON))
         return .usage
     }
 

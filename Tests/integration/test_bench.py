@@ -86,6 +86,11 @@ class BenchTests(Case):
             self.assertLessEqual(found["updates_per_s_min_node"], found["updates_per_s"])
             self.assertGreater(found["lag_ms_p99"], 0)
 
+    def test_lag_is_none_where_no_timed_change_came(self):
+        # The first key is timed, in the warm-up; the next such would have its turn after minutes.
+        found = self.bench("throughput", "--seconds", "1", "--rate", "1")
+        self.assertIsNone(found["lag_ms_p99"])
+
     def test_detect(self):
         # Neither a node where LOCAL clusters have their seed, nor one that the environment names, is any of its business.
         other = self.place.launch("n1", "--node-port", "8081", cluster="other")
@@ -115,6 +120,7 @@ class BenchTests(Case):
         self.assertEqual(found["false_deaths"], 0)
         self.assertGreater(found["offered_per_s"], found["admitted_per_s"])
         self.assertGreater(found["settle_ms"], 0)
+        self.assertLessEqual(found["rss_growth_mb"], found["rss_max_mb"])
 
     def test_what_is_out_of_range_is_refused(self):
         for arguments, word in ((("codec", "--changed", "1001"), "1000"), (("idle", "--nodes", "1"), "--nodes")):

@@ -84,19 +84,22 @@ void gb_bench_host_close(gb_bench_host *host);
 uint16_t gb_bench_host_port(const gb_bench_host *host);
 bool gb_bench_host_join(gb_bench_host *host);
 
+/* Bytes of the value of a probe: a key that says when it was set, and that hosts are told of. */
+#define GB_BENCH_PROBE_SIZE 16
+
 /* Set `key_count` > 0 keys to values of `value_size` >= 8 bytes, and a probe behind them. */
 bool gb_bench_host_fill(gb_bench_host *host, uint32_t key_count, uint32_t value_size);
-/* Change those keys, or others, one after the other and again and again, with a probe each
- * millisecond: so many a second, or for a rate of 0 as fast as the node takes it. Returns the
- * number of changes; 0: refused. */
+/* Change those keys, or others, to values as long as a probe's, one after the other and again and
+ * again: so many a second, or for a rate of 0 as fast as the node takes it. `has_probes`: up to 256
+ * of them, evenly spread, are probes. Returns the number of changes; 0: refused. */
 uint64_t gb_bench_host_write(gb_bench_host *host, uint32_t key_count, uint32_t milliseconds,
-                             uint32_t rate);
+                             uint32_t rate, bool has_probes);
 /* Set each of `key_count` keys of `node`, lent for the call, to `number`. Returns how many of these
  * changes it took. */
 uint32_t gb_bench_offer(gb_node *node, uint32_t key_count, uint64_t number);
 typedef struct gb_bench_probe {
     uint64_t lag_ns;  /* since it was set */
-    uint64_t count;   /* itself, and those before it that were overwritten on the way */
+    uint64_t count;   /* itself, and changes of its key that were overwritten on the way */
     uint64_t step_ns; /* by which each of those is older than the next, on average */
 } gb_bench_probe;
 /* Wait until a probe of another node comes to one of `count` hosts. false: none came. */

@@ -122,7 +122,7 @@ struct BenchWriter: AsyncParsableCommand {
     func run() async throws {
         let writer = try BenchHost("writer", seedPort: self.port)
         var report = BenchReport(bench: "writer")
-        report.add("offered_per_s", await writer.write(keys: 100_000, for: .seconds(self.seconds), rate: self.rate))
+        report.add("offered_per_s", await writer.write(keys: 100_000, for: .seconds(self.seconds), rate: self.rate, hasProbes: false))
         try report.show(isJSON: true)
     }
 }

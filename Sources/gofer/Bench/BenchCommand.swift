@@ -47,15 +47,16 @@ struct BenchCodec: AsyncParsableCommand {
     )
 
     @Option(name: .long, help: "How many participants two nodes have agreed on, 1 to 16000.") var participants = 1_000
-    @Option(name: .long, help: "How many of them have changed since.") var changed = 10
+    @Option(name: .long, help: "How many of them have changed since. (default: 10, or all of fewer)") var changed: Int?
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     func run() async throws {
         try BenchCommand.check(self.participants, 1...Int(GB_BENCH_PARTICIPANTS_MAX), "--participants")
-        try BenchCommand.check(self.changed, 1...self.participants, "--changed")
+        let changed = self.changed ?? min(10, self.participants)
+        try BenchCommand.check(changed, 1...self.participants, "--changed")
         let codec = try await ProgressBar(isShown: true).show(during: .seconds(2)) {
             var codec = gb_bench_codec()
-            guard gb_bench_codec_run(UInt32(self.participants), UInt32(self.changed), &codec) else {
+            guard gb_bench_codec_run(UInt32(self.participants), UInt32(changed), &codec) else {
                 throw CommandFailure(.failed, .failed, "not enough memory for \(self.participants) participants")
             }
             return codec
@@ -65,7 +66,7 @@ struct BenchCodec: AsyncParsableCommand {
             let speed = codec.delta_bytes_per_kv / nanoseconds
             return "\(SimulationText.number(speed)) GB/s, \(Int(speed / codec.memcpy_gb_s * 100)) % of memcpy"
         }
-        var report = BenchReport(bench: "codec", title: "\(self.participants) participants, \(self.changed) of them changed")
+        var report = BenchReport(bench: "codec", title: "\(self.participants) participants, \(changed) of them changed")
         report.add("digest_encode_ns_per_entry", codec.digest_encode_ns_per_entry)
         report.add("digest_decode_ns_per_entry", codec.digest_decode_ns_per_entry)
         report.add("digest_bytes_per_entry", codec.digest_bytes_per_entry)

@@ -9,7 +9,7 @@ internal import Histogram
 /// Owns a `gb_bench_host`.
 ///
 /// `@unchecked Sendable`: the pointer is set once. A host is one thread's at a time: each is used by the task that holds it, and lent by
-/// ``write(keys:for:rate:)`` until that returns.
+/// ``write(keys:for:rate:hasProbes:)`` until that returns.
 final class BenchHost: @unchecked Sendable {
     private let host: OpaquePointer
     /// Whose loop it runs on: that one must outlive it.
@@ -55,12 +55,13 @@ final class BenchHost: @unchecked Sendable {
         Int(clamping: gb_bench_host_count(self.host, name))
     }
 
-    /// Changes keys on a thread of its own. Returns how many changes the node took in a second.
-    func write(keys: Int, for duration: Duration, rate: Int = 0) async -> Double {
+    /// Changes keys on a thread of its own. Returns how many changes the node took in a second. Probes among them are not found by
+    /// ``key(_:)``.
+    func write(keys: Int, for duration: Duration, rate: Int, hasProbes: Bool = true) async -> Double {
         let milliseconds = duration / .milliseconds(1)
         return await withCheckedContinuation { continuation in
             DispatchQueue(label: "gofer.bench").async {
-                let count = gb_bench_host_write(self.host, UInt32(keys), UInt32(milliseconds), UInt32(rate))
+                let count = gb_bench_host_write(self.host, UInt32(keys), UInt32(milliseconds), UInt32(rate), hasProbes)
                 continuation.resume(returning: Double(count) / milliseconds * 1_000)
             }
         }

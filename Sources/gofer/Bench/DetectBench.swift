@@ -48,7 +48,9 @@ struct BenchDetect: AsyncParsableCommand {
         }
         progress.end()
         var report = BenchReport(bench: "detect", title: "\(self.mode.rawValue), \(self.nodes) processes, \(self.trials) trials")
-        report.add("detect_ms_median", Double(times.valueAtPercentile(50)) / 1_000, beside: "until the last of the others knew")
+        let median = Double(times.valueAtPercentile(50))
+        let roundTrips = BenchReport.inRoundTrips(microseconds: median, roundTrip)
+        report.add("detect_ms_median", median / 1_000, beside: "until the last of the others knew; \(roundTrips)")
         report.add("detect_ms_max", Double(times.max) / 1_000)
         report.add("false_positives", Double(cluster.wrongDeaths), beside: "deaths told of nodes that ran")
         report.addYardstick(roundTrip: roundTrip)

@@ -39,12 +39,14 @@ struct BenchOverload: AsyncParsableCommand {
         let clock = ContinuousClock()
         let begin = clock.now
         var (offered, round, memory) = (0, 0, 0.0)
+        var memoryAtHalf = memoryBefore
         while clock.now - begin < .seconds(self.seconds) {
             round += 1
             for node in cluster.nodes {
                 offered += node.withCore { Int(gb_bench_offer($0, UInt32(self.keys), UInt64(round))) } ?? 0
             }
             memory = max(memory, OwnMemory.kilobytes)
+            if clock.now - begin < .seconds(self.seconds) / 2 { memoryAtHalf = memory }
             progress.show((clock.now - begin) / .seconds(self.seconds))
             await Task.yield()
         }
@@ -74,6 +76,7 @@ struct BenchOverload: AsyncParsableCommand {
             (memory - memoryBefore) / 1_000,
             beside: "of all nodes; \(SimulationText.number(kilobytes / 1_000)) each, \(perKey) bytes for each key that it holds"
         )
+        report.add("rss_growth_mb", (memory - memoryAtHalf) / 1_000, beside: "of that, what came after half of the time")
         report.add("false_deaths", Double(falseDeaths))
         report.add("settle_ms", settled / .milliseconds(1), beside: "until everybody had the newest values")
         report.add(

@@ -44,7 +44,7 @@ struct BenchPropagation: AsyncParsableCommand {
         report.add("trials", Double(self.trials))
         let times = found.missing < self.trials ? found.times : nil
         let median = times.map { Double($0.valueAtPercentile(50)) / 1_000 }
-        let roundTrips = median.flatMap { roundTrip > 0 ? "\(Int($0 * 1_000 / roundTrip)) round trips" : nil }
+        let roundTrips = median.map { BenchReport.inRoundTrips(microseconds: $0 * 1_000, roundTrip) }
         report.add("median_ms", median, beside: roundTrips ?? "")
         report.add("p99_ms", times.map { Double($0.valueAtPercentile(99)) / 1_000 })
         report.add("max_ms", times.map { Double($0.max) / 1_000 })

@@ -10,7 +10,7 @@ struct BenchSync: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync",
         abstract: "How long a node that joins takes to have everything.",
-        discussion: "One process holds the keys; a node in another one joins and waits for the last of them."
+        discussion: "One process holds the keys; a node in another one joins and waits for the last of them, which has 16 bytes."
     )
 
     @Option(name: .long, help: "How many keys there are, 2 to 1000000.") var keys = 100_000
@@ -24,7 +24,7 @@ struct BenchSync: AsyncParsableCommand {
         let loopback = gb_bench_loopback_gb_s()
         let found = try await self.join()
         let seconds = found["seconds", default: 0]
-        let valueBytes = Double(self.keys * self.valueBytes)
+        let valueBytes = Double((self.keys - 1) * self.valueBytes + Int(GB_BENCH_PROBE_SIZE))
         let bytes = found["bytes", default: 0]
         let overhead = found["growth_bytes", default: 0] - valueBytes - Double(self.keys * Int(GB_BENCH_KEY_SIZE))
         var report = BenchReport(bench: "sync", title: "\(self.keys) values of \(self.valueBytes) bytes, two processes")

@@ -13,7 +13,8 @@ struct BenchThroughput: AsyncParsableCommand {
         abstract: "How many changes a second reach other nodes.",
         discussion: """
             One node changes its keys as fast as it takes that, one after the other. Of two nodes each has a process; more run in one. Only \
-            values that arrive count, each once: where a node is too slow it skips to the newest.
+            values that arrive in the map of another node count, each once: where a node is too slow it skips to the newest. Values have \
+            16 bytes. An application there is told of up to 256 of the keys, evenly spread: the lag is that of their changes.
             """
     )
 
@@ -38,11 +39,14 @@ struct BenchThroughput: AsyncParsableCommand {
         let figures = try await ProgressBar(isShown: true).show(during: Self.warmUp + duration) {
             self.nodes == 2 && !self.cutLinks ? try await self.besideAnother(writer, duration) : try await self.among(writer, duration)
         }
-        var report = BenchReport(bench: "throughput", title: "\(self.keys) keys changed in turn, \(self.nodes) nodes, \(self.seconds) s")
-        report.add("updates_per_s", figures["updates_per_s", default: 0], beside: "distinct values that came, mean of the nodes")
+        let conditions = (self.rate > 0 ? ", \(self.rate) changes a second" : "") + (self.cutLinks ? ", a link cut each second" : "")
+        let title = "\(self.keys) keys changed in turn, \(self.nodes) nodes, \(self.seconds) s\(conditions)"
+        var report = BenchReport(bench: "throughput", title: title)
+        let updates = figures["updates_per_s", default: 0]
+        report.add("updates_per_s", updates, beside: "distinct values, mean of the nodes; \(BenchReport.perRoundTrip(updates, roundTrip))")
         report.add("updates_per_s_min_node", figures["updates_per_s_min_node", default: 0])
         report.add("offered_per_s", figures["offered_per_s", default: 0], beside: "that the writing node took")
-        report.add("lag_ms_p99", figures["lag_ms_p99", default: 0], beside: "from a change until it, or a later one, is heard elsewhere")
+        report.add("lag_ms_p99", figures["lag_ms_p99"], beside: "from a change until it, or a later one, is heard elsewhere")
         report.add("rss_growth_mb", figures["rss_growth_mb", default: 0], beside: "of all nodes, while it lasted")
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)
@@ -95,13 +99,16 @@ struct BenchHearer: AsyncParsableCommand {
 }
 
 extension HeardUpdates {
-    /// As `gofer bench throughput` prints them.
+    /// As `gofer bench throughput` prints them; without a lag where no probe came.
     var figures: [String: Double] {
-        [
+        var figures = [
             "updates_per_s": self.perSecond.reduce(0, +) / Double(max(self.perSecond.count, 1)),
             "updates_per_s_min_node": self.perSecond.min() ?? 0,
-            "lag_ms_p99": Double(self.lag.valueAtPercentile(99)) / 1_000,
             "rss_growth_mb": self.growthKilobytes / 1_000,
         ]
+        if self.lag.totalCount > 0 {
+            figures["lag_ms_p99"] = Double(self.lag.valueAtPercentile(99)) / 1_000
+        }
+        return figures
     }
 }
