@@ -6,7 +6,7 @@
 
 #include "platform/assert.h"
 #include "platform/bytes.h"
-#include "transport/test_hooks.h"
+#include "transport/node/test_hooks.h"
 
 #include <goferbroke/node.h>
 

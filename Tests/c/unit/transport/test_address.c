@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_address.c: texts, scopes, listening sockets. */
 #include "kit.h"
-#include "transport/address.h"
+#include "transport/net/address.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #define _GNU_SOURCE /* RTLD_NEXT */
 #endif
 #include "kit.h"
-#include "transport/srv.h"
+#include "transport/net/srv.h"
 
 #include <arpa/inet.h>
 #include <dlfcn.h>

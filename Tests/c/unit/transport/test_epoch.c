@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_epoch.c: retired objects stay as long as a reader may see them, and no longer. */
 #include "support/gb_test.h"
-#include "transport/epoch.h"
+#include "transport/handoff/epoch.h"
 
 #include "platform/alloc.h"
 

@@ -2,7 +2,7 @@
 /* test_journal.c: what is written is read, what was torn is cut, what is damaged is refused. */
 #include "support/gb_test.h"
 #include "platform/crc32c.h"
-#include "transport/journal.h"
+#include "transport/store/journal.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_node.c: nodes on one loop, over real sockets. */
 #include "kit.h"
-#include "transport/test_hooks.h"
+#include "transport/node/test_hooks.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -2,7 +2,7 @@
 /* test_pending.c: own changes that wait for the loop. */
 #include "support/gb_test.h"
 #include "platform/limits.h"
-#include "transport/pending.h"
+#include "transport/handoff/pending.h"
 
 /* What the map is made to say. */
 typedef struct fake_map {

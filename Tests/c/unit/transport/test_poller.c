@@ -2,7 +2,7 @@
 /* test_poller.c: one thread that waits for the events of many nodes. */
 #include "support/gb_test.h"
 #include "kit.h"
-#include "transport/poller.h"
+#include "transport/handoff/poller.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

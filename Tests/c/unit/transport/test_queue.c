@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_queue.c: events from the loop to the host. */
 #include "support/gb_test.h"
-#include "transport/queue.h"
+#include "transport/handoff/event_queue.h"
 
 #include "state/record.h"
 

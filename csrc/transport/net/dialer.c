@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* dialer.c: from a host and a port to a connected stream. */
+#include "transport/net/dialer.h"
+
+#include "platform/alloc.h"
+#include "transport/net/address.h"
+#include "transport/net/dns.h"
+#include "transport/node/node.h"
+
+#include <string.h>
+
+/* No address gets less than this part of a dial's time, as long as there is so much left: far away
+ * a connection takes some round trips. The next dial begins with another address. */
+#define DIAL_SHARES_MAX 3
+
+/* Whoever was resolved before is dialled where it was then, if the resolver takes longer. */
+#define DIAL_RESOLVE_US 50000
+
+typedef struct gb_dial {
+    gb_dns_request *request; /* NULL: not being resolved */
+    uv_connect_t connect;
+    gb_time_us deadline;
+    uint64_t share_min_us; /* for each address */
+    uint32_t count;
+    uint32_t next;
+    uint32_t attempt;   /* earlier ones ended at other addresses of this host */
+    bool is_connecting; /* libuv has `connect` */
+    bool is_failed;     /* before it began: `status` says why */
+    int status;         /* the most telling failure so far; 0: none yet */
+    struct sockaddr_storage addresses[GB_DIAL_ADDRESSES_MAX];
+} gb_dial;
+
+/* What to report of several failures: a timeout hides a host that may be alive, so it comes before
+ * a refusal, and that before what says nothing of the host, such as a missing route for IPv6. */
+static int failure_rank(int status)
+{
+    switch (gb_conn_cause(status)) {
+    case GB_CLOSE_TIMED_OUT:
+        return 3;
+    case GB_CLOSE_RESET:
+        return 2;
+    case GB_CLOSE_REFUSED:
+        return 1;
+    default:
+        return 0;
+    }
+}
+
+static void dial_note_failure(gb_dial *dial, int status)
+{
+    if (dial->status == 0 || failure_rank(status) > failure_rank(dial->status)) {
+        dial->status = status;
+    }
+}
+
+void gb_dial_free(gb_conn *conn)
+{
+    if (conn->dial == NULL || conn->dial->is_connecting) {
+        return; /* libuv still has the request */
+    }
+    if (conn->dial->request != NULL) {
+        gb_dns_abandon(conn->dial->request);
+    }
+    gb_free(conn->node->allocator, conn->dial);
+    conn->dial = NULL;
+}
+
+/* Close the handle of this attempt; gb_dial_next follows. */
+static void dial_end_attempt(gb_conn *conn)
+{
+    gb_timer_set(&conn->timer, UINT64_MAX);
+    if (!conn->has_handle) {
+        gb_dial_next(conn);
+    } else if (!uv_is_closing(&conn->uv.handle)) {
+        uv_close(&conn->uv.handle, gb_conn_on_handle_closed);
+    }
+}
+
+static bool dial_from_memory(gb_conn *conn);
+
+static void on_dial_timer(gb_timer *timer, gb_time_us now)
+{
+    gb_conn *conn = GB_CONTAINER_OF(timer, gb_conn, timer);
+    if (conn->state != GB_CONN_DIALLING) {
+        gb_conn_abort(conn); /* the drain is over */
+        return;
+    }
+    gb_dial *dial = conn->dial;
+    if (now < dial->deadline && dial_from_memory(conn)) {
+        return;
+    }
+    if (!dial->is_failed) {
+        dial_note_failure(dial, dial->request != NULL ? UV_EAI_AGAIN : UV_ETIMEDOUT);
+    }
+    if (now >= dial->deadline) {
+        dial->next = dial->count;
+    }
+    if (dial->request != NULL) {
+        gb_dns_abandon(dial->request);
+        dial->request = NULL;
+    }
+    dial_end_attempt(conn);
+}
+
+static void on_connected(uv_connect_t *request, int status)
+{
+    gb_conn *conn = request->handle->data;
+    conn->dial->is_connecting = false;
+    if (conn->state != GB_CONN_DIALLING || uv_is_closing(&conn->uv.handle)) {
+        return;
+    }
+    if (status == 0) {
+        gb_conn_connected(conn);
+        return;
+    }
+    dial_note_failure(conn->dial, status);
+    dial_end_attempt(conn);
+}
+
+/* Our own dials leave the host its descriptors too. */
+static bool conn_is_reserved(const gb_conn *conn)
+{
+    uv_os_fd_t fd;
+    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_fd_is_reserved(fd);
+}
+
+void gb_dial_next(gb_conn *conn)
+{
+    gb_dial *dial = conn->dial;
+    gb_time_us now = gb_now();
+    while (dial->next < dial->count) {
+        const struct sockaddr_storage *address = &dial->addresses[dial->next];
+        uint32_t left = dial->count - dial->next;
+        dial->next++;
+        int status = uv_tcp_init(&conn->loop->uv, &conn->uv.tcp);
+        if (status != 0) {
+            dial_note_failure(dial, status);
+            continue;
+        }
+        conn->uv.handle.data = conn;
+        conn->has_handle = true;
+        status = uv_tcp_connect(&dial->connect, &conn->uv.tcp, (const struct sockaddr *)address,
+                                on_connected);
+        dial->is_connecting = status == 0;
+        if (status == 0 && conn_is_reserved(conn)) {
+            status = UV_EMFILE;
+        }
+        if (status != 0) {
+            dial_note_failure(dial, status);
+            dial_end_attempt(conn);
+            return;
+        }
+        uint64_t rest = dial->deadline > now ? dial->deadline - now : 0;
+        uint64_t share = rest / left;
+        if (share < dial->share_min_us) {
+            share = rest < dial->share_min_us ? rest : dial->share_min_us;
+        }
+        gb_timer_set(&conn->timer, now + share);
+        return;
+    }
+    int status = dial->status != 0 ? dial->status : UV_EHOSTUNREACH;
+    gb_conn_lost(conn, gb_conn_cause(status), status);
+}
+
+/* One name may stand for many nodes, and the resolver puts a machine's own address first: we are
+ * the last whom we look for. */
+static void dial_all(gb_conn *conn, const struct sockaddr_storage *addresses, uint32_t count)
+{
+    gb_dial *dial = conn->dial;
+    struct sockaddr_storage own[GB_DIAL_ADDRESSES_MAX];
+    uint32_t own_count = 0;
+    dial->request = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct sockaddr_storage *address = &addresses[(i + dial->attempt % count) % count];
+        if (count > 1 && gb_node_is_at(conn->node, address)) {
+            own[own_count] = *address;
+            own_count++;
+        } else {
+            dial->addresses[dial->count] = *address;
+            dial->count++;
+        }
+    }
+    memcpy(&dial->addresses[dial->count], own, own_count * sizeof own[0]);
+    dial->count += own_count;
+    gb_dial_next(conn);
+}
+
+static void on_resolved(void *user, int status, const struct sockaddr_storage *addresses,
+                        uint32_t count)
+{
+    gb_conn *conn = user;
+    if (status != 0) {
+        dial_note_failure(conn->dial, status);
+    }
+    dial_all(conn, addresses, count);
+}
+
+/* The resolver takes its time, and what the name meant last is known. */
+static bool dial_from_memory(gb_conn *conn)
+{
+    gb_dns_request *request = conn->dial->request;
+    const struct sockaddr_storage *known;
+    uint32_t count = request == NULL ? 0 : gb_dns_recall(request, &known);
+    if (count == 0) {
+        return false;
+    }
+    gb_dns_abandon(request); /* a lookup that has begun goes on, for the next time */
+    dial_all(conn, known, count);
+    return true;
+}
+
+/* Addresses that no name server need be asked for; returns how many. "localhost" is both loopback
+ * addresses (RFC 6761, section 6.3), first the one that every machine has. */
+static uint32_t known_addresses(const char *host, uint16_t port, struct sockaddr_storage *out)
+{
+    bool is_local = gb_host_query(host) == NULL;
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+    uint32_t count = 0;
+    if (uv_ip4_addr(is_local ? "127.0.0.1" : host, port, &v4) == 0) {
+        memcpy(&out[count], &v4, sizeof v4);
+        count++;
+    }
+    if (uv_ip6_addr(is_local ? "::1" : host, port, &v6) == 0) {
+        memcpy(&out[count], &v6, sizeof v6);
+        count++;
+    }
+    return count;
+}
+
+/* Tell the engine in a later turn, as with every other failure. */
+static void dial_fail_later(gb_conn *conn, int status)
+{
+    conn->dial->status = status;
+    conn->dial->is_failed = true;
+    conn->dial->deadline = 0;
+    gb_timer_set(&conn->timer, 0);
+}
+
+static bool dial_copy_host(gb_slice host, char *out, size_t size)
+{
+    if (host.len == 0 || host.len >= size || memchr(host.base, 0, host.len) != NULL) {
+        return false;
+    }
+    memcpy(out, host.base, host.len);
+    out[host.len] = '\0';
+    return true;
+}
+
+void gb_dial_start(gb_node *node, uint64_t link, gb_slice host, uint16_t port, uint64_t timeout_us,
+                   uint32_t attempt)
+{
+    GB_ASSERT_ON_LOOP(node->loop);
+    gb_dial *dial = gb_alloc_zeroed(node->allocator, sizeof *dial);
+    gb_conn *conn = dial == NULL ? NULL : gb_conn_open(node, link, GB_ROLE_MEMBER, on_dial_timer);
+    if (conn == NULL) {
+        gb_free(node->allocator, dial);
+        gb_engine_closed(node->engine, gb_now(), link, GB_CLOSE_UNREACHABLE,
+                         gb_slice_from_str("out of memory"));
+        return;
+    }
+    conn->state = GB_CONN_DIALLING;
+    conn->dial = dial;
+    dial->deadline = gb_now() + timeout_us;
+    dial->share_min_us = timeout_us / DIAL_SHARES_MAX;
+    dial->attempt = attempt;
+
+    char name[GB_HOST_SIZE_MAX + 1];
+    if (!dial_copy_host(host, name, sizeof name)) {
+        dial_fail_later(conn, UV_EAI_NONAME);
+        return;
+    }
+    struct sockaddr_storage addresses[2];
+    uint32_t count = known_addresses(name, port, addresses);
+    if (count > 0) {
+        dial_all(conn, addresses, count);
+        return;
+    }
+    dial->request = gb_dns_start(node->loop, name, port, on_resolved, conn);
+    if (dial->request == NULL) {
+        dial_fail_later(conn, UV_ENOMEM);
+        return;
+    }
+    const struct sockaddr_storage *known;
+    gb_time_us patient_until = gb_now() + DIAL_RESOLVE_US;
+    bool is_known = gb_dns_recall(dial->request, &known) > 0 && patient_until < dial->deadline;
+    gb_timer_set(&conn->timer, is_known ? patient_until : dial->deadline);
+}
