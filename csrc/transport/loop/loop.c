@@ -3,10 +3,7 @@
 #include "transport/loop/loop.h"
 
 #include "platform/alloc.h"
-#include "transport/net/dns.h"
 #include "platform/err_info.h"
-#include "transport/net/conn.h"
-#include "transport/node/node.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -20,39 +17,6 @@
 #define THREADS_NEEDED 5
 
 /* ---- Timers --------------------------------------------------------------------------------- */
-
-gb_err gb_timer_open(gb_timer *timer, gb_loop *loop, void (*fire)(gb_timer *timer, gb_time_us now))
-{
-    gb_err err = gb_heap_reserve(&loop->timers, loop->timer_count + 1);
-    if (err != GB_OK) {
-        return err;
-    }
-    loop->timer_count++;
-    gb_heap_node_init(&timer->node);
-    timer->loop = loop;
-    timer->fire = fire;
-    return GB_OK;
-}
-
-void gb_timer_close(gb_timer *timer)
-{
-    if (timer->loop != NULL) {
-        gb_heap_remove(&timer->loop->timers, &timer->node);
-        timer->loop->timer_count--;
-        timer->loop = NULL;
-    }
-}
-
-void gb_timer_set(gb_timer *timer, gb_time_us at)
-{
-    GB_ASSERT(timer->loop != NULL);
-    if (at == UINT64_MAX) {
-        gb_heap_remove(&timer->loop->timers, &timer->node);
-        return;
-    }
-    gb_err err = gb_heap_set(&timer->loop->timers, &timer->node, at);
-    GB_ASSERT(err == GB_OK); /* room was reserved */
-}
 
 static void loop_fire(gb_loop *loop)
 {
@@ -124,14 +88,15 @@ static void loop_flush(gb_loop *loop)
         gb_list_push_back(&batch, node);
     }
     for (gb_list_node *node; (node = gb_list_pop_front(&batch)) != NULL;) {
-        gb_node_flush(GB_CONTAINER_OF(node, gb_node, dirty));
+        gb_loop_task *task = GB_CONTAINER_OF(node, gb_loop_task, dirty);
+        task->flush(task);
     }
 }
 
 static void on_prepare(uv_prepare_t *prepare)
 {
     gb_loop *loop = prepare->data;
-    gb_conn_resume_all(loop);
+    loop->hooks->prepare(loop);
     loop_flush(loop);
     loop_arm(loop);
 }
@@ -155,17 +120,17 @@ static void loop_close_handles(gb_loop *loop)
 static void on_async(uv_async_t *async)
 {
     gb_loop *loop = async->data;
-    gb_node *node = atomic_exchange(&loop->posted, NULL);
-    while (node != NULL) {
-        gb_node *next = node->posted_next;
+    gb_loop_task *task = atomic_exchange(&loop->posted, NULL);
+    while (task != NULL) {
+        gb_loop_task *next = task->posted_next;
         /* From here on it can be posted again. */
-        atomic_store(&node->is_posted, false);
-        gb_node_process(node);
-        node = next;
+        atomic_store(&task->is_posted, false);
+        task->process(task);
+        task = next;
     }
     if (atomic_load(&loop->should_stop)) {
         loop_close_handles(loop);
-        if (gb_dns_stop(loop)) {
+        if (loop->hooks->stop(loop)) {
             (void)pthread_mutex_lock(&loop->mutex);
             loop->is_held_up = true;
             (void)pthread_cond_broadcast(&loop->changed);
@@ -174,23 +139,16 @@ static void on_async(uv_async_t *async)
     }
 }
 
-void gb_loop_post(gb_loop *loop, gb_node *node)
+void gb_loop_post(gb_loop *loop, gb_loop_task *task)
 {
-    if (atomic_exchange(&node->is_posted, true)) {
+    if (atomic_exchange(&task->is_posted, true)) {
         return;
     }
-    gb_node *first = atomic_load(&loop->posted);
+    gb_loop_task *first = atomic_load(&loop->posted);
     do {
-        node->posted_next = first;
-    } while (!atomic_compare_exchange_weak(&loop->posted, &first, node));
+        task->posted_next = first;
+    } while (!atomic_compare_exchange_weak(&loop->posted, &first, task));
     (void)uv_async_send(&loop->async);
-}
-
-void gb_loop_broadcast(gb_loop *loop)
-{
-    (void)pthread_mutex_lock(&loop->mutex);
-    (void)pthread_cond_broadcast(&loop->changed);
-    (void)pthread_mutex_unlock(&loop->mutex);
 }
 
 static void loop_free(gb_loop *loop);
@@ -312,27 +270,16 @@ static int check_resources(void)
 
 static void loop_free(gb_loop *loop)
 {
-    gb_dns_deinit(loop);
-    while (loop->shells != NULL) {
-        gb_node *shell = loop->shells;
-        loop->shells = shell->next_shell;
-        gb_event_pool_clear(&shell->event_pool, loop->allocator);
-        gb_free(loop->allocator, shell);
-    }
+    loop->hooks->deinit(loop);
     gb_heap_deinit(&loop->timers);
     (void)pthread_cond_destroy(&loop->changed);
     (void)pthread_mutex_destroy(&loop->mutex);
     gb_free(loop->allocator, loop);
 }
 
-gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *info)
+gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
+                     gb_err_info *info)
 {
-    gb_err_info_clear(info);
-    if (options != NULL && options->size != sizeof *options) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open loop: options of another version");
-    }
-    const gb_allocator *allocator =
-        options != NULL && options->allocator != NULL ? options->allocator : gb_allocator_default();
     int code = check_resources();
     if (code != 0) {
         return gb_err_info_set(info, GB_EIO, -code, "open loop: %s",
@@ -344,6 +291,7 @@ gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *
         return gb_err_info_set(info, GB_ENOMEM, 0, "open loop: out of memory");
     }
     loop->allocator = allocator;
+    loop->hooks = hooks;
     loop->armed_ms = UINT64_MAX;
     gb_heap_init(&loop->timers, allocator);
     gb_list_init(&loop->dirty);

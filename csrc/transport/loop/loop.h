@@ -12,19 +12,35 @@
 #include "platform/heap.h"
 #include "platform/limits.h"
 #include "platform/list.h"
+#include "transport/loop/timer.h"
 
 #include <stdatomic.h>
 #include <uv.h>
 
-/* Something that wants to be called at a time. Embedded; opened by gb_timer_open. */
-typedef struct gb_timer {
-    gb_heap_node node;
-    struct gb_loop *loop; /* NULL: not open */
-    void (*fire)(struct gb_timer *timer, gb_time_us now);
-} gb_timer;
+/* Work that the loop runs on its thread. Each node embeds one. */
+typedef struct gb_loop_task {
+    /* Called after gb_loop_post. */
+    void (*process)(struct gb_loop_task *task);
+    /* Called once for each time that the task is found in loop->dirty. */
+    void (*flush)(struct gb_loop_task *task);
+    struct gb_loop_task *posted_next;
+    atomic_bool is_posted;
+    gb_list_node dirty; /* loop thread only */
+} gb_loop_task;
+
+/* Lets the folders above the loop maintain the state that they keep in it. */
+typedef struct gb_loop_hooks {
+    /* Called in each turn, before the loop flushes its tasks and polls. */
+    void (*prepare)(gb_loop *loop);
+    /* The loop is stopping. Returns true if background threads still keep it running. */
+    bool (*stop)(gb_loop *loop);
+    /* Called before the loop is freed, also if it failed to start. */
+    void (*deinit)(gb_loop *loop);
+} gb_loop_hooks;
 
 struct gb_loop {
     const gb_allocator *allocator;
+    const gb_loop_hooks *hooks;
     uv_loop_t uv;
     uv_async_t async;
     uv_prepare_t prepare;
@@ -44,7 +60,7 @@ struct gb_loop {
     gb_list names_due; /* of them, those to be looked up */
     uint32_t lookup_count;
     /* any thread */
-    _Atomic(gb_node *) posted; /* nodes with commands, newest first */
+    _Atomic(gb_loop_task *) posted; /* nodes with commands, newest first */
     atomic_bool should_stop;
     pthread_mutex_t mutex; /* of what follows; `changed` tells */
     pthread_cond_t changed;
@@ -66,16 +82,11 @@ static inline gb_time_us gb_now(void)
     return uv_hrtime() / 1000;
 }
 
-/* Any thread: let the loop look at what `node` has been given. */
-void gb_loop_post(gb_loop *loop, gb_node *node);
-/* Any thread: tell those who wait under the mutex. */
-void gb_loop_broadcast(gb_loop *loop);
-
-/* Loop. Errors: GB_ENOMEM; after it, setting cannot fail. */
-gb_err gb_timer_open(gb_timer *timer, gb_loop *loop, void (*fire)(gb_timer *timer, gb_time_us now));
-/* Loop. One that was not opened stays as it is. */
-void gb_timer_close(gb_timer *timer);
-/* Loop. `at` UINT64_MAX: not at all. */
-void gb_timer_set(gb_timer *timer, gb_time_us at);
+/* Creates a loop and starts its thread. Borrows `allocator` and `hooks` until the loop is freed.
+ * Errors: as gb_loop_open. */
+gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
+                     gb_err_info *info);
+/* Any thread: let the loop look at what `task` has been given. */
+void gb_loop_post(gb_loop *loop, gb_loop_task *task);
 
 #endif

@@ -6,7 +6,6 @@
 #include "platform/hash.h"
 #include "transport/net/address.h"
 #include "transport/net/dialer.h"
-#include "transport/node/node.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -53,50 +52,71 @@ bool gb_fd_is_reserved(int fd)
 
 /* ---- Life ----------------------------------------------------------------------------------- */
 
-gb_conn *gb_conn_find(const gb_node *node, uint64_t link)
+static bool conn_is(void *user, const void *item, const void *key)
 {
-    return gb_hash_map_find(&node->links, gb_hash_mix(link), &link);
+    (void)user;
+    const gb_conn *conn = item;
+    const uint64_t *link = key;
+    return conn->link == *link;
+}
+
+void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owner, void *user)
+{
+    *set = (gb_conn_set){.loop = loop, .allocator = loop->allocator, .owner = owner, .user = user};
+    gb_list_init(&set->conns);
+    gb_list_init(&set->writing);
+    gb_hash_map_init(&set->links, set->allocator, conn_is, NULL);
+}
+
+void gb_conn_set_deinit(gb_conn_set *set)
+{
+    gb_hash_map_deinit(&set->links);
+}
+
+gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link)
+{
+    return gb_hash_map_find(&set->links, gb_hash_mix(link), &link);
 }
 
 static void conn_forget_link(gb_conn *conn)
 {
     if (conn->link != 0) {
-        (void)gb_hash_map_remove(&conn->node->links, gb_hash_mix(conn->link), &conn->link);
+        (void)gb_hash_map_remove(&conn->set->links, gb_hash_mix(conn->link), &conn->link);
         conn->link = 0;
     }
 }
 
-gb_conn *gb_conn_open(gb_node *node, uint64_t link, uint8_t role,
+gb_conn *gb_conn_open(gb_conn_set *set, uint64_t link, uint8_t role,
                       void (*fire)(gb_timer *timer, gb_time_us now))
 {
-    GB_ASSERT_ON_LOOP(node->loop);
-    gb_conn *conn = gb_alloc_zeroed(node->allocator, sizeof *conn);
+    GB_ASSERT_ON_LOOP(set->loop);
+    gb_conn *conn = gb_alloc_zeroed(set->allocator, sizeof *conn);
     if (conn == NULL) {
         return NULL;
     }
-    conn->node = node;
-    conn->loop = node->loop;
+    conn->set = set;
+    conn->loop = set->loop;
     conn->role = role;
     conn->link = link;
-    if (gb_timer_open(&conn->timer, node->loop, fire) != GB_OK) {
-        gb_free(node->allocator, conn);
+    if (gb_timer_open(&conn->timer, set->loop, fire) != GB_OK) {
+        gb_free(set->allocator, conn);
         return NULL;
     }
-    if (gb_hash_map_insert(&node->links, gb_hash_mix(link), conn) != GB_OK) {
+    if (gb_hash_map_insert(&set->links, gb_hash_mix(link), conn) != GB_OK) {
         gb_timer_close(&conn->timer);
-        gb_free(node->allocator, conn);
+        gb_free(set->allocator, conn);
         return NULL;
     }
-    gb_list_push_back(&node->conns, &conn->in_node);
-    node->conn_count++;
-    node->client_conn_count += role == GB_ROLE_CLIENT ? 1 : 0;
+    gb_list_push_back(&set->conns, &conn->in_node);
+    set->conn_count++;
+    set->client_conn_count += role == GB_ROLE_CLIENT ? 1 : 0;
     return conn;
 }
 
 static void piece_free(gb_conn *conn, gb_conn_piece *piece)
 {
     if (piece != &conn->own_piece) {
-        gb_free(conn->node->allocator, piece);
+        gb_free(conn->set->allocator, piece);
     }
 }
 
@@ -104,7 +124,7 @@ static void piece_free(gb_conn *conn, gb_conn_piece *piece)
 static void conn_free(gb_conn *conn)
 {
     GB_ASSERT(!conn->has_handle && !conn->is_in_flight);
-    gb_node *node = conn->node;
+    gb_conn_set *set = conn->set;
     conn_forget_link(conn);
     gb_dial_free(conn);
     gb_timer_close(&conn->timer);
@@ -117,9 +137,9 @@ static void conn_free(gb_conn *conn)
         gb_out_deinit(&piece->buffer);
         piece_free(conn, piece);
     }
-    node->conn_count--;
-    gb_free(node->allocator, conn);
-    gb_node_check_gone(node);
+    set->conn_count--;
+    gb_free(set->allocator, conn);
+    set->owner->released(set->user);
 }
 
 void gb_conn_on_handle_closed(uv_handle_t *handle)
@@ -140,7 +160,7 @@ void gb_conn_abort(gb_conn *conn)
     }
     conn_forget_link(conn);
     conn->state = GB_CONN_CLOSED;
-    conn->node->client_conn_count -= conn->role == GB_ROLE_CLIENT ? 1 : 0;
+    conn->set->client_conn_count -= conn->role == GB_ROLE_CLIENT ? 1 : 0;
     gb_timer_close(&conn->timer);
     gb_list_remove(&conn->writing);
     gb_list_remove(&conn->resuming);
@@ -154,14 +174,12 @@ void gb_conn_abort(gb_conn *conn)
 
 void gb_conn_lost(gb_conn *conn, uint8_t cause, int status)
 {
-    gb_node *node = conn->node;
+    gb_conn_set *set = conn->set;
     uint64_t link = conn->link;
     gb_conn_abort(conn);
-    if (link != 0 && node->state == GB_NODE_RUNNING) {
+    if (link != 0) {
         gb_slice text = gb_slice_from_str(status == 0 ? "" : gb_status_text(status));
-        gb_engine_closed(node->engine, gb_now(), link, cause, text);
-        node->is_members_dirty = true;
-        gb_node_mark_dirty(node);
+        set->owner->closed(set->user, link, cause, text);
     }
 }
 
@@ -206,8 +224,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     }
     if (conn->state == GB_CONN_OPEN) {
         gb_slice bytes = gb_slice_make(buf->base, (size_t)got);
-        gb_engine_received(conn->node->engine, gb_now(), conn->link, bytes);
-        gb_node_mark_dirty(conn->node);
+        conn->set->owner->received(conn->set->user, conn->link, bytes);
     }
     conn_count_read(conn, (size_t)got);
 }
@@ -233,15 +250,15 @@ void gb_conn_resume_all(gb_loop *loop)
 void gb_conn_send(gb_conn *conn, gb_out *buffer)
 {
     gb_conn_piece *piece =
-        conn->first == NULL ? &conn->own_piece : gb_alloc(conn->node->allocator, sizeof *piece);
+        conn->first == NULL ? &conn->own_piece : gb_alloc(conn->set->allocator, sizeof *piece);
     if (piece == NULL) {
-        gb_engine_recycle(conn->node->engine, buffer);
+        conn->set->owner->recycle(conn->set->user, buffer);
         gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
         return;
     }
     conn->has_output = true;
     *piece = (gb_conn_piece){.buffer = *buffer};
-    gb_out_init(buffer, conn->node->allocator);
+    gb_out_init(buffer, conn->set->allocator);
     if (conn->first == NULL) {
         conn->first = piece;
     } else {
@@ -249,7 +266,7 @@ void gb_conn_send(gb_conn *conn, gb_out *buffer)
     }
     conn->last = piece;
     if (!gb_list_node_is_linked(&conn->writing)) {
-        gb_list_push_back(&conn->node->writing, &conn->writing);
+        gb_list_push_back(&conn->set->writing, &conn->writing);
     }
 }
 
@@ -273,7 +290,7 @@ static unsigned conn_gather(const gb_conn *conn, uv_buf_t *bufs, size_t *size)
 /* So many bytes have left. */
 static void conn_sent(gb_conn *conn, size_t size)
 {
-    gb_node *node = conn->node;
+    gb_conn_set *set = conn->set;
     size_t left = size;
     while (conn->first != NULL) {
         gb_conn_piece *piece = conn->first;
@@ -285,12 +302,12 @@ static void conn_sent(gb_conn *conn, size_t size)
         }
         left -= rest;
         conn->first = piece->next;
-        gb_engine_recycle(node->engine, &piece->buffer);
+        set->owner->recycle(set->user, &piece->buffer);
         piece_free(conn, piece);
     }
     GB_ASSERT(left == 0);
     if (conn->state == GB_CONN_OPEN) {
-        gb_engine_sent(node->engine, gb_now(), conn->link, size);
+        set->owner->sent(set->user, conn->link, size);
     }
 }
 
@@ -336,7 +353,7 @@ static void on_written(uv_write_t *request, int status)
     }
     conn_sent(conn, conn->write_size);
     (void)gb_conn_flush(conn);
-    gb_node_mark_dirty(conn->node);
+    conn->set->owner->writable(conn->set->user);
 }
 
 /* What did not fit goes with libuv, which watches for room. */
@@ -383,9 +400,9 @@ size_t gb_conn_flush(gb_conn *conn)
 
 void gb_conn_finish(gb_conn *conn)
 {
-    gb_node *node = conn->node;
+    gb_conn_set *set = conn->set;
     /* Those that drain are none of the engine's any more, so they have a bound of their own. */
-    if (conn->state != GB_CONN_OPEN || !conn->has_output || node->conn_count > 2 * GB_LINKS_MAX) {
+    if (conn->state != GB_CONN_OPEN || !conn->has_output || set->conn_count > 2 * GB_LINKS_MAX) {
         gb_conn_abort(conn);
         return;
     }
@@ -393,7 +410,7 @@ void gb_conn_finish(gb_conn *conn)
     conn->state = GB_CONN_DRAINING;
     gb_timer_set(&conn->timer, gb_now() + (gb_time_us)GB_DRAIN_TIMEOUT_MS * 1000);
     if (!gb_list_node_is_linked(&conn->writing)) {
-        gb_list_push_back(&node->writing, &conn->writing);
+        gb_list_push_back(&set->writing, &conn->writing);
     }
 }
 
@@ -428,8 +445,7 @@ void gb_conn_connected(gb_conn *conn)
     gb_timer_set(&conn->timer, UINT64_MAX);
     gb_dial_free(conn);
     conn_set_options(conn);
-    gb_engine_connected(conn->node->engine, gb_now(), conn->link);
-    gb_node_mark_dirty(conn->node);
+    conn->set->owner->connected(conn->set->user, conn->link);
     conn_read(conn);
 }
 
@@ -451,19 +467,18 @@ static int conn_adopt(gb_conn *conn, bool is_tcp, int fd)
     return is_tcp ? uv_tcp_open(&conn->uv.tcp, fd) : uv_pipe_open(&conn->uv.pipe, fd);
 }
 
-void gb_conn_accepted(gb_node *node, uint8_t role, int fd, const char *host, uint16_t port)
+void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const char *host, uint16_t port)
 {
     uint64_t link = 0;
     gb_slice host_slice = gb_slice_from_str(host);
-    if (gb_engine_accepted(node->engine, gb_now(), role, host_slice, port, &link) != GB_OK) {
+    if (set->owner->accepted(set->user, role, host_slice, port, &link) != GB_OK) {
         (void)close(fd);
         return;
     }
-    gb_node_mark_dirty(node);
-    gb_conn *conn = gb_conn_open(node, link, role, on_drain_timeout);
+    gb_conn *conn = gb_conn_open(set, link, role, on_drain_timeout);
     if (conn == NULL) {
         (void)close(fd);
-        gb_engine_closed(node->engine, gb_now(), link, GB_CLOSE_BY_US, gb_slice_make(NULL, 0));
+        set->owner->closed(set->user, link, GB_CLOSE_BY_US, gb_slice_make(NULL, 0));
         return;
     }
     conn->state = GB_CONN_OPEN;

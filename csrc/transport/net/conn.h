@@ -5,7 +5,44 @@
 #ifndef GB_TRANSPORT_NET_CONN_H
 #define GB_TRANSPORT_NET_CONN_H
 
+#include "platform/hash_map.h"
 #include "transport/loop/loop.h"
+
+/* How connections report to the code that owns them. `user` is that of the gb_conn_set. */
+typedef struct gb_conn_owner {
+    /* Assigns a link number to an accepted socket. On an error the socket is closed. */
+    gb_err (*accepted)(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link);
+    /* A dial succeeded. */
+    void (*connected)(void *user, uint64_t link);
+    /* `bytes` is valid only during the call. */
+    void (*received)(void *user, uint64_t link, gb_slice bytes);
+    /* `size` bytes of the buffers given to gb_conn_send were written. */
+    void (*sent)(void *user, uint64_t link, size_t size);
+    /* A write that had to wait has finished, so the owner may be able to send more. */
+    void (*writable)(void *user);
+    /* Returns a buffer that was given to gb_conn_send. */
+    void (*recycle)(void *user, gb_out *buffer);
+    /* The connection or the dial failed. `cause` is a GB_CLOSE_… value. */
+    void (*closed)(void *user, uint64_t link, uint8_t cause, gb_slice text);
+    /* A connection was freed or a listener was closed. The owner may free the set during this
+     * call if nothing else is open. */
+    void (*released)(void *user);
+    /* Returns true if the owner itself listens on `address`. */
+    bool (*is_at)(void *user, const struct sockaddr_storage *address);
+} gb_conn_owner;
+
+/* All connections of one owner. */
+typedef struct gb_conn_set {
+    gb_loop *loop;
+    const gb_allocator *allocator;
+    const gb_conn_owner *owner;
+    void *user;
+    gb_list conns;
+    gb_list writing;
+    gb_hash_map links; /* link number -> gb_conn */
+    uint32_t conn_count;
+    uint32_t client_conn_count; /* without those that are closed */
+} gb_conn_set;
 
 typedef enum gb_conn_state {
     GB_CONN_DIALLING, /* name being resolved, or connect under way: dialer.c */
@@ -22,10 +59,10 @@ typedef struct gb_conn_piece {
 } gb_conn_piece;
 
 typedef struct gb_conn {
-    gb_list_node in_node; /* node->conns */
-    gb_list_node writing; /* node->writing: has output to be tried at the end of the flush */
+    gb_list_node in_node; /* set->conns */
+    gb_list_node writing; /* set->writing: has output to be tried at the end of the flush */
     gb_list_node resuming;
-    gb_node *node;
+    gb_conn_set *set;
     gb_loop *loop;
     uint64_t link;
     gb_conn_state state;
@@ -52,11 +89,16 @@ typedef struct gb_conn {
     struct gb_dial *dial;
 } gb_conn;
 
+/* Any thread, before the loop uses the set. Borrows `owner`. */
+void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owner, void *user);
+/* Any thread, after the last connection was freed. */
+void gb_conn_set_deinit(gb_conn_set *set);
+
 /* A door has accepted `fd` (taken, also on failure). `host` (numeric, empty for a Unix socket) and
  * `port`: the other end. */
-void gb_conn_accepted(gb_node *node, uint8_t role, int fd, const char *host, uint16_t port);
+void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const char *host, uint16_t port);
 /* NULL: the link has none. */
-gb_conn *gb_conn_find(const gb_node *node, uint64_t link);
+gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link);
 
 /* Takes `buffer` (and leaves an empty one). It goes out with gb_conn_flush. */
 void gb_conn_send(gb_conn *conn, gb_out *buffer);
@@ -82,7 +124,7 @@ uint8_t gb_conn_cause(int status);
 /* ---- for dialer.c --------------------------------------------------------------------------- */
 
 /* A connection without a stream yet. NULL: no memory. */
-gb_conn *gb_conn_open(gb_node *node, uint64_t link, uint8_t role,
+gb_conn *gb_conn_open(gb_conn_set *set, uint64_t link, uint8_t role,
                       void (*fire)(gb_timer *timer, gb_time_us now));
 /* The stream of a dialled one is connected. */
 void gb_conn_connected(gb_conn *conn);

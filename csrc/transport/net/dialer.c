@@ -5,7 +5,6 @@
 #include "platform/alloc.h"
 #include "transport/net/address.h"
 #include "transport/net/dns.h"
-#include "transport/node/node.h"
 
 #include <string.h>
 
@@ -61,7 +60,7 @@ void gb_dial_free(gb_conn *conn)
     if (conn->dial->request != NULL) {
         gb_dns_abandon(conn->dial->request);
     }
-    gb_free(conn->node->allocator, conn->dial);
+    gb_free(conn->set->allocator, conn->dial);
     conn->dial = NULL;
 }
 
@@ -172,7 +171,7 @@ static void dial_all(gb_conn *conn, const struct sockaddr_storage *addresses, ui
     dial->request = NULL;
     for (uint32_t i = 0; i < count; i++) {
         const struct sockaddr_storage *address = &addresses[(i + dial->attempt % count) % count];
-        if (count > 1 && gb_node_is_at(conn->node, address)) {
+        if (count > 1 && conn->set->owner->is_at(conn->set->user, address)) {
             own[own_count] = *address;
             own_count++;
         } else {
@@ -247,16 +246,16 @@ static bool dial_copy_host(gb_slice host, char *out, size_t size)
     return true;
 }
 
-void gb_dial_start(gb_node *node, uint64_t link, gb_slice host, uint16_t port, uint64_t timeout_us,
-                   uint32_t attempt)
+void gb_dial_start(gb_conn_set *set, uint64_t link, gb_slice host, uint16_t port,
+                   uint64_t timeout_us, uint32_t attempt)
 {
-    GB_ASSERT_ON_LOOP(node->loop);
-    gb_dial *dial = gb_alloc_zeroed(node->allocator, sizeof *dial);
-    gb_conn *conn = dial == NULL ? NULL : gb_conn_open(node, link, GB_ROLE_MEMBER, on_dial_timer);
+    GB_ASSERT_ON_LOOP(set->loop);
+    gb_dial *dial = gb_alloc_zeroed(set->allocator, sizeof *dial);
+    gb_conn *conn = dial == NULL ? NULL : gb_conn_open(set, link, GB_ROLE_MEMBER, on_dial_timer);
     if (conn == NULL) {
-        gb_free(node->allocator, dial);
-        gb_engine_closed(node->engine, gb_now(), link, GB_CLOSE_UNREACHABLE,
-                         gb_slice_from_str("out of memory"));
+        gb_free(set->allocator, dial);
+        set->owner->closed(set->user, link, GB_CLOSE_UNREACHABLE,
+                           gb_slice_from_str("out of memory"));
         return;
     }
     conn->state = GB_CONN_DIALLING;
@@ -276,7 +275,7 @@ void gb_dial_start(gb_node *node, uint64_t link, gb_slice host, uint16_t port, u
         dial_all(conn, addresses, count);
         return;
     }
-    dial->request = gb_dns_start(node->loop, name, port, on_resolved, conn);
+    dial->request = gb_dns_start(set->loop, name, port, on_resolved, conn);
     if (dial->request == NULL) {
         dial_fail_later(conn, UV_ENOMEM);
         return;

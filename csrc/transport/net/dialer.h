@@ -6,8 +6,8 @@
 #include "transport/net/conn.h"
 
 /* Dial for a link of the engine; it is told how it ends. `host` is borrowed. */
-void gb_dial_start(gb_node *node, uint64_t link, gb_slice host, uint16_t port, uint64_t timeout_us,
-                   uint32_t attempt);
+void gb_dial_start(gb_conn_set *set, uint64_t link, gb_slice host, uint16_t port,
+                   uint64_t timeout_us, uint32_t attempt);
 /* For conn.c: the handle of the last attempt has gone; try the next address. */
 void gb_dial_next(gb_conn *conn);
 /* For conn.c: the dial is over, whatever became of it. */

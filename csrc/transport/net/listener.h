@@ -3,10 +3,21 @@
 #ifndef GB_TRANSPORT_NET_LISTENER_H
 #define GB_TRANSPORT_NET_LISTENER_H
 
-#include "transport/loop/loop.h"
+#include "transport/net/conn.h"
+
+struct gb_listener;
+
+/* What a listener leaves to its owner. `user` is that of the listener's gb_conn_set. */
+typedef struct gb_listener_policy {
+    /* Called for each accepted socket. If it returns false, the socket is closed. */
+    bool (*may_accept)(void *user, struct gb_listener *listener);
+    /* Accepting has begun to fail. `text` is valid only during the call. */
+    void (*problem)(void *user, gb_err code, const char *text);
+} gb_listener_policy;
 
 typedef struct gb_listener {
-    gb_node *node;
+    gb_conn_set *set; /* receives the accepted connections */
+    const gb_listener_policy *policy;
     uv_poll_t poll;
     gb_timer pause; /* no descriptor was free: look again later */
     int fd;         /* -1: no such door */
@@ -18,7 +29,8 @@ typedef struct gb_listener {
 } gb_listener;
 
 /* Accept from `listener->fd`. Errors: GB_EIO, GB_ENOMEM. */
-gb_err gb_listener_start(gb_listener *listener, gb_node *node, uint8_t role);
+gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_listener_policy *policy,
+                         uint8_t role);
 /* Ends in a later turn; closes the descriptor. */
 void gb_listener_stop(gb_listener *listener);
 

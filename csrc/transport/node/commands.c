@@ -39,7 +39,7 @@ static gb_err command_post(gb_node *node, gb_command *command)
         gb_free(node->allocator, command);
         return err;
     }
-    gb_loop_post(node->loop, node);
+    gb_loop_post(node->loop, &node->task);
     return GB_OK;
 }
 
@@ -235,7 +235,7 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta)
         gb_record_release(node->allocator, record);
         return err;
     }
-    gb_loop_post(node->loop, node);
+    gb_loop_post(node->loop, &node->task);
     return GB_OK;
 }
 

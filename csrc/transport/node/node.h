@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node.h: a node inside: what its files share, and who may touch what.
  *
- *   open.c      from options to a running node, and its end (threads of the host)
- *   turn.c      the loop's side: commands, own changes, flushing the engine
- *   commands.c  what threads of the host post
- *   read.c      what threads of the host read */
+ *   open.c        from options to a running node, and its end (threads of the host)
+ *   loop_open.c   opens the loop that nodes run on
+ *   commands.c    what threads of the host post
+ *   read.c        what threads of the host read
+ *   turn.c        the loop's side: commands, own changes, flushing the engine
+ *   conn_owner.c  passes connection events to the engine
+ *   admission.c   limits on incoming connections
+ *   persist.c     what the node keeps in its data directory
+ *   addresses.c   the node's own addresses
+ *   node.c        helpers that the files above share */
 #ifndef GB_TRANSPORT_NODE_NODE_H
 #define GB_TRANSPORT_NODE_NODE_H
 
-#include "platform/hash_map.h"
 #include "transport/handoff/epoch.h"
 #include "transport/net/listener.h"
 #include "transport/loop/loop.h"
@@ -77,8 +82,7 @@ struct gb_node {
     gb_event_pool event_pool;
     gb_node *next_shell;
     gb_node *next_free;
-    gb_node *posted_next;
-    atomic_bool is_posted;
+    gb_loop_task task;
 
     /* ---- set before the loop sees it, then constant ---- */
     uint8_t *name;
@@ -124,12 +128,7 @@ struct gb_node {
     bool has_failed; /* could not start; only waits to be closed */
     gb_engine *engine;
     gb_store *store; /* NULL: no data directory */
-    gb_list_node dirty;
-    gb_list conns;
-    gb_list writing;
-    gb_hash_map links; /* link number -> gb_conn */
-    uint32_t conn_count;
-    uint32_t client_conn_count; /* without those that are closed */
+    gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;
     gb_listener socket_door;
@@ -151,23 +150,14 @@ struct gb_node {
 /* What is kept of a closed node's memory is everything before this field. */
 #define GB_NODE_SHELL_SIZE offsetof(gb_node, name)
 
-/* ---- turn.c ------------------------------------------------------------------------------
- */
+/* ---- turn.c ---------------------------------------------------------------------------------- */
 
 /* What was posted: attach, commands, own changes, close. */
-void gb_node_process(gb_node *node);
+void gb_node_process(gb_loop_task *task);
 /* Effects out, views and events published, next deadline set. */
-void gb_node_flush(gb_node *node);
-/* It has work to be flushed in this turn. */
-void gb_node_mark_dirty(gb_node *node);
-/* A handle has gone: is that the last one of a node that closes? */
-void gb_node_check_gone(gb_node *node);
-/* Tell the host GB_EVENT_LIMIT; seen with the next flush. */
-void gb_node_notify_limit(gb_node *node, gb_err code, const char *text);
+void gb_node_flush(gb_loop_task *task);
 /* An event of the engine's: queued for the host, and what it means here done. */
 void gb_node_notify(gb_node *node, const gb_event *event);
-/* For gb_epoch_retire and the engine's `reclaim`. */
-void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object);
 /* Own keys in the map, for the limit that gb_node_set checks. */
 void gb_node_count_keys(gb_node *node);
 /* Replace the published picture of the members. */
@@ -176,7 +166,23 @@ void gb_node_publish_members(gb_node *node, gb_time_us now);
 /* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
  * referenced for the caller. NULL: none. */
 gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
-/* open.c. While the door is open: once it is closed its inode may be a successor's. */
+
+/* conn_owner.c. Initializes node->net so that its connections report to the node's engine. */
+void gb_node_init_conns(gb_node *node);
+/* admission.c. Starts a listener under the node's connection limits. Errors: GB_EIO, GB_ENOMEM. */
+gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
+
+/* ---- node.c ---------------------------------------------------------------------------------- */
+
+/* It has work to be flushed in this turn. */
+void gb_node_mark_dirty(gb_node *node);
+/* A handle has gone: is that the last one of a node that closes? */
+void gb_node_check_gone(gb_node *node);
+/* Tell the host GB_EVENT_LIMIT; seen with the next flush. */
+void gb_node_notify_limit(gb_node *node, gb_err code, const char *text);
+/* For gb_epoch_retire and the engine's `reclaim`. */
+void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object);
+/* While the door is open: once it is closed its inode may be a successor's. */
 void gb_node_unlink_socket(gb_node *node);
 /* Any thread: what gb_node_set refuses. */
 void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);

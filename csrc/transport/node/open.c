@@ -40,6 +40,8 @@ static gb_err shell_acquire(gb_loop *loop, gb_node **out)
         } else {
             node->loop = loop;
             node->allocator = loop->allocator;
+            node->task.process = gb_node_process;
+            node->task.flush = gb_node_flush;
             node->next_shell = loop->shells;
             loop->shells = node;
         }
@@ -64,14 +66,6 @@ static void shell_release(gb_node *node)
 
 /* ---- Parts
  * --------------------------------------------------------------------------------------- */
-
-static bool conn_is(void *user, const void *item, const void *key)
-{
-    (void)user;
-    const gb_conn *conn = item;
-    const uint64_t *link = key;
-    return conn->link == *link;
-}
 
 static uint64_t random_u64(void)
 {
@@ -104,9 +98,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     node->own_at = UINT64_MAX;
     node->socket_at = UINT64_MAX;
     node->seeds_are_own = options->seed_count > 0;
-    gb_list_init(&node->conns);
-    gb_list_init(&node->writing);
-    gb_hash_map_init(&node->links, node->allocator, conn_is, NULL);
+    gb_node_init_conns(node);
     gb_command_list_init(&node->commands);
     gb_command_list_init(&node->taken);
     gb_epoch_init(&node->epoch, node->allocator);
@@ -148,14 +140,6 @@ static void close_door(gb_listener *door)
     }
 }
 
-void gb_node_unlink_socket(gb_node *node)
-{
-    if (node->socket_inode != 0) {
-        gb_unlink_unix(node->socket_path, node->socket_device, node->socket_inode);
-        node->socket_inode = 0;
-    }
-}
-
 /* Everything, once the loop does not know it (any more). Errors: those of gb_store_finish. */
 static gb_err node_deinit(gb_node *node)
 {
@@ -175,7 +159,7 @@ static gb_err node_deinit(gb_node *node)
     for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
         free_commands(node, &node->clients[i].waiting);
     }
-    gb_hash_map_deinit(&node->links);
+    gb_conn_set_deinit(&node->net);
     (void)pthread_mutex_destroy(&node->command_mutex);
     (void)pthread_mutex_destroy(&node->stats_mutex);
     gb_node_unlink_socket(node);
@@ -255,17 +239,6 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
                     node->clients != NULL &&
                     (options->client_socket == NULL || node->socket_path != NULL);
     return is_whole ? GB_OK : GB_ENOMEM;
-}
-
-void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
-{
-    uint32_t keys = settings->key_count_max;
-    uint32_t value = settings->value_size_max;
-    atomic_store(&node->key_count_max, keys == 0 || keys > GB_KEYS_PER_PARTICIPANT_MAX
-                                           ? GB_KEYS_PER_PARTICIPANT_MAX
-                                           : keys);
-    atomic_store(&node->value_size_max,
-                 value == 0 || value > GB_VALUE_SIZE_MAX ? (uint32_t)GB_VALUE_SIZE_MAX : value);
 }
 
 /* ---- Doors
@@ -487,7 +460,7 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
 static gb_err node_wait_attached(gb_node *node)
 {
     gb_loop *loop = node->loop;
-    gb_loop_post(loop, node);
+    gb_loop_post(loop, &node->task);
     (void)pthread_mutex_lock(&loop->mutex);
     while (!node->is_attached) {
         (void)pthread_cond_wait(&loop->changed, &loop->mutex);
@@ -503,7 +476,7 @@ static void node_wait_gone(gb_node *node)
     /* Together: the loop may see the first and be done before the second. */
     (void)pthread_mutex_lock(&loop->mutex);
     atomic_store(&node->should_close, true);
-    gb_loop_post(loop, node);
+    gb_loop_post(loop, &node->task);
     while (!node->is_gone) {
         (void)pthread_cond_wait(&loop->changed, &loop->mutex);
     }

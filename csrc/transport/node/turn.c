@@ -29,62 +29,6 @@ static void node_on_timer(gb_timer *timer, gb_time_us now);
 static void node_begin_close(gb_node *node);
 static bool node_apply_pending(gb_node *node, gb_time_us now);
 
-/* ---- Small things ------------------------------------------------------------------------------
- */
-
-void gb_command_list_init(gb_command_list *list)
-{
-    list->first = NULL;
-    list->end = &list->first;
-    list->count = 0;
-}
-
-void gb_command_list_push(gb_command_list *list, gb_command *command)
-{
-    command->next = NULL;
-    *list->end = command;
-    list->end = &command->next;
-    list->count++;
-}
-
-gb_command *gb_command_list_pop(gb_command_list *list)
-{
-    gb_command *command = list->first;
-    if (command != NULL) {
-        list->first = command->next;
-        list->count--;
-        if (list->first == NULL) {
-            list->end = &list->first;
-        }
-    }
-    return command;
-}
-
-void gb_node_mark_dirty(gb_node *node)
-{
-    if (node->state == GB_NODE_RUNNING && !gb_list_node_is_linked(&node->dirty)) {
-        gb_list_push_back(&node->loop->dirty, &node->dirty);
-    }
-}
-
-void gb_node_notify_limit(gb_node *node, gb_err code, const char *text)
-{
-    const gb_event event = {
-        .kind = GB_EVENT_LIMIT,
-        .time_us = gb_now(),
-        .code = code,
-        .text = gb_slice_from_str(text),
-    };
-    (void)gb_event_queue_stage(&node->events, &event);
-    gb_node_mark_dirty(node);
-}
-
-void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object)
-{
-    gb_node *node = user;
-    gb_epoch_retire(&node->epoch, release, object);
-}
-
 /* ---- Clients ------------------------------------------------------------------------------------
  */
 
@@ -131,7 +75,7 @@ static bool client_send(gb_node *node, gb_command *command, gb_time_us now)
     }
     if (err == GB_ENOMEM) {
         /* An answer that is missing in the middle would be worse than an end. */
-        gb_conn *conn = gb_conn_find(node, command->as.send.link);
+        gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
         if (conn != NULL) {
             gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
         }
@@ -174,7 +118,7 @@ static void clients_retry(gb_node *node, gb_time_us now)
 
 static void drop_link(gb_node *node, uint32_t position)
 {
-    GB_LIST_EACH(at, &node->conns)
+    GB_LIST_EACH(at, &node->net.conns)
     {
         gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
         if (conn->state != GB_CONN_OPEN || conn->role != GB_ROLE_MEMBER) {
@@ -319,7 +263,7 @@ static gb_err node_start_socket(gb_node *node, gb_time_us now)
 {
     node->socket_at = now + SOCKET_PAUSE_US;
     node->socket_door.is_local = true;
-    return gb_listener_start(&node->socket_door, node, GB_ROLE_CLIENT);
+    return gb_node_start_listener(node, &node->socket_door, GB_ROLE_CLIENT);
 }
 
 /* Who cleans a folder up, or was about to take our name over, may have removed the client socket:
@@ -357,10 +301,10 @@ static gb_err node_start(gb_node *node)
 {
     gb_err err = gb_timer_open(&node->timer, node->loop, node_on_timer);
     if (err == GB_OK) {
-        err = gb_listener_start(&node->member_door, node, GB_ROLE_MEMBER);
+        err = gb_node_start_listener(node, &node->member_door, GB_ROLE_MEMBER);
     }
     if (err == GB_OK && node->client_door.fd >= 0) {
-        err = gb_listener_start(&node->client_door, node, GB_ROLE_CLIENT);
+        err = gb_node_start_listener(node, &node->client_door, GB_ROLE_CLIENT);
     }
     if (err == GB_OK && node->socket_door.fd >= 0) {
         err = node_start_socket(node, gb_now());
@@ -380,8 +324,9 @@ static void node_attach(gb_node *node)
     (void)pthread_mutex_unlock(&node->loop->mutex);
 }
 
-void gb_node_process(gb_node *node)
+void gb_node_process(gb_loop_task *task)
 {
+    gb_node *node = GB_CONTAINER_OF(task, gb_node, task);
     GB_ASSERT_ON_LOOP(node->loop);
     if (node->state != GB_NODE_RUNNING && node->state != GB_NODE_ATTACHING) {
         gb_node_check_gone(node);
@@ -402,7 +347,7 @@ void gb_node_process(gb_node *node)
     has_more = node_apply_pending(node, now) || has_more;
     gb_node_mark_dirty(node);
     if (has_more) {
-        gb_loop_post(node->loop, node);
+        gb_loop_post(node->loop, &node->task);
     }
 }
 
@@ -460,7 +405,7 @@ void gb_node_notify(gb_node *node, const gb_event *event)
     node_queue_event(node, event, &close_link);
     /* The event is lent until the engine's next call, which this may lead to. */
     node_observe(node, event);
-    gb_conn *conn = close_link == 0 ? NULL : gb_conn_find(node, close_link);
+    gb_conn *conn = close_link == 0 ? NULL : gb_conn_find(&node->net, close_link);
     if (conn != NULL) {
         gb_conn_lost(conn, GB_CLOSE_BY_US, 0);
     }
@@ -474,7 +419,7 @@ static void node_effect(gb_node *node, gb_effect *effect)
     gb_conn *conn;
     switch (effect->kind) {
     case GB_EFFECT_SEND:
-        conn = gb_conn_find(node, effect->link);
+        conn = gb_conn_find(&node->net, effect->link);
         if (conn != NULL) {
             gb_conn_send(conn, &effect->buffer);
         } else {
@@ -482,11 +427,11 @@ static void node_effect(gb_node *node, gb_effect *effect)
         }
         break;
     case GB_EFFECT_DIAL:
-        gb_dial_start(node, effect->link, effect->host, effect->port, effect->timeout_us,
+        gb_dial_start(&node->net, effect->link, effect->host, effect->port, effect->timeout_us,
                       effect->attempt);
         break;
     case GB_EFFECT_CLOSE:
-        conn = gb_conn_find(node, effect->link);
+        conn = gb_conn_find(&node->net, effect->link);
         if (conn != NULL) {
             gb_conn_finish(conn);
             node->is_members_dirty = true;
@@ -504,7 +449,7 @@ static void node_effect(gb_node *node, gb_effect *effect)
 static bool node_write(gb_node *node)
 {
     bool again = false;
-    for (gb_list_node *at; (at = gb_list_pop_front(&node->writing)) != NULL;) {
+    for (gb_list_node *at; (at = gb_list_pop_front(&node->net.writing)) != NULL;) {
         again = gb_conn_flush(GB_CONTAINER_OF(at, gb_conn, writing)) >= FLUSH_AGAIN_SIZE || again;
     }
     return again;
@@ -576,8 +521,9 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     gb_timer_set(&node->timer, at);
 }
 
-void gb_node_flush(gb_node *node)
+void gb_node_flush(gb_loop_task *task)
 {
+    gb_node *node = GB_CONTAINER_OF(task, gb_node, task);
     GB_ASSERT_ON_LOOP(node->loop);
     if (node->state != GB_NODE_RUNNING) {
         return;
@@ -620,7 +566,7 @@ static void node_on_timer(gb_timer *timer, gb_time_us now)
         gb_engine_tick(node->engine, now);
     }
     if (now >= node->retry_at && node_apply_pending(node, now)) {
-        gb_loop_post(node->loop, node);
+        gb_loop_post(node->loop, &node->task);
     }
     if (node->store != NULL && now >= node->addresses_at) {
         gb_node_store_addresses(node, now);
@@ -647,33 +593,15 @@ static void node_begin_close(gb_node *node)
         gb_store_stop(node->store);
     }
     node->state = GB_NODE_CLOSING;
-    gb_list_remove(&node->dirty);
+    gb_list_remove(&node->task.dirty);
     gb_timer_close(&node->timer);
     gb_node_unlink_socket(node);
     gb_listener_stop(&node->member_door);
     gb_listener_stop(&node->client_door);
     gb_listener_stop(&node->socket_door);
-    GB_LIST_EACH_SAFE(at, following, &node->conns)
+    GB_LIST_EACH_SAFE(at, following, &node->net.conns)
     {
         gb_conn_abort(GB_CONTAINER_OF(at, gb_conn, in_node));
     }
     gb_node_check_gone(node);
-}
-
-void gb_node_check_gone(gb_node *node)
-{
-    if (node->state != GB_NODE_CLOSING || node->conn_count > 0 || node->member_door.has_handle ||
-        node->client_door.has_handle || node->socket_door.has_handle ||
-        (node->store != NULL && gb_store_is_working(node->store))) {
-        return;
-    }
-    (void)pthread_mutex_lock(&node->loop->mutex);
-    if (atomic_load(&node->is_posted)) {
-        (void)pthread_mutex_unlock(&node->loop->mutex);
-        return;
-    }
-    node->state = GB_NODE_GONE;
-    node->is_gone = true;
-    (void)pthread_cond_broadcast(&node->loop->changed);
-    (void)pthread_mutex_unlock(&node->loop->mutex);
 }
