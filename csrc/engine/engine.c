@@ -1,157 +1,53 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine.c: opening, events in, the tick, the flush. */
-#include "engine/internal.h"
+/* engine.c: opening an engine, input events, the tick, the flush and the output of effects. */
+#include "engine/engine.h"
 
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/link_table.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/core/settings.h"
+#include "engine/core/upcalls.h"
+#include "engine/membership/members.h"
+#include "engine/membership/probe.h"
+#include "engine/membership/records.h"
+#include "engine/membership/retention.h"
+#include "engine/membership/self.h"
+#include "engine/membership/verdicts.h"
+#include "engine/overlay/dial.h"
+#include "engine/overlay/rings.h"
+#include "engine/overlay/seeds.h"
+#include "engine/replication/admission.h"
+#include "engine/replication/flow.h"
+#include "engine/replication/pull.h"
+#include "engine/replication/push.h"
+#include "engine/replication/send_queue.h"
+#include "engine/replication/tombstones.h"
+#include "engine/replication/tree.h"
+#include "engine/session/dispatch.h"
+#include "engine/session/handshake.h"
+#include "engine/session/leave.h"
+#include "engine/session/lifecycle.h"
+#include "engine/session/rounds.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
 #include "platform/err_info.h"
+#include "platform/limits.h"
+#include "platform/list.h"
 #include "platform/planted.h"
+#include "platform/rng.h"
 #include "platform/utf8.h"
+#include "state/map.h"
 
 #include <string.h>
 
-/* ---- Helpers of all files ----------------------------------------------------------------------
- */
-
-void engine_at(gb_engine *e, gb_time_us now)
-{
-    /* A driver's clock that steps back is a bug of ours, yet no reason to judge peers by it. */
-    if (now > e->now) {
-        e->now = now;
-    }
-}
-
-uint32_t engine_request_no(gb_engine *e)
-{
-    e->request_no++;
-    if (e->request_no == 0) {
-        e->request_no = 1; /* 0 means: no answer expected */
-    }
-    return e->request_no;
-}
-
-gb_slice engine_name(const gb_engine *e)
-{
-    return gb_participant_name(e->self);
-}
-
-gb_address *engine_copy_addresses(const gb_engine *e, const gb_address *addresses, uint8_t count)
-{
-    size_t size = sizeof(gb_address) * count;
-    for (uint8_t i = 0; i < count; i++) {
-        size += addresses[i].host.len;
-    }
-    gb_address *copy = gb_alloc(e->allocator, size == 0 ? 1 : size);
-    if (copy == NULL) {
-        return NULL;
-    }
-    uint8_t *bytes = (uint8_t *)(copy + count);
-    for (uint8_t i = 0; i < count; i++) {
-        copy[i] = addresses[i];
-        if (copy[i].scope == 0) {
-            copy[i].scope = GB_SCOPE_PRIVATE; /* not stated: reachable in the same network */
-        }
-        copy[i].host.base = bytes;
-        if (addresses[i].host.len > 0) {
-            memcpy(bytes, addresses[i].host.base, addresses[i].host.len);
-        }
-        bytes += addresses[i].host.len;
-    }
-    return copy;
-}
-
-bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port)
-{
-    for (uint8_t i = 0; i < e->address_count; i++) {
-        if (e->addresses[i].port == port && gb_slice_equal(e->addresses[i].host, host)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void engine_fill_hello(const gb_engine *e, gb_hello *hello)
-{
-    memset(hello, 0, sizeof *hello);
-    hello->protocol_min = GB_PROTOCOL_MIN;
-    hello->protocol_max = GB_PROTOCOL_MAX;
-    hello->features = GB_FEATURES_OURS;
-    hello->role = GB_ROLE_MEMBER;
-    hello->flags = e->has_detector ? GB_HELLO_HAS_DETECTOR : 0;
-    if (e->is_established) {
-        hello->flags |= GB_HELLO_IS_ESTABLISHED;
-    }
-    if (e->has_met_cluster || e->now >= e->founded_at) {
-        hello->flags |= GB_HELLO_IS_IN_CLUSTER;
-    }
-    hello->cluster = gb_slice_make(e->cluster, e->cluster_size);
-    hello->name = engine_name(e);
-    hello->generation = e->self->generation;
-    hello->instance = e->instance;
-    hello->map_hash = gb_map_hash(e->map);
-    hello->address_count = e->address_count;
-    for (uint8_t i = 0; i < e->address_count; i++) {
-        hello->addresses[i] = e->addresses[i];
-    }
-}
-
-gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end)
-{
-    if (slot_end > e->peer_count) {
-        uint32_t count = slot_end < 16 ? 16 : slot_end + slot_end / 4;
-        gb_peer **peers = gb_realloc_array(e->allocator, e->peers, count, sizeof *peers);
-        if (peers == NULL) {
-            return GB_ENOMEM;
-        }
-        memset(peers + e->peer_count, 0, (count - e->peer_count) * sizeof *peers);
-        e->peers = peers;
-        e->peer_count = count;
-    }
-    if (e->peer_count > e->stamp_count) {
-        uint32_t *stamps = gb_realloc_array(e->allocator, e->stamps, e->peer_count, sizeof *stamps);
-        if (stamps == NULL) {
-            return GB_ENOMEM;
-        }
-        memset(stamps + e->stamp_count, 0, (e->peer_count - e->stamp_count) * sizeof *stamps);
-        e->stamps = stamps;
-        e->stamp_count = e->peer_count;
-    }
-    if (!e->has_detector && e->peer_count > e->verdict_capacity) {
-        gb_verdict *verdicts =
-            gb_realloc_array(e->allocator, e->verdicts, e->peer_count, sizeof *verdicts);
-        if (verdicts == NULL) {
-            return GB_ENOMEM;
-        }
-        for (uint32_t slot = e->verdict_capacity; slot < e->peer_count; slot++) {
-            verdicts[slot] = (gb_verdict){.since = GB_NO_TIME};
-        }
-        e->verdicts = verdicts;
-        e->verdict_capacity = e->peer_count;
-    }
-    if (e->peer_count > e->scratch_capacity) {
-        uint32_t *scratch =
-            gb_realloc_array(e->allocator, e->scratch, e->peer_count, sizeof *scratch);
-        if (scratch == NULL) {
-            return GB_ENOMEM;
-        }
-        e->scratch = scratch;
-        e->scratch_capacity = e->peer_count;
-    }
-    return GB_OK;
-}
-
-void engine_stop(gb_engine *e)
-{
-    e->is_stopped = true;
-    e->is_joining = false;
-    ENGINE_EACH_LINK(e, link)
-    {
-        if (link->state == LINK_OPEN) {
-            link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
-                     e->is_leaving ? "left" : "stopped");
-        } else {
-            link_close(e, link, GB_CLOSE_BY_US);
-        }
-    }
-}
+/* Effects whose memory stays between batches. */
+#define ENGINE_EFFECTS_KEPT 4096u
+/* One flush looks again where closing a link gave cause, this often at most. */
+#define ENGINE_FLUSH_PASSES 8u
 
 static bool is_unsettled(const gb_engine *e)
 {
@@ -184,54 +80,6 @@ void engine_settle(gb_engine *e)
             link_close(e, link, link->doom_cause);
         }
     }
-}
-
-/* ---- Opening ------------------------------------------------------------------------------------
- */
-
-static uint64_t or_default(uint64_t value, uint64_t fallback)
-{
-    return value == 0 ? fallback : value;
-}
-
-static uint64_t within(uint64_t value, uint64_t least, uint64_t most)
-{
-    return value < least ? least : value > most ? most : value;
-}
-
-void engine_fill_settings(gb_engine_settings *s)
-{
-    s->gossip_interval_us = or_default(s->gossip_interval_us, ENGINE_S);
-    s->heartbeat_interval_us = or_default(s->heartbeat_interval_us, 2 * ENGINE_S);
-    s->probe_timeout_us = or_default(s->probe_timeout_us, 300 * ENGINE_MS);
-    s->dial_timeout_us = or_default(s->dial_timeout_us, 3 * ENGINE_S);
-    s->link_timeout_us = or_default(s->link_timeout_us, 15 * ENGINE_S);
-    s->tombstone_grace_us = or_default(s->tombstone_grace_us, 3600 * ENGINE_S);
-    s->departed_retention_us = or_default(s->departed_retention_us, 86400 * ENGINE_S);
-    s->detector_tick_us = or_default(s->detector_tick_us, 100 * ENGINE_MS);
-    s->pull_stall_us = or_default(s->pull_stall_us, ENGINE_S);
-    s->reconnect_interval_us = or_default(s->reconnect_interval_us, ENGINE_REVIVE_INTERVAL);
-    s->leave_timeout_us = or_default(s->leave_timeout_us, ENGINE_LEAVE_BOUND);
-    s->exchanges_per_round = (uint32_t)or_default(s->exchanges_per_round, 1);
-    s->key_count_max = (uint32_t)or_default(s->key_count_max, GB_KEYS_PER_PARTICIPANT_MAX);
-    s->value_size_max = (uint32_t)or_default(s->value_size_max, GB_VALUE_SIZE_MAX);
-    s->link_queue_max = (uint32_t)or_default(s->link_queue_max, GB_LINK_QUEUE_MAX);
-    s->full_mesh_max = (uint32_t)or_default(s->full_mesh_max, 16);
-    uint64_t *times[] = {
-        &s->gossip_interval_us,    &s->heartbeat_interval_us, &s->probe_timeout_us,
-        &s->dial_timeout_us,       &s->link_timeout_us,       &s->tombstone_grace_us,
-        &s->departed_retention_us, &s->detector_tick_us,      &s->pull_stall_us,
-        &s->reconnect_interval_us, &s->leave_timeout_us};
-    for (size_t i = 0; i < sizeof times / sizeof times[0]; i++) {
-        *times[i] = within(*times[i], ENGINE_MS, ENGINE_TIME_MAX);
-    }
-    s->value_size_max =
-        (uint32_t)within(s->value_size_max, ENGINE_VALUE_SIZE_MIN, GB_VALUE_SIZE_MAX);
-    s->key_count_max =
-        (uint32_t)within(s->key_count_max, ENGINE_KEY_COUNT_MIN, GB_KEYS_PER_PARTICIPANT_MAX);
-    s->link_queue_max = (uint32_t)within(s->link_queue_max, 1, GB_LINK_QUEUE_MAX);
-    s->full_mesh_max = (uint32_t)within(s->full_mesh_max, 1, GB_PARTICIPANTS_MAX);
-    flow_fill_settings(s);
 }
 
 static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
@@ -409,49 +257,6 @@ void gb_engine_close(gb_engine *e)
     gb_free(e->allocator, e);
 }
 
-/* ---- Events in ----------------------------------------------------------------------------------
- */
-
-/* Strangers are bounded by themselves, door by door, so that those at one do not close the other;
- * and they leave room for our own dials. A newcomer takes the place of the one that has waited
- * longest: whoever has something to say has said it within a round trip. Those that have said their
- * HELLO, and wait until their name is known to be free, stay as long as the silent ones take more
- * than their reserve; that itself is left to them, or each newcomer would oust the one before. */
-static bool make_room(gb_engine *e, uint8_t role)
-{
-    uint32_t silent_count = 0;
-    uint32_t held_count = 0;
-    gb_link *silent = NULL; /* links are in the order of their opening */
-    gb_link *held = NULL;
-    GB_LIST_EACH(node, &e->links)
-    {
-        gb_link *link = link_of(node);
-        if (link->role == role && link->state == LINK_HELLO_WAIT) {
-            silent_count++;
-            silent = silent == NULL ? link : silent;
-        } else if (link->role == role &&
-                   (link->state == LINK_HELD || link->state == LINK_WELCOMED)) {
-            held_count++;
-            held = held == NULL ? link : held;
-        }
-    }
-    uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
-    uint32_t most = role == GB_ROLE_CLIENT ? GB_HANDSHAKES_MAX / 4 : GB_HANDSHAKES_MAX;
-    if (silent_count + held_count < most && e->link_count + reserve < e->link_count_max) {
-        return true;
-    }
-    bool is_held_next = held != NULL && silent_count < GB_HANDSHAKES_SILENT_MIN;
-    gb_link *victim = is_held_next || silent == NULL ? held : silent;
-    if (victim == NULL) {
-        return false;
-    }
-    link_close(e, victim, GB_CLOSE_BY_US);
-    if (victim->is_gone) {
-        link_free(e, victim);
-    }
-    return e->link_count + reserve < e->link_count_max;
-}
-
 gb_err gb_engine_accepted(gb_engine *e, gb_time_us now, uint8_t role, gb_slice host, uint16_t port,
                           uint64_t *out)
 {
@@ -547,43 +352,6 @@ void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, 
     engine_settle(e);
 }
 
-void engine_hold_floors(gb_engine *e)
-{
-    if (e->floors_held_since == GB_NO_TIME) {
-        e->floors_held_since = e->now;
-        gb_map_hold_floors(e->map, true);
-    }
-}
-
-/* Is somebody still being sent a reset? One who reads slowly, or not at all, may keep deletions for
- * twice their time, and no longer. */
-static bool floors_are_held(const gb_engine *e)
-{
-    if (e->floors_held_since == GB_NO_TIME ||
-        e->now - e->floors_held_since >= e->settings.tombstone_grace_us) {
-        return false;
-    }
-    GB_LIST_EACH(node, &e->links)
-    {
-        if (feed_is_resetting(link_of(node))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void engine_purge(gb_engine *e)
-{
-    if (floors_are_held(e)) {
-        e->purge_at = GB_NO_TIME; /* the next round looks again */
-        return;
-    }
-    e->floors_held_since = GB_NO_TIME;
-    gb_map_hold_floors(e->map, false);
-    gb_time_us next = gb_map_purge(e->map, e->now, 10000);
-    e->purge_at = next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME; /* the next round looks again */
-}
-
 static void tick_map(gb_engine *e)
 {
     if (e->now >= e->expire_at) {
@@ -608,22 +376,6 @@ static void tick_map(gb_engine *e)
     if (e->now >= e->verdict_check_at) {
         e->verdict_check_at = peer_believe_verdicts(e);
     }
-}
-
-gb_time_us engine_next_tick(const gb_engine *e, gb_time_us now)
-{
-    uint64_t grid = e->tick_us / ENGINE_TICK_PHASES;
-    return (now + e->tick_us) / grid * grid;
-}
-
-gb_time_us engine_after(const gb_engine *e, uint64_t pause, uint64_t interval)
-{
-    if (!e->has_detector || interval % e->tick_us != 0) {
-        return e->now + pause;
-    }
-    gb_time_us last_tick = e->tick_at - e->tick_us;
-    uint64_t ticks = (e->now + pause - last_tick + e->tick_us / 2) / e->tick_us;
-    return last_tick + ticks * e->tick_us;
 }
 
 void gb_engine_tick(gb_engine *e, gb_time_us now)
@@ -659,9 +411,6 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     at = earlier(at, e->next_due);
     return at;
 }
-
-/* ---- Flush --------------------------------------------------------------------------------------
- */
 
 /* What has become due, and what follows from it. */
 static void flush_work(gb_engine *e)
@@ -734,4 +483,60 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
         e->events_lost = 0;
         effect_notify(e, &event);
     }
+}
+
+static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *out)
+{
+    const gb_link *link = link_find(e, queued->link);
+    out->host = gb_slice_make(NULL, 0);
+    if (link != NULL) {
+        out->host = gb_slice_from_str(link->dial_host);
+        out->port = link->dial_port;
+    }
+    /* One name may stand for many nodes, and whom it led to last did not let us in. */
+    if (link != NULL && link->purpose == PURPOSE_SEED && link->seed_index < e->seed_count) {
+        out->attempt = e->seeds[link->seed_index].failures;
+    }
+    /* Of a name with many addresses a dial reaches the first few: the next round begins further on.
+     */
+    const gb_peer *peer =
+        link == NULL || link->expected_slot >= e->peer_count ? NULL : e->peers[link->expected_slot];
+    if (peer != NULL && peer->address_count > 0) {
+        out->attempt = peer->dial_failures / peer->address_count;
+    }
+    /* A probe is given up early: a healthy peer answers within its timeout or not at all. */
+    out->timeout_us = link != NULL && link->purpose == PURPOSE_PROBE ? probe_timeout(e, link)
+                                                                     : peer_dial_timeout(e, link);
+}
+
+bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
+{
+    event_free(e, e->lent_event);
+    e->lent_event = NULL;
+    while (e->effect_head < e->effect_count) {
+        gb_queued_effect *queued = &e->effects[e->effect_head];
+        e->effect_head++;
+        memset(out, 0, sizeof *out);
+        out->kind = queued->kind;
+        out->link = queued->link;
+        out->buffer = queued->buffer;
+        if (queued->kind == GB_EFFECT_DIAL) {
+            fill_dial(e, queued, out);
+            if (out->host.len == 0) {
+                continue; /* given up before the driver saw it */
+            }
+        }
+        e->lent_event = queued->event;
+        out->event = queued->event;
+        return true;
+    }
+    bool is_roomy = e->effect_capacity > 64 && e->effect_count < e->effect_capacity / 16;
+    e->effect_head = 0;
+    e->effect_count = 0;
+    if (is_roomy || e->effect_capacity > ENGINE_EFFECTS_KEPT) {
+        gb_free(e->allocator, e->effects);
+        e->effects = NULL;
+        e->effect_capacity = 0;
+    }
+    return false;
 }

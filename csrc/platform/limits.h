@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Every bound of the core, each with its reason: here, and in goferbroke/limits.h those that a host
  * meets. What exceeds one is refused with an error that names it; nothing is truncated. Sizes are
- * bytes, counts are items, both inclusive. The engine's own pace is in engine/internal.h. */
+ * bytes, counts are items, both inclusive. Each engine module defines its own timings. */
 #ifndef GB_PLATFORM_LIMITS_H
 #define GB_PLATFORM_LIMITS_H
 

@@ -8,7 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/internal.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
 
 #define LINKS_MAX 8
 #define NAMES 6

@@ -5,7 +5,7 @@
 
 #include "world.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
 
 #include <string.h>
 

@@ -3,7 +3,9 @@
  * judges as a host's would. */
 #include "watcher.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
 #include "platform/limits.h"
 
 #include <stdio.h>

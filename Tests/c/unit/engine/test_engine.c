@@ -2,7 +2,9 @@
 /* Stories of whole clusters of engines in virtual time. */
 #include "world.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
 #include "platform/alloc.h"
 
 #include <stdio.h>

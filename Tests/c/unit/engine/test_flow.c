@@ -2,7 +2,11 @@
 /* Flow control in the default mode: links that are too slow slow down those who write. */
 #include "world.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/settings.h"
+#include "engine/engine.h"
+#include "engine/replication/flow.h"
 
 #include <stdio.h>
 #include <string.h>

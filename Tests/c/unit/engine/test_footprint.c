@@ -3,7 +3,10 @@
  * times. */
 #include "world.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
 
 static world *start_quiet(gb_test *t, uint32_t count, const gb_allocator *allocator)
 {

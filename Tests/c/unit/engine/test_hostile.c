@@ -2,6 +2,8 @@
 /* Peers that are broken or mean well with nobody: one engine, and frames made by hand. */
 #include "foe.h"
 
+#include "engine/membership/verdicts.h"
+
 #include <stdio.h>
 #include <string.h>
 

@@ -3,7 +3,9 @@
  */
 #include "world.h"
 
-#include "engine/internal.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/settings.h"
 
 #include <stdio.h>
 #include <string.h>

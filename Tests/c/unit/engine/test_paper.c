@@ -2,7 +2,12 @@
 /* The paper's mode: rounds, direct exchanges, the limit of deltas, the orders, and its AIMD. */
 #include "world.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/core/settings.h"
+#include "engine/replication/flow.h"
+#include "engine/replication/scuttlebutt.h"
 
 #include <stdio.h>
 #include <string.h>

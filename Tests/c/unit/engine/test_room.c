@@ -2,6 +2,9 @@
 /* Where room is scarce: on a link, in the map, in the queue of events. */
 #include "foe.h"
 
+#include "engine/core/link.h"
+#include "engine/core/peer_versions.h"
+
 #include <stdio.h>
 #include <string.h>
 

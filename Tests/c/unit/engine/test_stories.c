@@ -2,7 +2,10 @@
 /* Stories of faults that were found once, and of what must hold under load. */
 #include "watcher.h"
 
-#include "engine/internal.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link_table.h"
+#include "platform/alloc.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -3,7 +3,9 @@
  * written down as it happens; what others hold is checked against it all the time. */
 #include "watcher.h"
 
-#include "engine/internal.h"
+#include "engine/core/context.h"
+#include "engine/core/settings.h"
+#include "engine/replication/flow.h"
 #include "platform/alloc.h"
 #include "state/lane.h"
 

@@ -2,6 +2,8 @@
 /* Large lanes on their way to somebody who has nothing, while time passes and things change. */
 #include "foe.h"
 
+#include "engine/core/link_table.h"
+
 #include <stdio.h>
 #include <string.h>
 

@@ -2,6 +2,8 @@
 /* The trees along which changes are pushed: how fast they are, and what they cost. */
 #include "foe.h"
 
+#include "engine/core/link.h"
+
 #define NODES 64u
 
 typedef struct change {

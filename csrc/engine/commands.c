@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* commands.c: the commands that the host and its failure detector give to an engine. */
+#include <goferbroke/engine.h>
+
+#include "codec/fields.h"
+#include "engine/core/addresses.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/core/settings.h"
+#include "engine/core/upcalls.h"
+#include "engine/engine.h"
+#include "engine/membership/detector_actions.h"
+#include "engine/membership/own_accusations.h"
+#include "engine/membership/probe.h"
+#include "engine/membership/retention.h"
+#include "engine/membership/self.h"
+#include "engine/membership/status.h"
+#include "engine/replication/admission.h"
+#include "engine/replication/flow.h"
+#include "engine/replication/send_queue.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "state/map.h"
+
+void gb_engine_join(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    if (!e->is_stopped && !e->is_leaving) {
+        e->is_joining = true;
+        e->dial_check_at = e->now;
+    }
+}
+
+gb_err gb_engine_set(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group, gb_slice key,
+                     uint8_t type, gb_slice value, uint32_t ttl_ms)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    if (lane == GB_LANE_MEMBERSHIP || lane >= GB_LANE_COUNT) {
+        return GB_EINVAL;
+    }
+    gb_err err = self_publish_kept(e);
+    return err != GB_OK ? err : admit_set(e, lane, group, key, type, value, ttl_ms);
+}
+
+gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group, gb_slice key)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    if (lane == GB_LANE_MEMBERSHIP || lane >= GB_LANE_COUNT) {
+        return GB_EINVAL;
+    }
+    gb_err err = self_publish_kept(e);
+    return err != GB_OK ? err : admit_delete(e, lane, group, key);
+}
+
+void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings *settings)
+{
+    engine_at(e, now);
+    gb_engine_settings before = e->settings;
+    e->settings = *settings;
+    engine_fill_settings(&e->settings);
+    flow_configure(e, &before);
+    gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max,
+                      e->settings.tombstone_grace_us);
+    e->round_at = earlier(e->round_at, e->now + e->settings.gossip_interval_us);
+    e->revive_at = earlier(e->revive_at, e->now + e->settings.reconnect_interval_us);
+    e->tick_us = e->settings.detector_tick_us;
+    e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
+    e->departed_check_at = e->now;
+    e->stall_at = e->now;
+    ENGINE_EACH_LINK(e, link)
+    {
+        gossip_look_at(link, e->now);
+        if (e->settings.link_timeout_us < before.link_timeout_us) {
+            link->heard_at = e->now; /* its silence was none until now */
+        }
+        if (link->heartbeat_at != GB_NO_TIME) {
+            link->heartbeat_at =
+                earlier(link->heartbeat_at, e->now + e->settings.heartbeat_interval_us);
+        }
+    }
+    e->is_ring_dirty = true;
+}
+
+void gb_engine_leave(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return;
+    }
+    admit_all(e); /* there is no later */
+    e->is_leaving = true;
+    e->is_joining = false;
+    e->leave_deadline = e->now + e->settings.leave_timeout_us;
+    gb_peer *peer = peer_at(e, e->self->slot);
+    GB_ASSERT(peer != NULL);
+    peer_put_status(e, peer, GB_STATUS_LEFT);
+    e->is_ring_dirty = true; /* nobody is wanted any more */
+    (void)engine_publish_self(e);
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (!link_is_member(link)) {
+            if (link->is_dialled && link->state != LINK_OPEN) {
+                link_close(e, link, GB_CLOSE_BY_US);
+            }
+            continue;
+        }
+        /* Told in full on every link, whatever is believed of its peer: there is no later. The PING
+         * follows on the same stream: its PONG acknowledges both. */
+        gb_know *know = know_at(e, link, e->self->slot);
+        if (know == NULL) {
+            continue;
+        }
+        know_set_lazy(e, link, e->self->slot, false);
+        if ((know->known & GB_LANE_BIT(GB_LANE_MEMBERSHIP)) == 0) {
+            (void)know_state(e, link, know, GB_LANE_MEMBERSHIP, 0);
+        }
+        (void)feed_enqueue(e, link, e->self, GB_LANE_MEMBERSHIP, false, 0);
+        (void)feed_enqueue(e, link, e->self, GB_LANE_CONFIG, false, 0);
+        (void)feed_enqueue(e, link, e->self, GB_LANE_USER, false, 0);
+        link->leave_told = true;
+    }
+}
+
+void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
+{
+    engine_at(e, now);
+    if (e->is_stopped || !e->has_detector) {
+        return;
+    }
+    if (action->kind == GB_ACT_TICK) {
+        act_tick(e, action->timeout_us);
+        return;
+    }
+    if (action->name.len == 0 || action->name.len > GB_NAME_SIZE_MAX) {
+        return;
+    }
+    if (action->kind == GB_ACT_RETRACT) {
+        if (!peer_is_former(e, action->name)) {
+            act_retract(e, action->name);
+        }
+        engine_settle(e);
+        return;
+    }
+    gb_peer *peer = find_peer(e, action);
+    if (peer == NULL) {
+        return;
+    }
+    switch (action->kind) {
+    case GB_ACT_PROBE:
+        probe_local(e, action->name, action->generation, action->timeout_us);
+        break;
+    case GB_ACT_PROBE_THROUGH:
+        act_probe_through(e, action);
+        break;
+    case GB_ACT_ACCUSE:
+        act_accuse(e, peer, action);
+        break;
+    case GB_ACT_SUSPECT:
+        if (peer->status != GB_STATUS_LEFT && action->incarnation >= peer->incarnation) {
+            peer_set_status(e, peer, GB_STATUS_SUSPECT);
+        }
+        break;
+    case GB_ACT_ALIVE:
+        if (peer->status != GB_STATUS_LEFT) {
+            peer_set_status(e, peer, GB_STATUS_ALIVE);
+        }
+        break;
+    case GB_ACT_DEAD:
+        if (peer->status != GB_STATUS_LEFT && action->incarnation >= peer->incarnation) {
+            act_dead(e, peer);
+        }
+        break;
+    default:
+        break; /* of a later version of the host */
+    }
+    engine_settle(e);
+}
+
+gb_err gb_engine_advertise(gb_engine *e, gb_time_us now, const gb_address *addresses,
+                           uint32_t count)
+{
+    engine_at(e, now);
+    if (count == 0 || count > GB_HELLO_ADDRESSES_MAX ||
+        !gb_addresses_are_valid(addresses, (uint8_t)count)) {
+        return GB_EINVAL;
+    }
+    if (are_equal(e->addresses, e->address_count, addresses, (uint8_t)count)) {
+        return GB_OK;
+    }
+    gb_address *copy = engine_copy_addresses(e, addresses, (uint8_t)count);
+    if (copy == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_free(e->allocator, e->addresses);
+    e->addresses = copy;
+    e->address_count = (uint8_t)count;
+    e->is_publish_due = true; /* engine_settle tells it */
+    return GB_OK;
+}

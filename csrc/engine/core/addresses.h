@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* addresses.h: the addresses at which members can be dialled. */
+#ifndef GB_ENGINE_CORE_ADDRESSES_H
+#define GB_ENGINE_CORE_ADDRESSES_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/peer.h"
+
+/* Where it can be dialled: `*out` lies in the peer, or in `memory` and the record that it was read
+ * from, until either changes. Returns how many. */
+uint8_t peer_addresses(const gb_engine *e, const gb_peer *peer, gb_node_record *memory,
+                       const gb_address **out);
+/* A HELLO says so. Without memory those before stay. */
+void peer_take_addresses(gb_engine *e, gb_peer *peer, const gb_address *addresses, uint8_t count);
+/* Its record (NULL: the one in the map) is about to go, or has gone: its addresses are worth a dial
+ * all the same. */
+void peer_keep_addresses(gb_engine *e, gb_peer *peer, const gb_record *record);
+/* Its record says so from now on. Returns whether that is news. */
+bool peer_adopt_addresses(gb_engine *e, gb_peer *peer, const gb_record *before,
+                          const gb_node_record *after);
+bool are_equal(const gb_address *a, uint8_t a_count, const gb_address *b, uint8_t b_count);
+
+#endif

@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* context.h: the state of one engine, and helpers for its clock and identity. One engine is one
+ * thread's; see engine.h.
+ *
+ * Happy path of a change: gb_engine_set or a DELTAS frame changes the map (push.c: engine_changed
+ * marks each link), gb_engine_flush feeds the links (send_queue.c) and turns their buffers into
+ * effects. Everything that push misses is found by heartbeats and exchanges (exchange.c) and pulled
+ * (pull.c).
+ *
+ * When something fails: a peer that breaks the protocol or an allocation that fails closes the link
+ * it happened on, nothing else; what that link knew is forgotten, and anti-entropy repairs. */
+#ifndef GB_ENGINE_CORE_CONTEXT_H
+#define GB_ENGINE_CORE_CONTEXT_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/base.h"
+#include "platform/list.h"
+#include "platform/rng.h"
+#include "state/map.h"
+
+/* So must many more, whoever claims what. Third parties may tell of a life whose generation lies so
+ * far above the one known of that name, or our own (139 years, as they are milliseconds), and of a
+ * life that came a moment ago, of one as far as this above it (49 days). The node itself goes four
+ * times as far: it gets past whatever was claimed. */
+#define ENGINE_GENERATION_LEAP_MAX (UINT64_C(1) << 42)
+#define ENGINE_GENERATION_STEP_MAX (UINT64_C(1) << 32)
+#define ENGINE_LEAP_PAUSE (60 * ENGINE_S)
+/* Events with up to so many bytes of names have one size, and so many of them are used again: those
+ * of a turn with heartbeats. */
+#define ENGINE_EVENT_BYTES 64u
+#define ENGINE_EVENTS_KEPT 4u
+#define ENGINE_BUFFERS_KEPT 16u
+
+typedef struct gb_link_place {
+    uint64_t id;
+    gb_link *link;
+} gb_link_place;
+
+typedef struct gb_queued_effect {
+    uint8_t kind;
+    uint64_t link;
+    gb_out buffer;
+    gb_event *event; /* one allocation with its bytes */
+} gb_queued_effect;
+
+typedef struct gb_seed {
+    char *host;
+    uint16_t port;
+    bool is_own;  /* one of the addresses that we advertise: as a rule it is us who answer there */
+    bool is_self; /* it was us who answered there, or nobody at an own address. Dialled now and then
+                     all the same: others may share the address, or the name lead to them later */
+    bool is_new;  /* given after we had joined, and not dialled yet */
+    bool has_failed; /* nobody of our cluster answered there, once at least */
+    bool is_hint;    /* remembered from an earlier life: neither its silence nor its refusal ends or
+                        holds up anything */
+    bool is_refused; /* it said last that its cluster or its protocol is another */
+    gb_time_us dial_at;
+    uint32_t failures;
+    uint32_t refusals;       /* in a row */
+    uint32_t self_answers;   /* so many times it was us, since another one answered */
+    uint64_t link;           /* dial or link that serves it; 0: none */
+    uint32_t slot;           /* of the member that was seen at this address last: looked at first */
+    uint64_t met_generation; /* the life that answered there last, of that slot */
+} gb_seed;
+
+/* What others' detectors say of a member, where we have none. */
+typedef struct gb_verdict {
+    gb_time_us since;   /* GB_NO_TIME: none stands */
+    bool is_proved;     /* one of them saw the end itself: reset and refused */
+    bool is_buried;     /* others have forgotten that life, or those who judged it are over */
+    uint8_t dial_count; /* that nothing answered; ENGINE_VERDICT_DIALS: no more are needed */
+} gb_verdict;
+
+typedef struct gb_pending_graft {
+    uint32_t slot;
+    uint64_t generation;
+    uint64_t link;
+    gb_time_us at;
+    bool was_late; /* it was put off for that once */
+} gb_pending_graft;
+
+/* Pacing of own changes: see flow.c. */
+typedef struct gb_flow {
+    bool is_on; /* own changes are held to tau */
+    uint64_t tau;
+    uint64_t rho;      /* mean of what was offered */
+    uint64_t tokens;   /* what may be admitted at once */
+    uint64_t fraction; /* of a token's millionth, in millionths */
+    gb_time_us refilled_at;
+    gb_time_us interval_at; /* the present interval's begin */
+    uint64_t offered;       /* in it */
+    gb_time_us pressed_at;  /* when more than half of tau was last offered, or pacing began */
+    bool has_backlog;       /* a link had more to send than room when it was looked at last */
+    gb_time_us judged_at;   /* when links were judged last; 0: there is no cause to */
+    uint64_t admitted;      /* since then */
+    uint32_t calm_count;
+    uint32_t over_count; /* messages in a row */
+    uint32_t under_count;
+    uint64_t move_link; /* where part of tau may be moved by the answer; 0: nowhere */
+    gb_time_us move_at;
+} gb_flow;
+
+struct gb_engine {
+    const gb_allocator *allocator;
+    gb_time_us now;
+    gb_rng rng;
+    gb_map *map;
+    char *cluster;
+    size_t cluster_size;
+    uint64_t instance;
+    bool has_detector;
+    _Atomic uint64_t watched; /* gb_watch_bit of what GB_EVENT_DELTA is told of; any thread */
+    uint32_t link_count_max;
+    gb_engine_settings settings;
+    gb_address *addresses;
+    uint8_t address_count;
+
+    gb_participant *self; /* changes with the generation */
+    uint64_t incarnation;
+    bool is_joining;
+    bool is_joined;
+    bool is_established;   /* was linked to others, or runs as their seed */
+    bool has_met_cluster;  /* somebody greeted us who was in one before */
+    gb_time_us founded_at; /* from then on who meets us meets a cluster; GB_NO_TIME: not joined */
+    bool is_leaving;
+    bool is_stopping; /* stop after the present event */
+    bool is_stopped;
+    gb_time_us leave_deadline;
+    uint64_t refute_incarnation;  /* an accusation to be answered after the present event */
+    gb_time_us refute_at;         /* but not before: see ENGINE_REFUTE_PAUSE */
+    uint64_t conflict_generation; /* a later life of our name that somebody told of; 0: none */
+    uint64_t conflict_link;
+    gb_time_us conflict_retry_at;
+    uint64_t renew_generation; /* our own must become this; 0: no */
+    bool is_publish_due;       /* our node record changed, and there was no memory to say so */
+    gb_record **kept;          /* own records of the former generation, not yet published anew */
+    uint8_t *kept_lanes;
+    size_t kept_count;
+    size_t kept_at;
+
+    gb_peer **peers; /* by slot */
+    uint32_t peer_count;
+    /* Announced peers by status, self too: statistics are read all the time, at any size. */
+    uint32_t member_counts[GB_STATUS_LEFT + 1];
+    uint32_t departed_count; /* other peers that are dead or left */
+    gb_list accusers;        /* peers whose membership lane accuses somebody */
+    gb_list links;
+    gb_list touched;           /* links with something to send, to feed or to end; see link_touch */
+    gb_link_place *link_index; /* by id, rising */
+    uint32_t link_capacity;
+    uint32_t link_count;
+    bool has_doomed;     /* a link is doomed */
+    bool wants_exchange; /* a link may want one */
+    /* No link has anything due of its kind before: looked at then, and put right. */
+    gb_time_us i_have_at;
+    gb_time_us stall_at;
+    gb_time_us links_look_at;
+    gb_time_us busy_at; /* see ENGINE_BUSY_ROUNDS */
+    uint32_t client_count;
+    uint32_t dial_count;
+    uint64_t link_no;
+    uint32_t request_no;
+
+    gb_seed *seeds;
+    uint32_t seed_count;
+    bool has_new_seeds; /* one of them may be new */
+
+    gb_list probes;
+    bool is_probe_due; /* one has lost what it depended on */
+    uint32_t probe_count;
+    uint64_t probe_no;
+
+    gb_pending_graft *grafts;
+    uint32_t graft_count;
+    uint32_t graft_capacity;
+
+    bool is_ring_dirty;
+    bool is_mesh;
+    uint32_t alive_count;
+    uint32_t blind_count;                /* of them, without detector */
+    uint64_t ring_after[GB_RING_COUNT];  /* places of our neighbours; where there are others and */
+    uint64_t ring_before[GB_RING_COUNT]; /* no mesh */
+    gb_time_us dial_check_at;
+
+    gb_time_us round_at;
+    uint32_t exchange_tokens;
+    gb_time_us random_at;
+    gb_time_us revive_at;
+    gb_time_us revive_often_until; /* somebody died a moment ago */
+    gb_time_us tick_at;
+    uint64_t tick_us; /* between ticks, as the detector asked */
+    gb_time_us expire_at;
+    gb_time_us purge_at;
+    gb_time_us floors_held_since; /* GB_NO_TIME: floors rise as they should */
+    gb_time_us departed_check_at;
+    gb_time_us limit_told_at;
+    gb_time_us unheard_look_at; /* names that were never heard of make room again from then on */
+    gb_time_us eldest_look_at;  /* those who departed longest ago do */
+    gb_time_us next_due;        /* as of the last flush: what the …_due functions said */
+
+    gb_flow flow;
+
+    gb_verdict *verdicts; /* by slot, where has_detector is false; else NULL */
+    uint32_t verdict_capacity;
+    gb_time_us verdict_check_at; /* one of them has stood for ENGINE_VERDICT_AGE then */
+
+    uint32_t *stamps; /* by slot: marks of the digest being processed */
+    uint32_t stamp_count;
+    uint32_t stamp;
+    uint32_t *scratch; /* each slot once at most: lists of slots while a message is written */
+    uint32_t scratch_capacity;
+
+    gb_queued_effect *effects;
+    uint32_t effect_head;
+    uint32_t effect_count;
+    uint32_t effect_capacity;
+    gb_event *lent_event;
+    gb_event *spare_events[ENGINE_EVENTS_KEPT];
+    uint32_t spare_event_count;
+    uint64_t events_lost;
+    gb_out spare[ENGINE_BUFFERS_KEPT];
+    uint32_t spare_count;
+    gb_time_us bulk_at;  /* when a buffer over ENGINE_QUIET_KEPT was last sent */
+    uint64_t bulk_bytes; /* sent in such buffers since the last quiet round */
+
+    gb_engine_stats stats;
+};
+
+/* The clock of an event; never goes back. */
+void engine_at(gb_engine *e, gb_time_us now);
+/* When the first tick of a new interval comes: after that interval, or up to an eighth sooner. */
+gb_time_us engine_next_tick(const gb_engine *e, gb_time_us now);
+/* `pause` from now, for what happens every `interval`: at the nearest tick of the detector where
+ * that is a whole number of ticks. A node that is awake anyway need not wake again for each link.
+ */
+gb_time_us engine_after(const gb_engine *e, uint64_t pause, uint64_t interval);
+uint32_t engine_request_no(gb_engine *e);
+gb_slice engine_name(const gb_engine *e);
+/* Room for slots 0 … slot_end - 1 in the arrays by slot. */
+gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end);
+/* Copies addresses into one allocation. */
+gb_address *engine_copy_addresses(const gb_engine *e, const gb_address *addresses, uint8_t count);
+/* A reset begins to leave in pieces: what were purged between them would be missing in it. */
+void engine_hold_floors(gb_engine *e);
+bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port);
+/* Our own generation must become `generation`, as far as that is possible. */
+void engine_want_generation(gb_engine *e, uint64_t generation);
+/* Our incarnation must become greater than that one. */
+void self_refute(gb_engine *e, uint64_t incarnation);
+/* When an accusation of us is to be refuted; GB_NO_TIME: none stands. */
+static inline gb_time_us self_refutation_due(const gb_engine *e)
+{
+    return e->refute_incarnation > e->incarnation ? e->refute_at : GB_NO_TIME;
+}
+static inline bool engine_is_paper(const gb_engine *e)
+{
+    return e->settings.gossip_mode == GB_GOSSIP_PAPER;
+}
+
+#endif

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* effects.c: the queue of effects, and copies of events for the host. */
+#include "engine/core/effects.h"
+
+#include "engine/core/context.h"
+#include "platform/alloc.h"
+#include "platform/limits.h"
+
+#include <string.h>
+
+/* Larger buffers are kept for the next message once so much has gone out in them without a quiet
+ * round. After a mere burst each link would hold one, and leave a gap in the heap later. */
+#define ENGINE_STREAM_BYTES ((uint64_t)512 * 1024)
+
+gb_queued_effect *effect_add(gb_engine *e)
+{
+    if (e->effect_count == e->effect_capacity) {
+        uint32_t capacity = e->effect_capacity == 0 ? 16 : e->effect_capacity * 2;
+        gb_queued_effect *effects =
+            gb_realloc_array(e->allocator, e->effects, capacity, sizeof *effects);
+        if (effects == NULL) {
+            return NULL;
+        }
+        e->effects = effects;
+        e->effect_capacity = capacity;
+    }
+    gb_queued_effect *effect = &e->effects[e->effect_count];
+    memset(effect, 0, sizeof *effect);
+    e->effect_count++;
+    return effect;
+}
+
+gb_event event_make(const gb_engine *e, uint32_t kind)
+{
+    gb_event event;
+    memset(&event, 0, sizeof event);
+    event.kind = kind;
+    event.time_us = e->now;
+    return event;
+}
+
+static void copy_slice(gb_slice *slice, uint8_t **at)
+{
+    if (slice->len > 0) {
+        memcpy(*at, slice->base, slice->len);
+    }
+    slice->base = *at;
+    *at += slice->len;
+}
+
+static size_t event_bytes(const gb_event *event)
+{
+    return event->name.len + event->accuser.len + event->text.len + event->host.len +
+           event->payload.len;
+}
+
+static gb_event *event_alloc(gb_engine *e, size_t bytes)
+{
+    if (bytes > ENGINE_EVENT_BYTES) {
+        return gb_alloc(e->allocator, sizeof(gb_event) + bytes);
+    }
+    if (e->spare_event_count == 0) {
+        return gb_alloc(e->allocator, sizeof(gb_event) + ENGINE_EVENT_BYTES);
+    }
+    e->spare_event_count--;
+    return e->spare_events[e->spare_event_count];
+}
+
+static gb_event *event_copy(gb_engine *e, const gb_event *event)
+{
+    gb_event *copy = event_alloc(e, event_bytes(event));
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = *event;
+    uint8_t *at = (uint8_t *)(copy + 1);
+    copy_slice(&copy->name, &at);
+    copy_slice(&copy->accuser, &at);
+    copy_slice(&copy->text, &at);
+    copy_slice(&copy->host, &at);
+    copy_slice(&copy->payload, &at);
+    if (copy->record != NULL) {
+        (void)gb_record_ref(copy->record);
+    }
+    if (copy->before != NULL) {
+        (void)gb_record_ref(copy->before);
+    }
+    return copy;
+}
+
+void event_free(gb_engine *e, gb_event *event)
+{
+    if (event == NULL) {
+        return;
+    }
+    gb_record_release(e->allocator, event->record);
+    gb_record_release(e->allocator, event->before);
+    if (event_bytes(event) > ENGINE_EVENT_BYTES || e->spare_event_count == ENGINE_EVENTS_KEPT) {
+        gb_free(e->allocator, event);
+        return;
+    }
+    e->spare_events[e->spare_event_count] = event;
+    e->spare_event_count++;
+}
+
+void effect_notify(gb_engine *e, const gb_event *event)
+{
+    gb_event *copy = event_copy(e, event);
+    gb_queued_effect *effect = copy == NULL ? NULL : effect_add(e);
+    if (effect == NULL) {
+        event_free(e, copy);
+        e->events_lost++; /* told as GB_EVENT_LAGGED when there is memory again */
+        return;
+    }
+    effect->kind = GB_EFFECT_NOTIFY;
+    effect->event = copy;
+}
+
+bool effect_close(gb_engine *e, uint64_t link)
+{
+    gb_queued_effect *effect = effect_add(e);
+    if (effect == NULL) {
+        return false;
+    }
+    effect->kind = GB_EFFECT_CLOSE;
+    effect->link = link;
+    return true;
+}
+
+void gb_engine_recycle(gb_engine *e, gb_out *buffer)
+{
+    size_t most = e->bulk_bytes < ENGINE_STREAM_BYTES ? ENGINE_QUIET_KEPT : 2 * GB_CHUNK_SIZE;
+    if (buffer->base != NULL && e->spare_count < ENGINE_BUFFERS_KEPT && buffer->capacity <= most) {
+        gb_out_clear(buffer);
+        e->spare[e->spare_count] = *buffer;
+        e->spare_count++;
+    } else {
+        gb_out_deinit(buffer);
+    }
+    memset(buffer, 0, sizeof *buffer);
+}
+
+void effects_trim(gb_engine *e)
+{
+    if (e->graft_count == 0 && e->graft_capacity > 64) {
+        gb_free(e->allocator, e->grafts);
+        e->grafts = NULL;
+        e->graft_capacity = 0;
+    }
+    if (e->now < e->bulk_at + e->settings.gossip_interval_us) {
+        return;
+    }
+    e->bulk_bytes = 0;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < e->spare_count; i++) {
+        if (e->spare[i].capacity > ENGINE_QUIET_KEPT || kept == ENGINE_QUIET_BUFFERS) {
+            gb_out_deinit(&e->spare[i]);
+        } else {
+            e->spare[kept] = e->spare[i];
+            kept++;
+        }
+    }
+    e->spare_count = kept;
+}
+
+void effects_deinit(gb_engine *e)
+{
+    event_free(e, e->lent_event);
+    for (uint32_t i = e->effect_head; i < e->effect_count; i++) {
+        event_free(e, e->effects[i].event);
+        if (e->effects[i].kind == GB_EFFECT_SEND) {
+            gb_out_deinit(&e->effects[i].buffer);
+        }
+    }
+    for (uint32_t i = 0; i < e->spare_count; i++) {
+        gb_out_deinit(&e->spare[i]);
+    }
+    for (uint32_t i = 0; i < e->spare_event_count; i++) {
+        gb_free(e->allocator, e->spare_events[i]);
+    }
+    gb_free(e->allocator, e->effects);
+}

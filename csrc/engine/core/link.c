@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link.c: the state of one connection, and the operations that need no other module. */
+#include "engine/core/link.h"
+
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/peer.h"
+#include "platform/assert.h"
+#include "platform/list.h"
+
+uint32_t index_place(const gb_engine *e, uint64_t id)
+{
+    uint32_t low = 0;
+    uint32_t high = e->link_count;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        if (e->link_index[middle].id < id) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+gb_link *link_find(const gb_engine *e, uint64_t id)
+{
+    uint32_t place = index_place(e, id);
+    return place < e->link_count && e->link_index[place].id == id ? e->link_index[place].link
+                                                                  : NULL;
+}
+
+bool engine_is_cut_off(const gb_engine *e, const gb_link *without)
+{
+    GB_LIST_EACH(node, &e->links)
+    {
+        const gb_link *link = link_of(node);
+        if (link != without && link_is_member(link) && link->peer != NULL &&
+            peer_is_live(link->peer) && link->peer->accuser_count == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void link_doom(gb_link *link, uint8_t cause)
+{
+    link->is_doomed = true;
+    link->doom_cause = cause;
+    link->engine->has_doomed = true;
+    link_touch(link);
+}
+
+bool link_tell_close(gb_engine *e, gb_link *link)
+{
+    if (link->is_gone) {
+        return true;
+    }
+    if ((link->out.len > 0 && !effect_send(e, link)) || !effect_close(e, link->id)) {
+        return false;
+    }
+    link->is_gone = true;
+    return true;
+}
+
+void link_fail(gb_engine *e, gb_link *link, gb_err code, const char *text)
+{
+    e->stats.protocol_errors += link->role == GB_ROLE_CLIENT ? 0 : 1;
+    gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
+    (void)gb_notice_encode(&link->out, GB_FRAME_ERROR, 0, &notice);
+    link_doom(link, code == GB_ENOMEM ? GB_CLOSE_BY_US : GB_CLOSE_PROTOCOL);
+}
+
+bool link_encoded(gb_engine *e, gb_link *link, gb_err err)
+{
+    if (err == GB_OK) {
+        e->stats.frames_sent += link->role == GB_ROLE_CLIENT ? 0 : 1;
+        link_touch(link);
+        return true;
+    }
+    /* GB_ENOMEM, or a message of ours over its bound, which must not happen. */
+    GB_ASSERT(err == GB_ENOMEM);
+    link_doom(link, GB_CLOSE_BY_US);
+    return false;
+}
+
+void effect_dial(gb_engine *e, gb_link *link)
+{
+    gb_queued_effect *effect = effect_add(e);
+    if (effect == NULL) {
+        link->is_gone = true; /* the driver never hears of it */
+        link_doom(link, GB_CLOSE_BY_US);
+        return;
+    }
+    effect->kind = GB_EFFECT_DIAL;
+    effect->link = link->id;
+    e->stats.dials++;
+}
+
+bool effect_send(gb_engine *e, gb_link *link)
+{
+    gb_queued_effect *effect = effect_add(e);
+    if (effect == NULL) {
+        return false; /* the next flush tries again */
+    }
+    effect->kind = GB_EFFECT_SEND;
+    effect->link = link->id;
+    effect->buffer = link->out;
+    if (link->queued == 0) {
+        link->drained = 0;
+        link->drained_since = e->now;
+    }
+    link->queued += link->out.len;
+    e->busy_at = link->out.len > ENGINE_BUSY_BYTES ? e->now : e->busy_at;
+    if (link->out.len > ENGINE_QUIET_KEPT) {
+        e->bulk_at = e->now;
+        e->bulk_bytes += link->out.len;
+    }
+    e->stats.bytes_sent += link->role == GB_ROLE_CLIENT ? 0 : link->out.len;
+    if (e->spare_count > 0) {
+        e->spare_count--;
+        link->out = e->spare[e->spare_count];
+    } else {
+        gb_out_init(&link->out, e->allocator);
+    }
+    return true;
+}

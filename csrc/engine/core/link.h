@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link.h: the state of one connection, and the operations that need no other module. */
+#ifndef GB_ENGINE_CORE_LINK_H
+#define GB_ENGINE_CORE_LINK_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "platform/list.h"
+
+#define ENGINE_ACTIVITY_PAUSE (200 * ENGINE_MS)
+/* Links are looked at in each round until so many rounds after something larger than heartbeats
+ * came or went, or waited: then they have given back what they need no more. */
+#define ENGINE_BUSY_ROUNDS 3u
+#define ENGINE_BUSY_BYTES 256u
+
+typedef enum gb_link_state {
+    LINK_DIALLING,   /* the driver dials */
+    LINK_HELLO_SENT, /* connected, WELCOME awaited */
+    LINK_HELLO_WAIT, /* accepted, HELLO awaited */
+    LINK_HELD,       /* HELLO came; whether its name is free is being found out */
+    LINK_WELCOMED,   /* that was found out; it becomes a member with its next frame */
+    LINK_OPEN,
+    LINK_CLOSING, /* only the driver's word is awaited */
+} gb_link_state;
+
+typedef enum gb_link_purpose {
+    PURPOSE_ACCEPTED,
+    PURPOSE_SEED,
+    PURPOSE_RING,
+    PURPOSE_VISIT,  /* one exchange with a random member */
+    PURPOSE_REVIVE, /* does one that has gone answer? */
+    PURPOSE_PROBE,
+} gb_link_purpose;
+
+/* A queue of slots that forgets its memory when it runs empty. */
+typedef struct gb_feed_queue {
+    uint32_t *items;
+    uint32_t head;
+    uint32_t count;
+    uint32_t capacity;
+} gb_feed_queue;
+
+typedef struct gb_know_page gb_know_page; /* core/peer_versions.h */
+
+typedef struct gb_loose_index gb_loose_index; /* core/name_index.h */
+
+typedef struct gb_link {
+    gb_list_node node; /* in engine->links */
+    gb_time_us due_at; /* nothing of it is due before: heartbeat, timeouts, the end of a visit */
+    uint64_t id;
+    uint64_t known_no; /* what has not changed here since is known there as here, but for the
+                          entries that are apart; 0: nothing is */
+    gb_link_state state;
+    gb_link_purpose purpose;
+    uint8_t role;
+    bool is_dialled; /* by us */
+    bool is_doomed;  /* close it after the present event */
+    bool is_counted; /* in client_count */
+    bool is_parent;  /* somebody's news came through it */
+    bool is_lazy;    /* along it nobody is pushed whose entry does not say otherwise */
+    bool is_gone;    /* the driver has closed it, was told to, or never heard of it */
+    uint8_t doom_cause;
+    uint64_t features; /* that both sides have */
+    gb_peer *peer;     /* open member links alone; NULL else */
+    gb_engine *engine;
+    gb_list_node touched; /* in engine->touched: the next flush looks at it */
+    uint64_t instance;
+    uint64_t expected_slot; /* dialled for this participant; UINT64_MAX: a seed or probe */
+    uint64_t expected_generation;
+    uint32_t seed_index; /* PURPOSE_SEED */
+    uint64_t probe_no;   /* PURPOSE_PROBE */
+    gb_hello *held;      /* from LINK_HELD on: its HELLO, slices into held_bytes */
+    uint8_t *held_bytes;
+    char *remote_host;
+    uint16_t remote_port;
+    char *dial_host;
+    uint16_t dial_port;
+
+    gb_parser *parser;
+    gb_out out;     /* collected since the last flush */
+    size_t queued;  /* handed to the driver, not yet sent */
+    size_t window;  /* how much of the feed may be */
+    size_t drained; /* has left since `drained_since`, when there was something to send */
+    gb_time_us drained_since;
+    gb_time_us backed_up_since; /* since then something waits for room; GB_NO_TIME: nothing */
+    uint64_t flow_known;        /* what the peer knew of our data, and lacked, when flow.c last */
+    uint64_t flow_lag;          /* looked and it had learned something; versions */
+    gb_time_us opened_at;       /* of the present state */
+    gb_time_us established_at;
+    gb_time_us duplicate_at; /* when `duplicate_ping` was sent */
+    gb_time_us heard_at;
+    gb_time_us activity_at;
+    gb_time_us unwanted_since; /* GB_NO_TIME: wanted */
+
+    gb_know_page *pages; /* by slot / ENGINE_KNOW_PAGE */
+    uint32_t page_count;
+    uint32_t pages_used; /* that have entries */
+    uint32_t rx_count;
+    uint16_t *rx; /* by the peer's index: 0: not defined; 1 + slot: the present life there; from
+                     ENGINE_RX_LOOSE on: a place in `loose` */
+    gb_loose_index *loose;
+    uint32_t loose_count;
+    uint32_t loose_capacity;
+    bool is_agreed; /* hashes agreed at some time: when the map's change counter was agreed_no */
+    uint64_t agreed_no;
+
+    gb_feed_queue feed[GB_LANE_COUNT]; /* small first, within a lane */
+    gb_feed_queue feed_bulk[GB_LANE_COUNT];
+    uint8_t bulk_turn;                  /* lanes whose bulk goes before the small next time */
+    uint64_t bulk_until[GB_LANE_COUNT]; /* version at which the first of them makes way; 0: its turn
+                                           has not begun */
+    uint32_t *i_have_slots;             /* whose know has something in told_soon */
+    uint32_t i_have_count;
+    uint32_t i_have_capacity;
+    gb_time_us i_have_at; /* when they are told; where there are any */
+
+    gb_time_us heartbeat_at; /* when we send the next, unless the peer does */
+    gb_time_us heartbeat_sent;
+    gb_time_us asked_at;     /* when the peer sent its last; 0: never */
+    uint32_t asked_in_time;  /* so many in a row, while we ask too */
+    uint32_t heartbeat_no;   /* request id of the one that is out; 0: none */
+    uint64_t heartbeat_hash; /* what it said */
+    uint64_t peer_hash;
+    uint32_t mismatch_count;
+    gb_time_us delta_at; /* last DELTAS sent or received */
+    bool wants_exchange;
+    bool was_exchanged; /* one was completed on this link */
+    bool needs_fingerprints;
+    uint32_t comparison_count; /* complete ones, since hashes agreed last */
+    uint32_t exchange_no;      /* request id; 0: none under way */
+    gb_time_us exchange_at;
+    uint64_t exchange_change_no; /* the map's change counter at its SYN */
+    uint32_t exchange_pulls;
+    uint32_t pull_count;        /* outstanding pulls asked here */
+    gb_time_us pull_at;         /* last progress of them */
+    uint32_t asked_probe_count; /* PROBE_FOR_PEER of this peer */
+
+    uint32_t requests_open;  /* of a client: without an answer yet */
+    uint32_t duplicate_ping; /* its PONG closes all other links to the peer; 0: none is out */
+    bool leave_told;         /* our leave is in its feed, or was */
+    uint32_t leave_ping;
+    bool is_leave_acknowledged;
+} gb_link;
+
+void effect_dial(gb_engine *e, gb_link *link);
+/* Hand the link's collected bytes to the driver. false: no memory, they stay collected. */
+bool effect_send(gb_engine *e, gb_link *link);
+gb_link *link_find(const gb_engine *e, uint64_t id);
+/* Let the driver know of a closed link. false: no memory, to be tried again. */
+bool link_tell_close(gb_engine *e, gb_link *link);
+/* Close it after the present event, for want of memory or the like. */
+void link_doom(gb_link *link, uint8_t cause);
+/* Is nobody linked to us whom nobody accuses, `without` (may be NULL) left aside? Then hardly any
+ * news reaches us, or goes out. */
+bool engine_is_cut_off(const gb_engine *e, const gb_link *without);
+/* It has something to send, to feed, or to end: the next flush looks at it. */
+static inline void link_touch(gb_link *link)
+{
+    if (!gb_list_node_is_linked(&link->touched)) {
+        gb_list_push_back(&link->engine->touched, &link->touched);
+    }
+}
+/* The peer broke the protocol, or we ran out of memory for it: say so and close. */
+void link_fail(gb_engine *e, gb_link *link, gb_err code, const char *text);
+/* Check the result of an encoder: false (and the link is closed) on an error. */
+bool link_encoded(gb_engine *e, gb_link *link, gb_err err);
+static inline bool link_is_member(const gb_link *link)
+{
+    return link->state == LINK_OPEN && link->role == GB_ROLE_MEMBER && !link->is_doomed;
+}
+/* Is the detector to be told again that the peer speaks? Then it is not for a while. */
+static inline bool link_activity_due(const gb_engine *e, gb_link *link)
+{
+    bool is_due = e->now >= link->activity_at;
+    link->activity_at = is_due ? e->now + ENGINE_ACTIVITY_PAUSE : link->activity_at;
+    return is_due;
+}
+static inline gb_link *link_of(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_link, node);
+}
+/* It wants an exchange when its turn comes. */
+static inline void gossip_want(gb_engine *e, gb_link *link)
+{
+    link->wants_exchange = true;
+    e->wants_exchange = true;
+}
+/* Something of the link is due at `at`. */
+static inline void gossip_look_at(gb_link *link, gb_time_us at)
+{
+    link->due_at = earlier(link->due_at, at);
+    link->engine->links_look_at = earlier(link->engine->links_look_at, at);
+}
+/* The place of the first link with an id of at least this. */
+uint32_t index_place(const gb_engine *e, uint64_t id);
+
+/* Walk over all links; the present one may be freed. */
+#define ENGINE_EACH_LINK(e, link)                                                                  \
+    for (gb_list_node *node_##link = (e)->links.head.next, *next_##link = node_##link->next;       \
+         node_##link != &(e)->links.head;                                                          \
+         node_##link = next_##link, next_##link = node_##link->next)                               \
+        for (gb_link *link = link_of(node_##link); link != NULL; link = NULL)
+
+#endif

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link_table.c: allocating, indexing and freeing links. */
+#include "engine/core/link_table.h"
+
+#include "codec/frame.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/peer_versions.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "platform/limits.h"
+#include "platform/list.h"
+
+#include <string.h>
+
+/* Ids rise: a new link is the last one. */
+static bool index_reserve(gb_engine *e)
+{
+    if (e->link_count < e->link_capacity) {
+        return true;
+    }
+    uint32_t capacity = e->link_capacity == 0 ? 16 : e->link_capacity * 2;
+    gb_link_place *index = gb_realloc_array(e->allocator, e->link_index, capacity, sizeof *index);
+    if (index == NULL) {
+        return false;
+    }
+    e->link_index = index;
+    e->link_capacity = capacity;
+    return true;
+}
+
+static void index_remove(gb_engine *e, const gb_link *link)
+{
+    uint32_t place = index_place(e, link->id);
+    GB_ASSERT(place < e->link_count && e->link_index[place].link == link);
+    memmove(e->link_index + place, e->link_index + place + 1,
+            (e->link_count - place - 1) * sizeof *e->link_index);
+    e->link_count--;
+}
+
+gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **out)
+{
+    if (e->link_count >= e->link_count_max) {
+        return GB_EFULL;
+    }
+    gb_link *link = index_reserve(e) ? gb_alloc_zeroed(e->allocator, sizeof *link) : NULL;
+    if (link == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_err err = gb_parser_open(e->allocator, GB_GREETING_SIZE_MAX, &link->parser);
+    if (err != GB_OK) {
+        gb_free(e->allocator, link);
+        return err;
+    }
+    e->link_no++;
+    link->id = e->link_no;
+    link->engine = e;
+    link->role = role;
+    link->purpose = purpose;
+    link->state = LINK_HELLO_WAIT; /* link_dial says otherwise */
+    link->expected_slot = UINT64_MAX;
+    link->opened_at = e->now;
+    link->heard_at = e->now;
+    link->heartbeat_at = GB_NO_TIME;
+    link->unwanted_since = GB_NO_TIME;
+    link->backed_up_since = GB_NO_TIME;
+    link->window = ENGINE_WINDOW_MIN;
+    link->flow_lag = UINT64_MAX; /* whatever it is at first, it was not less before */
+    gb_out_init(&link->out, e->allocator);
+    gb_list_push_back(&e->links, &link->node);
+    e->link_index[e->link_count] = (gb_link_place){link->id, link};
+    e->link_count++;
+    link->due_at = GB_NO_TIME;
+    gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
+    *out = link;
+    return GB_OK;
+}
+
+gb_link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_t port)
+{
+    gb_link *link;
+    if (e->dial_count >= GB_DIALS_MAX || host.len == 0 || port == 0 ||
+        link_open(e, GB_ROLE_MEMBER, purpose, &link) != GB_OK) {
+        return NULL;
+    }
+    link->is_dialled = true;
+    link->state = LINK_DIALLING;
+    link->dial_host = gb_alloc_copy(e->allocator, host.base, host.len);
+    link->dial_port = port;
+    e->dial_count++;
+    if (link->dial_host == NULL) {
+        link_free(e, link);
+        return NULL;
+    }
+    effect_dial(e, link);
+    return link;
+}
+
+void link_leave_state(gb_engine *e, gb_link *link)
+{
+    if (link->state == LINK_DIALLING) {
+        e->dial_count--;
+    }
+    if (link->is_counted) {
+        link->is_counted = false;
+        e->client_count--;
+    }
+}
+
+void link_free(gb_engine *e, gb_link *link)
+{
+    link_leave_state(e, link);
+    gb_list_remove(&link->node);
+    gb_list_remove(&link->touched);
+    index_remove(e, link);
+    gb_parser_close(link->parser);
+    gb_out_deinit(&link->out);
+    feed_deinit(e, link);
+    gb_free(e->allocator, link->i_have_slots);
+    know_deinit(e, link);
+    gb_free(e->allocator, link->held);
+    gb_free(e->allocator, link->held_bytes);
+    gb_free(e->allocator, link->remote_host);
+    gb_free(e->allocator, link->dial_host);
+    gb_free(e->allocator, link);
+}
+
+void link_trim(gb_engine *e, gb_link *link)
+{
+    if (e->now < link->delta_at + e->settings.gossip_interval_us) {
+        return;
+    }
+    gb_parser_trim(link->parser);
+    if (link->out.len == 0 && link->out.capacity > ENGINE_QUIET_KEPT) {
+        gb_out_deinit(&link->out);
+    }
+    if (link->i_have_count == 0 && link->i_have_capacity > 64) {
+        gb_free(e->allocator, link->i_have_slots);
+        link->i_have_slots = NULL;
+        link->i_have_capacity = 0;
+    }
+}
+
+void feed_deinit(gb_engine *e, gb_link *link)
+{
+    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+        gb_free(e->allocator, link->feed[lane].items);
+        gb_free(e->allocator, link->feed_bulk[lane].items);
+    }
+}

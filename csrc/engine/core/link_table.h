@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link_table.h: allocating, indexing and freeing links. */
+#ifndef GB_ENGINE_CORE_LINK_TABLE_H
+#define GB_ENGINE_CORE_LINK_TABLE_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/base.h"
+#include "engine/core/link.h"
+
+/* Feeding a link stops when its window is handed out and not yet sent: what leaves in about this
+ * time, since heartbeats wait behind it. */
+#define ENGINE_WINDOW_TIME (200 * ENGINE_MS)
+#define ENGINE_WINDOW_MIN ((size_t)16 * 1024)
+#define ENGINE_WINDOW_MAX ((size_t)512 * 1024)
+
+gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **out);
+/* Begin a dial; NULL without memory or over a limit. */
+gb_link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_t port);
+void link_free(gb_engine *e, gb_link *link);
+/* Each round: as effects_trim. */
+void link_trim(gb_engine *e, gb_link *link);
+void feed_deinit(gb_engine *e, gb_link *link);
+void link_leave_state(gb_engine *e, gb_link *link);
+
+#endif

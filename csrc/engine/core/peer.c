@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* peer.c: what the engine knows about a member apart from its deltas. */
+#include "engine/core/peer.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "platform/list.h"
+#include "state/map.h"
+
+#include <string.h>
+
+gb_slice peer_name(const gb_engine *e, const gb_peer *peer)
+{
+    const gb_participant *p = gb_map_at(e->map, peer->slot);
+    GB_ASSERT(p != NULL);
+    return gb_participant_name(p);
+}
+
+bool peer_is_self(const gb_engine *e, const gb_peer *peer)
+{
+    return e->self != NULL && peer->slot == e->self->slot;
+}
+
+bool peer_is_live(const gb_peer *peer)
+{
+    return peer->status == GB_STATUS_ALIVE || peer->status == GB_STATUS_SUSPECT;
+}
+
+void peer_free(gb_engine *e, gb_peer *peer)
+{
+    gb_list_remove(&peer->accuser_node);
+    gb_free(e->allocator, peer->addresses);
+    gb_free(e->allocator, peer->pulls);
+    gb_free(e->allocator, peer);
+}
+
+void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
+{
+    memset(out, 0, sizeof *out);
+    out->name = peer_name(e, peer);
+    out->generation = peer->generation;
+    out->incarnation = peer->incarnation;
+    out->status = peer->status;
+    out->accusers = peer->accuser_count;
+    bool is_self = peer_is_self(e, peer);
+    bool has_detector =
+        is_self ? e->has_detector : (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0;
+    out->flags = (has_detector ? GB_MEMBER_HAS_DETECTOR : 0) |
+                 (peer->is_diallable ? GB_MEMBER_IS_DIALLABLE : 0) |
+                 (is_self ? GB_MEMBER_IS_SELF : 0) | (peer->link != NULL ? GB_MEMBER_IS_LINKED : 0);
+    gb_node_record memory;
+    const gb_address *addresses = e->addresses;
+    uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
+    if (count > 0) {
+        out->host = addresses[0].host;
+        out->port = addresses[0].port;
+    }
+}
+
+void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
+{
+    gb_member member;
+    peer_fill_member(e, peer, &member);
+    gb_event event = event_make(e, GB_EVENT_MEMBER);
+    event.name = member.name;
+    event.generation = member.generation;
+    event.incarnation = member.incarnation;
+    event.status = member.status;
+    event.flags = member.flags;
+    event.change = change;
+    event.host = member.host;
+    event.port = member.port;
+    effect_notify(e, &event);
+}
+
+void peer_proved_diallable(gb_engine *e, gb_peer *peer)
+{
+    if (peer->is_diallable) {
+        return;
+    }
+    peer->is_diallable = true;
+    if (peer->is_announced) {
+        peer_notify(e, peer, GB_CHANGE_UPDATED);
+    }
+}
+
+void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
+{
+    e->member_counts[peer->status] -= peer->is_announced;
+    peer->status = status & 7u;
+    e->member_counts[peer->status] += peer->is_announced;
+}
+
+bool is_heard_of(const gb_participant *p)
+{
+    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+        uint64_t version;
+        uint64_t floor;
+        if (gb_map_version(p, (gb_lane)lane) > 0 ||
+            gb_map_staged(p, (gb_lane)lane, &version, &floor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool life_is_credible(const gb_engine *e, gb_slice name, uint64_t generation, bool is_answering)
+{
+    const gb_participant *p = gb_map_find(e->map, name);
+    const gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    uint64_t known = e->self == NULL ? 0 : e->self->generation;
+    known = p != NULL && p->generation > known ? p->generation : known;
+    if (generation <= known || generation > ENGINE_LIFE_MAX) {
+        return generation <= known;
+    }
+    uint64_t leap = generation - known;
+    if (is_answering) {
+        return leap <= 4 * ENGINE_GENERATION_LEAP_MAX;
+    }
+    bool is_settled = peer == NULL || e->now >= peer->known_since + ENGINE_LEAP_PAUSE;
+    return leap <= (is_settled ? ENGINE_GENERATION_LEAP_MAX : ENGINE_GENERATION_STEP_MAX);
+}
+
+uint64_t peer_departed(const gb_engine *e, const gb_peer *peer)
+{
+    if (peer_is_live(peer) || peer->departed_at == GB_NO_TIME) {
+        return 0;
+    }
+    return 1 + (e->now - peer->departed_at) / ENGINE_MS;
+}
+
+const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane)
+{
+    static const gb_pull_state nothing; /* never written */
+    return peer->pulls == NULL ? &nothing : &peer->pulls[lane];
+}

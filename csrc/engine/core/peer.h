@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* peer.h: what the engine knows about a member apart from its deltas. */
+#ifndef GB_ENGINE_CORE_PEER_H
+#define GB_ENGINE_CORE_PEER_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "platform/list.h"
+#include "state/map.h"
+
+/* An incarnation that somebody else tells of lies at most so far above the one known. */
+#define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
+
+typedef struct gb_pull_state {
+    uint64_t link;            /* asked there and not yet complete; 0: nothing outstanding */
+    uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
+    gb_time_us refused_until; /* what came was over a bound of ours: not asked before */
+    bool is_unasked;          /* `link` began a reset by itself, and may end it without a word */
+} gb_pull_state;
+
+/* One for each participant: what few of them have stands apart. */
+typedef struct gb_peer {
+    uint64_t generation;
+    uint64_t instance; /* 0: not known yet */
+    uint64_t incarnation;
+    gb_address *addresses;    /* where they are not those of its record: one allocation, slices
+                                 inside; see peer_addresses */
+    gb_pull_state *pulls;     /* GB_LANE_COUNT of them; NULL: nothing is asked or refused */
+    struct gb_link *link;     /* the open link that counts; NULL: none */
+    struct gb_link *dialling; /* a ring dial under way */
+    gb_time_us dial_at;
+    uint64_t parent_link; /* through which its news came last; 0: none */
+    gb_time_us known_since;
+    gb_time_us departed_at; /* dead or left since; GB_NO_TIME: neither. Of one that we know by name
+                               alone, or that others have forgotten: since when they hold it so.
+                               Differences to it count, since it may lie before our clock began */
+    gb_list_node accuser_node; /* in engine->accusers while accuse_count > 0 */
+    uint64_t accused_most;     /* no accusation that is counted names a greater incarnation */
+    uint32_t accuse_count;     /* accusations in its membership lane, not taken back */
+    uint16_t slot;
+    uint16_t accuser_count;     /* standing accusations against this life */
+    uint16_t verdict_count;     /* those of them with GB_ACCUSE_VERDICT */
+    uint16_t news_ms;           /* when its parent link brought the last; tree.h's short clock */
+    uint8_t dial_failures;      /* stays at its greatest value */
+    uint8_t record_flags;       /* GB_NODE_RECORD_… */
+    uint32_t status : 3;        /* gb_status */
+    uint32_t address_count : 4; /* of `addresses`, or of its record */
+    bool has_record : 1;
+    bool is_announced : 1; /* the host was told that it joined */
+    bool is_diallable : 1; /* a WELCOME came from one of its addresses in this generation */
+    bool
+        is_link_lost : 1; /* its last link was cut by the other side, and nothing was heard since */
+    bool is_wanted : 1;   /* a neighbour on the rings, or the mesh */
+    bool is_successor : 1; /* we are the one who dials */
+    bool
+        is_on_trunk : 1; /* next to us on a ring along which everybody's news are pushed at first */
+    bool is_graft_pending : 1;
+    bool is_visit_due : 1; /* in the paper's mode: an exchange as soon as the dialled link is there
+                            */
+} gb_peer;
+_Static_assert(sizeof(gb_peer) <= 128, "a simulation holds millions of them");
+_Static_assert(GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 7, "they fit their bits");
+
+static inline gb_peer *peer_at(const gb_engine *e, uint32_t slot)
+{
+    return slot < e->peer_count ? e->peers[slot] : NULL;
+}
+static inline gb_participant *peer_participant(const gb_engine *e, const gb_peer *peer)
+{
+    return gb_map_at(e->map, peer->slot);
+}
+gb_slice peer_name(const gb_engine *e, const gb_peer *peer);
+bool peer_is_self(const gb_engine *e, const gb_peer *peer);
+bool peer_is_live(const gb_peer *peer); /* neither dead nor left */
+/* The status and `member_counts` alone: what follows from it is the caller's. */
+void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status);
+/* May this be the generation of a life of `name`, or a peer's way to leave it without a next? */
+bool life_is_credible(const gb_engine *e, gb_slice name, uint64_t generation, bool is_answering);
+/* As this, of an incarnation that somebody else tells of; `known` is that of the same life here. */
+static inline bool incarnation_is_credible(uint64_t known, uint64_t incarnation)
+{
+    return incarnation < ENGINE_LIFE_MAX &&
+           (incarnation <= known || incarnation - known <= ENGINE_INCARNATION_LEAP_MAX);
+}
+void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change);
+/* A WELCOME came from one of its addresses in this generation. */
+void peer_proved_diallable(gb_engine *e, gb_peer *peer);
+void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out);
+/* The age of a departure travels with the name (gb_index_entry.departed), so that all forget at the
+ * same time, whenever they learned of it. */
+uint64_t peer_departed(const gb_engine *e, const gb_peer *peer);
+void peer_free(gb_engine *e, gb_peer *peer);
+/* How things stand with a lane. */
+const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane);
+bool is_heard_of(const gb_participant *p);
+
+#endif

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* detector_actions.c: carrying out the decisions of the host's failure detector. */
+#include "engine/membership/detector_actions.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/core/upcalls.h"
+#include "engine/membership/own_accusations.h"
+#include "engine/membership/probe.h"
+#include "engine/membership/status.h"
+#include "state/map.h"
+
+#define ENGINE_TICK_MAX (60 * ENGINE_S)
+
+gb_peer *find_peer(gb_engine *e, const gb_action *action)
+{
+    gb_participant *p = gb_map_find(e->map, action->name);
+    gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    if (peer == NULL || peer_is_self(e, peer) || peer->generation != action->generation) {
+        return NULL;
+    }
+    return peer;
+}
+
+void act_dead(gb_engine *e, gb_peer *peer)
+{
+    gb_accusation standing;
+    gb_slice name = peer_name(e, peer);
+    /* Our accusation says from now on that it was found true: nodes without detector go by that. */
+    if (own_accusation(e, name, &standing) && standing.generation == peer->generation &&
+        (standing.flags & GB_ACCUSE_VERDICT) == 0) {
+        standing.flags |= GB_ACCUSE_VERDICT;
+        publish_accusation(e, name, &standing);
+    }
+    if (peer->status == GB_STATUS_DEAD) {
+        return; /* a link that it opened since stays: it must hear of this to refute it */
+    }
+    peer_set_status(e, peer, GB_STATUS_DEAD);
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link->peer == peer) {
+            link_close(e, link, GB_CLOSE_TIMED_OUT);
+        }
+    }
+}
+
+void act_probe_through(gb_engine *e, const gb_action *action)
+{
+    gb_participant *p = gb_map_find(e->map, action->helper);
+    gb_peer *helper = p == NULL ? NULL : peer_at(e, p->slot);
+    if (helper != NULL) {
+        probe_through(e, helper, action->name, action->generation);
+        return;
+    }
+    gb_event event = event_make(e, GB_EVENT_PROBE_RESULT);
+    event.name = action->name;
+    event.generation = action->generation;
+    event.accuser = action->helper;
+    event.outcome = GB_PROBE_UNREACHABLE;
+    effect_notify(e, &event);
+}
+
+void act_tick(gb_engine *e, uint64_t interval_us)
+{
+    uint64_t least = interval_us > ENGINE_MS ? interval_us : ENGINE_MS;
+    e->tick_us = interval_us == 0          ? e->settings.detector_tick_us
+                 : least < ENGINE_TICK_MAX ? least
+                                           : ENGINE_TICK_MAX;
+    e->tick_at = engine_next_tick(e, e->now);
+}

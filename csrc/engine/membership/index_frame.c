@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* index_frame.c: handling a received INDEX frame. */
+#include "engine/membership/index_frame.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/name_index.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/membership/members.h"
+#include "engine/membership/own_accusations.h"
+#include "engine/membership/retention.h"
+#include "platform/hash.h"
+#include "state/map.h"
+
+/* Somebody holds a life of ours that we are not: see engine_settle. */
+static void note_conflict(gb_engine *e, const gb_link *link, uint64_t generation)
+{
+    if (generation > e->conflict_generation && generation <= ENGINE_LIFE_MAX &&
+        generation - e->self->generation <= 2 * ENGINE_GENERATION_LEAP_MAX) {
+        e->conflict_generation = generation;
+        e->conflict_link = link->id;
+        e->conflict_retry_at = e->now;
+    }
+}
+
+/* The peer holds a life that is over and forgotten here, or one before such a life. No lane tells
+ * it of that end any more: this does. The number is one that no participant has, and means nothing
+ * else; where all are taken it is our own, which is said anew when it is needed. */
+static void tell_grave(gb_engine *e, gb_link *link, const gb_index_entry *held)
+{
+    uint64_t generation;
+    uint64_t incarnation;
+    gb_index_entry grave = *held;
+    grave.index = gb_map_slot_end(e->map);
+    grave.departed = 1 + e->settings.departed_retention_us / ENGINE_MS;
+    if (!gb_map_grave(e->map, held->name, &generation, &incarnation) ||
+        generation < held->generation) { /* a later life, for which there was no room here */
+        return;
+    }
+    if (generation == held->generation) {
+        grave.incarnation = incarnation;
+    }
+    if (grave.index == GB_PARTICIPANTS_MAX) {
+        grave.index = e->self->slot;
+        know_redefine_on(link, e->self->slot);
+    }
+    (void)link_encoded(e, link, gb_index_encode(&link->out, &grave, 1));
+    if (held->departed == 0 && generation == held->generation) {
+        act_accuse_buried(e, held->name, generation, incarnation);
+    }
+}
+
+void know_index(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
+{
+    gb_index_entry entry;
+    while (gb_index_next(cursor, &entry)) {
+        if (!rx_reserve(e, link, entry.index)) {
+            return;
+        }
+        rx_clear(link, entry.index);
+        gb_loose_index loose = {.generation = entry.generation,
+                                .name_hash = gb_fnv1a(GB_FNV1A_BASIS, entry.name),
+                                .slot = UINT32_MAX,
+                                .index = entry.index};
+        if (gb_slice_equal(entry.name, engine_name(e)) && entry.generation > e->self->generation) {
+            note_conflict(e, link, entry.generation);
+            rx_set_loose(e, link, loose);
+            continue;
+        }
+        if (peer_is_over(e, &entry)) {
+            rx_set_loose(e, link, loose);
+            continue;
+        }
+        gb_peer *peer = peer_learn(e, entry.name, entry.generation, entry.incarnation, false);
+        if (link->is_doomed || link->state != LINK_OPEN) {
+            return; /* it told of a later life of itself */
+        }
+        if (peer != NULL) {
+            rx_set(link, entry.index, peer->slot);
+            peer_note_departed(e, peer, link, &entry);
+            continue;
+        }
+        e->stats.frames_ignored++;
+        const gb_participant *p = gb_map_find(e->map, entry.name);
+        loose.slot = p == NULL ? UINT32_MAX : p->slot; /* for know_note_outdated */
+        rx_set_loose(e, link, loose);
+        if (p == NULL) {
+            tell_grave(e, link, &entry);
+        }
+    }
+}

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* members.c: adding members and starting their new generations. */
+#include "engine/membership/members.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/name_index.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/core/upcalls.h"
+#include "engine/membership/accusations.h"
+#include "engine/membership/retention.h"
+#include "engine/membership/status.h"
+#include "engine/replication/pull.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "platform/list.h"
+#include "state/map.h"
+
+static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
+{
+    pull_forget(e, peer);
+    peer->accuse_count = 0;
+    gb_list_remove(&peer->accuser_node);
+    peer->generation = generation;
+    peer->instance = 0;
+    peer->incarnation = 0;
+    peer->record_flags = 0;
+    peer->has_record = false;
+    peer->is_diallable = false;
+    peer->is_link_lost = false;
+    e->departed_count -= peer_is_live(peer) ? 0 : 1;
+    peer_put_status(e, peer, GB_STATUS_ALIVE);
+    peer->departed_at = GB_NO_TIME;
+    peer->known_since = e->now;
+    peer->dial_at = e->now;
+    peer->dial_failures = 0;
+    peer->parent_link = 0;
+    peer->accuser_count = 0;
+    peer->verdict_count = 0;
+    peer->accused_most = 0;
+    if (!e->has_detector) {
+        e->verdicts[peer->slot] = (gb_verdict){.since = GB_NO_TIME};
+    }
+}
+
+static gb_peer *peer_add(gb_engine *e, gb_participant *p)
+{
+    if (engine_reserve_slots(e, p->slot + 1) != GB_OK) {
+        return NULL;
+    }
+    gb_peer *peer = gb_alloc_zeroed(e->allocator, sizeof *peer);
+    if (peer == NULL) {
+        return NULL;
+    }
+    peer->slot = (uint16_t)p->slot;
+    e->peers[p->slot] = peer;
+    know_forget_slot(e, p->slot);
+    peer_begin_life(e, peer, p->generation);
+    return peer;
+}
+
+static gb_peer *peer_add_unknown(gb_engine *e, gb_slice name, uint64_t generation)
+{
+    gb_participant *p;
+    gb_err err = gb_map_add(e->map, name, generation, &p);
+    if (err == GB_EPARTICIPANTS && (forget_unheard(e) || forget_eldest(e))) {
+        err = gb_map_add(e->map, name, generation, &p);
+    }
+    if (err == GB_EPARTICIPANTS && e->now >= e->limit_told_at) {
+        e->limit_told_at = e->now + 60 * ENGINE_S;
+        gb_event event = event_make(e, GB_EVENT_LIMIT);
+        event.code = err;
+        event.name = name;
+        event.text = gb_slice_from_str("no room for another participant in the cluster map");
+        effect_notify(e, &event);
+    }
+    if (err != GB_OK) {
+        return NULL;
+    }
+    gb_peer *peer = peer_add(e, p);
+    if (peer == NULL) {
+        gb_map_remove(e->map, p);
+        return NULL;
+    }
+    know_rebind(e, p);
+    return peer;
+}
+
+gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
+{
+    gb_participant *p = peer_participant(e, peer);
+    GB_ASSERT(p != NULL && generation > p->generation);
+    know_life_ends(e, p);
+    peer_keep_addresses(e, peer, NULL);
+    peer_unsay_accusations(e, peer);
+    gb_err err = gb_map_renew(e->map, &p, generation);
+    if (err != GB_OK) {
+        peer_say_accusations(e, peer);
+        return err;
+    }
+    /* The end of its link names the later life on others, which must inherit neither. */
+    peer->incarnation = 0;
+    peer->departed_at = GB_NO_TIME;
+    if (peer->link != NULL) {
+        ENGINE_EACH_LINK(e, link)
+        {
+            if (link->peer == peer) {
+                link_bye(e, link, GB_CLOSE_REPLACED, GB_EREPLACED,
+                         "a later life of this name is known");
+            }
+        }
+    }
+    if (peer->dialling != NULL) {
+        peer->dialling->expected_generation = generation;
+    }
+    know_forget_slot(e, peer->slot);
+    gb_map_set_departed(e->map, p, false);
+    peer_begin_life(e, peer, generation);
+    e->is_ring_dirty = true;
+    recount_accusations(e, peer);
+    /* What we said of its former life is taken back when others have heard of this one. */
+    e->departed_check_at = earlier(e->departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
+    if (peer->is_announced) {
+        peer_notify(e, peer, GB_CHANGE_RESTARTED);
+    }
+    return GB_OK;
+}
+
+gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t incarnation,
+                    bool is_answering)
+{
+    gb_participant *p = gb_map_find(e->map, name);
+    if (p != NULL) {
+        gb_peer *peer = peer_at(e, p->slot);
+        if (peer == NULL) {
+            return peer_add(e, p); /* self, while the engine opens */
+        }
+        if (generation == p->generation) {
+            return peer;
+        }
+        if (generation < p->generation || peer_is_self(e, peer) ||
+            !life_is_credible(e, name, generation, is_answering) ||
+            peer_renew(e, peer, generation) != GB_OK) {
+            return NULL;
+        }
+        return peer;
+    }
+    uint64_t grave_generation;
+    uint64_t grave_incarnation;
+    bool is_buried = gb_map_grave(e->map, name, &grave_generation, &grave_incarnation);
+    bool is_newer = generation > grave_generation ||
+                    (generation == grave_generation && incarnation > grave_incarnation);
+    if ((is_buried && !is_answering && !is_newer) ||
+        !life_is_credible(e, name, generation, is_answering)) {
+        return NULL;
+    }
+    gb_peer *peer = peer_add_unknown(e, name, generation);
+    if (peer != NULL && is_buried) {
+        gb_map_open_grave(e->map, name);
+    }
+    if (peer != NULL) {
+        recount_accusations(e, peer);
+    }
+    return peer;
+}
+
+void peer_hello(gb_engine *e, gb_peer *peer, const gb_hello *hello)
+{
+    if (hello->address_count > 0) {
+        peer_take_addresses(e, peer, hello->addresses, hello->address_count);
+    }
+    peer->instance = hello->instance;
+    if (peer_is_live(peer)) {
+        peer->departed_at = GB_NO_TIME; /* whoever held it for dead is wrong */
+    }
+    uint8_t flags = (hello->flags & GB_HELLO_HAS_DETECTOR) != 0 ? GB_NODE_RECORD_HAS_DETECTOR : 0;
+    if (!peer->has_record && flags != peer->record_flags) {
+        peer->record_flags = flags;
+        if (peer->is_announced) {
+            e->is_ring_dirty = true;
+            peer_notify(e, peer, GB_CHANGE_UPDATED);
+        }
+    }
+    /* Who was dead and speaks again is alive to a node without detector; a detector decides itself.
+     */
+    if (!e->has_detector && peer->status != GB_STATUS_LEFT) {
+        e->verdicts[peer->slot].is_buried = false;
+        peer_set_status(e, peer, GB_STATUS_ALIVE);
+    }
+    /* Who is known by its greeting alone is known to nobody else: if it ended now, no judge would
+     * ever share our word. It is a member when its record comes, with its first exchange. */
+    if (peer->has_record) {
+        announce(e, peer, false);
+    }
+}

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* records.c: reacting to changed records of the cluster map. */
+#include "engine/membership/records.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/core/watch.h"
+#include "engine/membership/accusations.h"
+#include "engine/membership/status.h"
+#include "platform/limits.h"
+#include "state/map.h"
+
+static void on_own_record(gb_engine *e, gb_peer *peer, const gb_record *after)
+{
+    if (!peer->is_announced) {
+        announce(e, peer, false);
+    }
+    (void)after;
+}
+
+static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
+                           const gb_record *after)
+{
+    gb_node_record record;
+    if (after == NULL || gb_node_record_decode(gb_record_value(after), &record) != GB_OK) {
+        e->stats.protocol_errors += after != NULL ? 1 : 0;
+        peer_keep_addresses(e, peer, before);
+        return; /* its owner's mistake; what was known of it stays */
+    }
+    bool is_changed = !peer->has_record || peer->record_flags != record.flags ||
+                      peer->incarnation != record.incarnation;
+    is_changed = peer_adopt_addresses(e, peer, before, &record) || is_changed;
+    bool is_later = record.incarnation > peer->incarnation;
+    bool is_other = record.incarnation != peer->incarnation;
+    bool was_detector = (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0;
+    peer->has_record = true;
+    peer->instance = record.instance;
+    peer->record_flags = record.flags;
+    peer->incarnation = record.incarnation;
+    if (peer->is_announced && was_detector != ((record.flags & GB_NODE_RECORD_HAS_DETECTOR) != 0)) {
+        e->is_ring_dirty = true;
+    }
+    if (is_later) {
+        know_redefine(e, peer->slot);
+    }
+    if (is_later) {
+        incarnation_grew(e, peer);
+    } else if (is_other) {
+        recount_accusations(e, peer); /* a faulty owner goes back */
+    }
+    if ((record.flags & GB_NODE_RECORD_LEFT) != 0) {
+        peer_set_status(e, peer, GB_STATUS_LEFT);
+        announce(e, peer, false);
+        return;
+    }
+    if (is_later && peer_is_live(peer)) {
+        peer->departed_at = GB_NO_TIME; /* it refuted */
+    }
+    announce(e, peer, is_changed);
+}
+
+void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
+                    const gb_record *before, const gb_record *after)
+{
+    gb_engine *e = user;
+    gb_peer *peer = peer_at(e, participant->slot);
+    if (lane != GB_LANE_MEMBERSHIP) {
+        if (!is_watched(e, lane, after != NULL ? after : before)) {
+            return;
+        }
+        if (e->effect_count >= GB_EVENTS_MAX) {
+            e->events_lost++; /* a lane of a million keys went at one stroke: no host takes that */
+            return;
+        }
+        gb_event event = event_make(e, GB_EVENT_DELTA);
+        event.name = gb_participant_name(participant);
+        event.generation = participant->generation;
+        event.lane = (uint8_t)lane;
+        /* The queue takes references of its own; the records themselves are never written. */
+        event.record = (gb_record *)(uintptr_t)after;
+        event.before = (gb_record *)(uintptr_t)before;
+        effect_notify(e, &event);
+        return;
+    }
+    if (peer == NULL) {
+        return;
+    }
+    const gb_record *named = after != NULL ? after : before;
+    gb_slice group = gb_record_group(named);
+    if (gb_slice_equal(group, gb_slice_from_str("node"))) {
+        if (!gb_slice_equal(gb_record_key(named), gb_slice_from_str("self"))) {
+            return;
+        }
+        if (!participant->is_self && !peer_is_self(e, peer)) {
+            on_node_record(e, peer, before, after);
+        } else if (after != NULL) {
+            on_own_record(e, peer, after);
+        }
+    } else if (gb_slice_equal(group, gb_slice_from_str("accuse"))) {
+        on_accusation(e, participant, before, after);
+    }
+}

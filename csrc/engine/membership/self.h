@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* self.h: this node's own record and generation. */
+#ifndef GB_ENGINE_MEMBERSHIP_SELF_H
+#define GB_ENGINE_MEMBERSHIP_SELF_H
+
+#include <goferbroke/engine.h>
+
+/* Publish our own node record anew (incarnation, flags, addresses). */
+gb_err engine_publish_self(gb_engine *e);
+/* Own records of a former generation. Errors of the first: GB_ENOMEM: some are still kept. */
+gb_err self_publish_kept(gb_engine *e);
+void self_release_kept(gb_engine *e);
+/* The part of engine_settle that concerns our own participant. */
+void self_settle(gb_engine *e);
+
+#endif

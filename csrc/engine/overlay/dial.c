@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* dial.c: dialling ring neighbours, and closing links that are no longer wanted. */
+#include "engine/overlay/dial.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/link_table.h"
+#include "engine/core/peer.h"
+#include "engine/core/upcalls.h"
+#include "platform/list.h"
+#include "platform/rng.h"
+
+/* A link outside the rings is closed by its dialler after this grace. */
+#define ENGINE_UNWANTED_GRACE (30 * ENGINE_S)
+/* One of a short life whose place on the rings another has taken: time for the other end to hear
+ * of that one too. */
+#define ENGINE_DISPLACED_GRACE (500 * ENGINE_MS)
+/* Links to seeds, once there are ENGINE_SETTLED_LINKS of the rings: others want their places. */
+#define ENGINE_SEED_GRACE (2 * ENGINE_S)
+#define ENGINE_SETTLED_LINKS 2
+/* The side that is expected to be dialled waits this long before it dials itself. */
+#define ENGINE_DIAL_PATIENCE (500 * ENGINE_MS)
+
+void ring_dial_failed(gb_engine *e, gb_peer *peer)
+{
+    uint32_t shift = peer->dial_failures < 6 ? peer->dial_failures : 6;
+    gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
+    if (pause > ENGINE_DIAL_BACKOFF_MAX) {
+        pause = ENGINE_DIAL_BACKOFF_MAX;
+    }
+    /* Its addresses are tried in turn by this number: it must go on changing. */
+    peer->dial_failures = peer->dial_failures < UINT8_MAX ? peer->dial_failures + 1 : 8;
+    peer->is_visit_due = false;
+    peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
+    e->dial_check_at = e->now;
+}
+
+bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    if (count == 0) {
+        ring_dial_failed(e, peer);
+        return false;
+    }
+    const gb_address *address = &addresses[peer->dial_failures % count];
+    gb_link *link = link_dial(e, purpose, address->host, address->port);
+    if (link == NULL) {
+        peer->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
+        return false;
+    }
+    link->expected_slot = peer->slot;
+    link->expected_generation = peer->generation;
+    peer->dialling = link;
+    return true;
+}
+
+/* Links of the rings are open, so that no seed is needed any more. */
+static bool is_settled(const gb_engine *e)
+{
+    uint32_t count = 0;
+    GB_LIST_EACH(node, &e->links)
+    {
+        const gb_link *link = link_of(node);
+        count += link_is_member(link) && link->peer->is_wanted ? 1 : 0;
+    }
+    return count >= ENGINE_SETTLED_LINKS;
+}
+
+/* While a cluster grows each node has one neighbour after the other, and every link that it keeps
+ * hears of everybody. Those are of no use once all present neighbours are linked. */
+static uint64_t unwanted_grace(const gb_link *link, bool has_all_neighbours)
+{
+    if (link->purpose == PURPOSE_SEED) {
+        return ENGINE_SEED_GRACE;
+    }
+    bool was_brief = link->unwanted_since < link->established_at + ENGINE_UNWANTED_GRACE;
+    bool is_displaced = link->purpose == PURPOSE_RING && was_brief && has_all_neighbours &&
+                        link->peer->status == GB_STATUS_ALIVE;
+    return is_displaced ? ENGINE_DISPLACED_GRACE : ENGINE_UNWANTED_GRACE;
+}
+
+/* Our link is outside the rings: its dialler closes it after a grace. Returns when. */
+static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighbours)
+{
+    if (!link_is_member(link) || !link->is_dialled || link->purpose == PURPOSE_VISIT ||
+        link->peer->is_wanted) {
+        link->unwanted_since = GB_NO_TIME;
+        return GB_NO_TIME;
+    }
+    if (link->pull_count > 0) {
+        link->unwanted_since = GB_NO_TIME;
+        return e->now + ENGINE_S; /* it is of use for now */
+    }
+    if (link->unwanted_since == GB_NO_TIME) {
+        link->unwanted_since = e->now;
+    }
+    gb_time_us at = link->unwanted_since + unwanted_grace(link, has_all_neighbours);
+    if (at > e->now) {
+        return at;
+    }
+    if (!is_settled(e)) {
+        return e->now + ENGINE_S; /* its neighbours may be nodes that nobody can dial */
+    }
+    link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "outside the rings");
+    return GB_NO_TIME;
+}
+
+static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
+{
+    *has_all_neighbours = true;
+    gb_time_us next = GB_NO_TIME;
+    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
+        gb_peer *peer = e->peers[slot];
+        if (peer == NULL || !peer->is_wanted || peer->link != NULL) {
+            continue;
+        }
+        *has_all_neighbours = false;
+        if (peer->dialling != NULL) {
+            continue;
+        }
+        gb_time_us at = peer->dial_at;
+        if (!peer->is_successor && at < peer->known_since + ENGINE_DIAL_PATIENCE) {
+            at = peer->known_since + ENGINE_DIAL_PATIENCE;
+        }
+        if (at <= e->now) {
+            (void)ring_dial(e, peer, PURPOSE_RING);
+            at = peer->dialling != NULL ? GB_NO_TIME : peer->dial_at;
+        }
+        next = at < next ? at : next;
+    }
+    return next;
+}
+
+gb_time_us ring_due(gb_engine *e)
+{
+    if (!(e->is_joining || e->is_joined)) {
+        return GB_NO_TIME;
+    }
+    if (e->now < e->dial_check_at) {
+        return e->dial_check_at;
+    }
+    bool has_all_neighbours;
+    gb_time_us next = dial_wanted(e, &has_all_neighbours);
+    ENGINE_EACH_LINK(e, link)
+    {
+        gb_time_us at = drop_unwanted(e, link, has_all_neighbours);
+        next = at < next ? at : next;
+    }
+    e->dial_check_at = next;
+    return next;
+}

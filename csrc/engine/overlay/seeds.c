@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* seeds.c: dialling seeds to join, and redialling seeds and dead members to heal partitions. */
+#include "engine/overlay/seeds.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/link_table.h"
+#include "engine/core/peer.h"
+#include "engine/overlay/dial.h"
+#include "platform/alloc.h"
+#include "platform/limits.h"
+#include "platform/list.h"
+#include "platform/rng.h"
+
+/* A seed that is a name, or an address that its node does not tell, is dialled so seldom while the
+ * member lives that answered there. */
+#define ENGINE_SEED_REVISIT (120 * ENGINE_S)
+/* Who died is dialled more often for so long: it may have been started again. */
+#define ENGINE_FRESH_DEATH (60 * ENGINE_S)
+/* Who joins within that time of those that found each other begins the cluster with them. */
+#define ENGINE_FOUNDING_TIME ENGINE_S
+
+static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        gb_free(e->allocator, seeds[i].host);
+    }
+    gb_free(e->allocator, seeds);
+}
+
+void join_deinit(gb_engine *e)
+{
+    seeds_free(e, e->seeds, e->seed_count);
+}
+
+static const gb_seed *seed_find(const gb_engine *e, gb_slice host, uint16_t port)
+{
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        const gb_seed *seed = &e->seeds[i];
+        if (seed->port == port && gb_slice_equal(gb_slice_from_str(seed->host), host)) {
+            return seed;
+        }
+    }
+    return NULL;
+}
+
+gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count)
+{
+    engine_at(e, now);
+    if (count > GB_SEEDS_MAX) {
+        return GB_EINVAL;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (seeds[i].host.len == 0 || seeds[i].host.len > GB_HOST_SIZE_MAX || seeds[i].port == 0) {
+            return GB_EINVAL;
+        }
+    }
+    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + 1) * sizeof *copy);
+    if (copy == NULL) {
+        return GB_ENOMEM;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        copy[i].host = gb_alloc_copy(e->allocator, seeds[i].host.base, seeds[i].host.len);
+        if (copy[i].host == NULL) {
+            seeds_free(e, copy, i);
+            return GB_ENOMEM;
+        }
+        copy[i].port = seeds[i].port;
+        copy[i].dial_at = e->now;
+        const gb_seed *former = seed_find(e, seeds[i].host, seeds[i].port);
+        copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
+        copy[i].is_self = former != NULL && former->is_self;
+        copy[i].self_answers = former != NULL ? former->self_answers : 0;
+        copy[i].is_new = former != NULL ? former->is_new : e->is_joined;
+    }
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED) {
+            link->purpose = PURPOSE_RING; /* its index means another seed now, or none */
+        }
+    }
+    seeds_free(e, e->seeds, e->seed_count);
+    e->seeds = copy;
+    e->seed_count = count;
+    e->has_new_seeds = true;
+    return GB_OK;
+}
+
+bool join_is_refused_everywhere(const gb_engine *e)
+{
+    bool is_any = false;
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        if (e->seeds[i].is_hint) {
+            continue;
+        }
+        if (!e->seeds[i].is_self && !e->seeds[i].is_refused) {
+            return false;
+        }
+        is_any = is_any || e->seeds[i].is_refused;
+    }
+    return is_any;
+}
+
+static bool is_any_untried(const gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        if (!e->seeds[i].is_self && !e->seeds[i].has_failed) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
+{
+    if (link->seed_index >= e->seed_count || e->seeds[link->seed_index].link != link->id) {
+        return;
+    }
+    gb_seed *seed = &e->seeds[link->seed_index];
+    seed->link = 0;
+    uint32_t shift = seed->failures < 6 ? seed->failures : 6;
+    gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
+    pause = pause > ENGINE_DIAL_BACKOFF_MAX ? ENGINE_DIAL_BACKOFF_MAX : pause;
+    seed->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
+    seed->failures++;
+    bool is_refusal = code == GB_EREJECTED_CLUSTER || code == GB_EREJECTED_VERSION;
+    seed->refusals = is_refusal ? seed->refusals + 1 : 0;
+    /* A name may stand for many nodes, one of which is another cluster's by now. */
+    seed->is_refused = seed->refusals >= 3;
+    /* Who refuses us in our own cluster's name answers all the same. */
+    bool is_answer = code == GB_OK || (code <= GB_ESTALE && code > GB_EIO && !is_refusal);
+    seed->has_failed = seed->has_failed || !is_answer;
+    /* Not every network brings us to ourselves by the address that others have for us. */
+    seed->is_self = seed->is_self || (seed->is_own && !is_answer);
+    if (seed->is_self) {
+        seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
+    }
+    /* Nobody named an address that is only remembered: to a member its silence is no news. */
+    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->is_joined)) {
+        return;
+    }
+    gb_event event = event_make(e, GB_EVENT_SEED_FAILED);
+    event.host = gb_slice_from_str(seed->host);
+    event.port = seed->port;
+    event.code = code;
+    event.text = text.len > 0 ? text : gb_slice_from_str(gb_strerror(code));
+    event.count = seed->failures;
+    event.flags = is_any_untried(e) ? GB_SEED_OTHERS_UNTRIED : 0;
+    effect_notify(e, &event);
+}
+
+static void dial_seed(gb_engine *e, uint32_t index)
+{
+    gb_seed *seed = &e->seeds[index];
+    gb_link *link = link_dial(e, PURPOSE_SEED, gb_slice_from_str(seed->host), seed->port);
+    if (link == NULL) {
+        seed->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
+        return;
+    }
+    link->seed_index = index;
+    seed->link = link->id;
+}
+
+/* ---- Joined
+ * ------------------------------------------------------------------------------------------- */
+
+/* Is there news of who is a member that was asked for, of anybody? */
+static bool is_pulling_membership(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
+        const gb_peer *peer = e->peers[slot];
+        if (peer != NULL && pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void joined(gb_engine *e)
+{
+    e->is_joined = true;
+    e->is_established = true;
+    gb_event event = event_make(e, GB_EVENT_JOINED);
+    event.flags = e->has_met_cluster ? 0 : GB_JOINED_IS_NEW;
+    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
+        const gb_peer *peer = e->peers[slot];
+        event.count += peer != NULL && peer->is_announced && peer_is_live(peer) ? 1 : 0;
+    }
+    effect_notify(e, &event);
+    bool is_founding = event.flags != 0 && event.count > 1;
+    e->founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
+    e->dial_check_at = e->now;
+}
+
+void join_check(gb_engine *e)
+{
+    if (!e->is_joining || e->is_joined) {
+        return;
+    }
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        const gb_seed *seed = &e->seeds[i];
+        others += seed->is_self || (seed->is_hint && seed->has_failed) ? 0 : 1;
+    }
+    if (others == 0) {
+        joined(e);
+        return;
+    }
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *link = link_of(node);
+        /* An exchange with one seed names nobody that another one is being asked for: whom we
+         * joined through must be known by its record. */
+        if (link_is_member(link) && link->was_exchanged && link->peer->is_announced &&
+            !is_pulling_membership(e)) {
+            joined(e);
+            return;
+        }
+    }
+}
+
+/* ---- Dead members and seeds
+ * ------------------------------------------------------------------------------ */
+
+static bool lives_at(const gb_engine *e, const gb_peer *peer, const gb_seed *seed)
+{
+    if (peer == NULL || !peer_is_live(peer)) {
+        return false;
+    }
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    for (uint8_t i = 0; i < count; i++) {
+        if (addresses[i].port == seed->port &&
+            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A live member that we know lives at this address: its seed needs no dial. */
+static bool is_known_address(const gb_engine *e, gb_seed *seed)
+{
+    if (lives_at(e, peer_at(e, seed->slot), seed)) {
+        return true;
+    }
+    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
+        if (lives_at(e, e->peers[slot], seed)) {
+            seed->slot = slot;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Did it lead to a member that lives on, and that we reach without it? Another one may answer there
+ * the next time. */
+static bool is_met(const gb_engine *e, const gb_seed *seed)
+{
+    const gb_peer *peer = peer_at(e, seed->slot);
+    return peer != NULL && peer->generation == seed->met_generation && peer_is_live(peer) &&
+           (peer->link != NULL || (peer->address_count > 0 && peer->dial_failures == 0)) &&
+           e->now < seed->dial_at + ENGINE_SEED_REVISIT;
+}
+
+/* The seed that was tried longest ago, of those where nobody lives whom we know: each has its turn,
+ * so that the one that leads to the others is not left to luck. */
+static void revive_seed(gb_engine *e)
+{
+    uint32_t next = e->seed_count;
+    uint32_t at = e->seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->seed_count);
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        uint32_t index = (at + i) % e->seed_count;
+        gb_seed *seed = &e->seeds[index];
+        bool is_earlier = next == e->seed_count || seed->dial_at < e->seeds[next].dial_at;
+        if (seed->link != 0 || !is_earlier) {
+            continue; /* before all members are looked through for its address */
+        }
+        if (seed->is_self ? e->now >= seed->dial_at
+                          : !is_met(e, seed) && !is_known_address(e, seed)) {
+            next = index;
+        }
+    }
+    if (next < e->seed_count) {
+        dial_seed(e, next);
+    }
+}
+
+/* A process that was started again may know nobody, and be a cluster of its own until it is found.
+ * So a small cluster looks each second; in a large one all together dial as often. */
+static uint64_t revive_interval(const gb_engine *e)
+{
+    uint64_t interval = e->settings.reconnect_interval_us;
+    uint64_t often = interval / 10 * (1 + e->alive_count / 10);
+    return e->now < e->revive_often_until && often < interval ? often : interval;
+}
+
+void join_somebody_departed(gb_engine *e)
+{
+    e->revive_often_until = e->now + ENGINE_FRESH_DEATH;
+    e->revive_at = earlier(e->revive_at, e->now + revive_interval(e));
+}
+
+/* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
+ * have half of the dials to themselves, since many may have left for good. */
+static void revive(gb_engine *e)
+{
+    gb_peer *found[2] = {NULL, NULL}; /* dead, left */
+    uint32_t seen[2] = {0, 0};
+    for (uint32_t slot = 0; e->departed_count > 0 && slot < e->peer_count; slot++) {
+        gb_peer *peer = e->peers[slot];
+        if (peer == NULL || peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
+            peer->address_count == 0) {
+            continue;
+        }
+        uint32_t lots = e->now - peer->departed_at < ENGINE_FRESH_DEATH ? 8 : 1;
+        uint32_t kind = peer->status == GB_STATUS_DEAD ? 0 : 1;
+        seen[kind] += lots;
+        if (gb_rng_below(&e->rng, seen[kind]) < lots) {
+            found[kind] = peer;
+        }
+    }
+    bool is_turn_of_left = found[0] == NULL || gb_rng_below(&e->rng, 2) != 0;
+    gb_peer *departed = found[is_turn_of_left && found[1] != NULL ? 1 : 0];
+    if (departed != NULL) {
+        (void)ring_dial(e, departed, PURPOSE_REVIVE);
+    }
+    revive_seed(e);
+}
+
+/* A seed that is given to a member leads to another part of the cluster, as a rule: it is tried at
+ * once, and from then on with the others. */
+static gb_time_us dial_new_seeds(gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        gb_seed *seed = &e->seeds[i];
+        if (!seed->is_new) {
+            continue;
+        }
+        bool is_needless = seed->is_self || seed->link != 0 || is_known_address(e, seed);
+        if (!is_needless && e->dial_count >= GB_SEED_DIALS_MAX) {
+            return e->now + ENGINE_DIAL_BACKOFF_MIN; /* neighbours and probes are dialled too */
+        }
+        seed->is_new = false;
+        if (!is_needless) {
+            dial_seed(e, i);
+        }
+    }
+    e->has_new_seeds = false;
+    return GB_NO_TIME;
+}
+
+gb_time_us join_due(gb_engine *e)
+{
+    if (!e->is_joining || e->is_leaving) {
+        return GB_NO_TIME;
+    }
+    if (e->is_joined) {
+        if (e->now >= e->revive_at) {
+            uint64_t interval = revive_interval(e);
+            e->revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
+            revive(e);
+        }
+        return e->has_new_seeds ? earlier(e->revive_at, dial_new_seeds(e)) : e->revive_at;
+    }
+    gb_time_us next = GB_NO_TIME;
+    for (uint32_t i = 0; i < e->seed_count; i++) {
+        gb_seed *seed = &e->seeds[i];
+        if (seed->is_self || seed->link != 0) {
+            continue;
+        }
+        if (seed->dial_at <= e->now) {
+            dial_seed(e, i);
+        }
+        if (seed->link == 0 && seed->dial_at < next) {
+            next = seed->dial_at;
+        }
+    }
+    return next;
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* seeds.h: dialling seeds to join, and redialling seeds and dead members to heal partitions. */
+#ifndef GB_ENGINE_OVERLAY_SEEDS_H
+#define GB_ENGINE_OVERLAY_SEEDS_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/link.h"
+
+/* A member is dead now, or has left. */
+void join_somebody_departed(gb_engine *e);
+gb_time_us join_due(gb_engine *e);
+/* Do all seeds belong to other clusters? */
+bool join_is_refused_everywhere(const gb_engine *e);
+void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text);
+/* Are we part of a cluster by now? */
+void join_check(gb_engine *e);
+void join_deinit(gb_engine *e);
+
+#endif

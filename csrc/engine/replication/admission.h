@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admission.h: giving versions to local changes, at once or at the paced rate. */
+#ifndef GB_ENGINE_REPLICATION_ADMISSION_H
+#define GB_ENGINE_REPLICATION_ADMISSION_H
+
+#include <goferbroke/engine.h>
+
+/* Set a key of self, whatever state the engine is in. */
+gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                gb_slice value, uint32_t ttl_ms);
+gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
+/* Own changes that the host asks for: at once, or when tau allows. Errors: as gb_engine_set. */
+gb_err admit_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                 gb_slice value, uint32_t ttl_ms);
+gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
+/* Admit what waits, as far as tau allows. Returns when to look again. */
+gb_time_us admit_due(gb_engine *e);
+/* Admit all that waits. */
+void admit_all(gb_engine *e);
+
+#endif

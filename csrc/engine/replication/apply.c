@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* apply.c: applying a received DELTAS frame. */
+#include "engine/replication/apply.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/name_index.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/replication/graft.h"
+#include "engine/replication/pull.h"
+#include "engine/replication/push.h"
+#include "engine/replication/tree.h"
+#include "state/map.h"
+
+/* Refused for a bound: asked for again after this. */
+#define ENGINE_REFUSED_PAUSE (60 * ENGINE_S)
+
+static void on_gap(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
+{
+    e->stats.gaps++;
+    const gb_pull_state *pull = pull_state(peer, lane);
+    if (pull->link != 0) {
+        peer->pulls[lane].gap_link = link->id;
+        return;
+    }
+    if (e->now < pull->refused_until) {
+        return;
+    }
+    gb_know *know = know_at(e, link, peer->slot);
+    gb_know_wide *wide = know == NULL ? NULL : know_widen(e, link, know);
+    if (wide == NULL) {
+        return;
+    }
+    if (wide->gap_asked != 0 && e->now < wide->gap_asked + ENGINE_GAP_PAUSE) {
+        /* The answer may be on its way, or this may be another gap: whoever is still behind then
+         * asks. */
+        push_graft_later(e, link, peer);
+        return;
+    }
+    wide->gap_asked = e->now;
+    push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
+}
+
+static void on_refused(gb_engine *e, gb_peer *peer, gb_lane lane, gb_err err)
+{
+    if (e->now >= pull_state(peer, lane)->refused_until) {
+        gb_pull_state *pull = pull_state_at(e, peer, lane);
+        if (pull != NULL) { /* without memory it comes, and is told, again */
+            pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
+        }
+        gb_event event = event_make(e, GB_EVENT_LIMIT);
+        event.code = err;
+        event.name = peer_name(e, peer);
+        event.text = gb_slice_from_str(gb_strerror(err));
+        effect_notify(e, &event);
+    }
+    pull_finished(e, peer, lane);
+}
+
+/* A reset that nobody asked for is taken like a pull from that link, so that no second one starts;
+ * but for one that brings nothing, whose sender may stop in the middle once it knows. */
+static bool takes_reset(gb_engine *e, gb_link *link, gb_peer *peer, const gb_deltas *deltas)
+{
+    uint64_t asked = pull_state(peer, (gb_lane)deltas->lane)->link;
+    if ((deltas->flags & GB_DELTAS_RESET) == 0 || asked == link->id ||
+        deltas->version <= gb_map_version(peer_participant(e, peer), (gb_lane)deltas->lane)) {
+        return true;
+    }
+    if (asked != 0) {
+        return false;
+    }
+    gb_pull_state *pull = pull_state_at(e, peer, (gb_lane)deltas->lane);
+    if (pull == NULL) {
+        link_doom(link, GB_CLOSE_BY_US);
+        return false;
+    }
+    pull->link = link->id;
+    pull->is_unasked = true;
+    link->pull_count++;
+    link->pull_at = e->now;
+    e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
+    return true;
+}
+
+static void on_own_lane(gb_engine *e, gb_link *link, const gb_participant *p,
+                        const gb_deltas *deltas)
+{
+    if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
+        /* A restored snapshot: the cluster knows later versions of this very generation. */
+        engine_want_generation(e, e->self->generation + 1);
+        return;
+    }
+    raise_known(e, link, p->slot, (gb_lane)deltas->lane, deltas->to);
+    on_duplicate(e, link, p, deltas);
+}
+
+static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participant *p,
+                        const gb_deltas *deltas, const gb_apply_result *result)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    e->stats.deltas_applied += result->record_count;
+    if ((deltas->flags & GB_DELTAS_RESET) != 0) {
+        e->stats.resets_received++;
+    }
+    if (result->is_staging && result->version_after == result->version_before) {
+        return;
+    }
+    raise_known(e, link, p->slot, lane, deltas->to);
+    if ((deltas->flags & GB_DELTAS_PULLED) == 0) {
+        peer->parent_link = link->id;
+        peer->news_ms = short_ms(e);
+        link->is_parent = true;
+    }
+    push_changed(e, p, lane, result->version_before, link);
+    const gb_pull_state *pull = pull_state(peer, lane);
+    uint64_t staged_version;
+    uint64_t staged_floor;
+    if (pull->link != 0 && pull->is_unasked &&
+        !gb_map_staged(p, lane, &staged_version, &staged_floor)) {
+        pull_finished(e, peer, lane); /* the reset is done, or was overtaken */
+    }
+}
+
+void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_deltas deltas;
+    gb_err err = gb_deltas_decode(frame->payload, &deltas);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed DELTAS");
+        return;
+    }
+    e->stats.deltas_received += deltas.entries.left;
+    link->delta_at = e->now;
+    if ((deltas.flags & GB_DELTAS_PULLED) != 0) {
+        e->stats.bulk_bytes_received += frame->payload.len + GB_FRAME_HEADER_SIZE;
+    }
+    gb_participant *p = know_participant(e, link, deltas.index);
+    gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    if (peer == NULL) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    gb_lane lane = (gb_lane)deltas.lane;
+    if (p->is_self) {
+        on_own_lane(e, link, p, &deltas);
+        return;
+    }
+    if (!takes_reset(e, link, peer, &deltas)) {
+        return;
+    }
+    if (deltas.to > gb_map_version(p, lane)) {
+        know_before_change(e, p);
+    }
+    gb_apply_result result = {0};
+    err = gb_map_apply(e->map, p, &deltas, e->now, &result);
+    bool is_end = (deltas.flags & GB_DELTAS_END) != 0;
+    switch (err) {
+    case GB_OK:
+        if (pull_state(peer, lane)->link == link->id) {
+            link->pull_at = e->now; /* by nothing less is the next source put off */
+        }
+        after_apply(e, link, peer, p, &deltas, &result);
+        break;
+    case GB_EDUPLICATE:
+        raise_known(e, link, p->slot, lane, deltas.to);
+        on_duplicate(e, link, p, &deltas);
+        break;
+    case GB_EGAP:
+        raise_known(e, link, p->slot, lane, deltas.to);
+        on_gap(e, link, peer, lane);
+        break;
+    case GB_EKEYS:
+    case GB_EKEY_SIZE:
+    case GB_EVALUE_SIZE:
+        on_refused(e, peer, lane, err);
+        return;
+    default:
+        link_fail(e, link, err,
+                  gb_strerror(err)); /* GB_ENOMEM, or an entry that no owner may have */
+        return;
+    }
+    if (is_end && pull_state(peer, lane)->link == link->id &&
+        (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
+        pull_finished(e, peer, lane);
+    }
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* graft.c: scheduling and sending GRAFT frames. */
+#include "engine/replication/graft.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "platform/alloc.h"
+#include "platform/planted.h"
+#include "state/map.h"
+
+/* Another round of pushes has been asked for: a duplicate is a reason again. */
+static void allow_prune(gb_link *link, uint32_t slot)
+{
+    gb_know *know = know_find(link, slot);
+    if (know != NULL) {
+        know->pruned_in = 0;
+    }
+}
+
+void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
+{
+    if (peer->is_graft_pending) {
+        return;
+    }
+    if (e->graft_count == e->graft_capacity) {
+        uint32_t capacity = e->graft_capacity == 0 ? 16 : e->graft_capacity * 2;
+        gb_pending_graft *grafts =
+            capacity > GB_PARTICIPANTS_MAX
+                ? NULL
+                : gb_realloc_array(e->allocator, e->grafts, capacity, sizeof *grafts);
+        if (grafts == NULL) {
+            return; /* the next heartbeat finds the difference */
+        }
+        e->grafts = grafts;
+        e->graft_capacity = capacity;
+    }
+    e->grafts[e->graft_count] = (gb_pending_graft){.slot = peer->slot,
+                                                   .generation = peer->generation,
+                                                   .link = link->id,
+                                                   .at = e->now + ENGINE_GRAFT_DELAY};
+    e->graft_count++;
+    peer->is_graft_pending = true;
+}
+
+static uint32_t fill_graft_entries(gb_engine *e, const uint32_t *slots, uint32_t count,
+                                   gb_digest_entry *entries)
+{
+    uint32_t filled = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const gb_participant *p = gb_map_at(e->map, slots[i]);
+        if (p == NULL) {
+            continue;
+        }
+        gb_digest_entry *entry = &entries[filled];
+        entry->index = slots[i];
+        entry->lane_mask = 0;
+        const gb_peer *peer = peer_at(e, slots[i]);
+        for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+            entry->version[lane] = 0;
+            /* A lane that is being pulled is fed by its source. */
+            if (lane != GB_LANE_SYSTEM && peer != NULL &&
+                pull_state(peer, (gb_lane)lane)->link == 0) {
+                entry->lane_mask |= GB_LANE_BIT(lane);
+                entry->version[lane] = gb_map_version(p, (gb_lane)lane);
+            }
+        }
+        filled++;
+    }
+    return filled;
+}
+
+void push_send_graft(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_t count)
+{
+    if (GB_PLANTED(GB_PLANTED_PRUNE_WITHOUT_GRAFT)) {
+        return;
+    }
+    gb_digest_entry entries[ENGINE_LIST_ENTRIES];
+    if (!know_define(e, link, slots, count)) {
+        return;
+    }
+    for (uint32_t at = 0; at < count; at += ENGINE_LIST_ENTRIES) {
+        uint32_t part = count - at < ENGINE_LIST_ENTRIES ? count - at : ENGINE_LIST_ENTRIES;
+        uint32_t filled = fill_graft_entries(e, slots + at, part, entries);
+        if (filled == 0) {
+            continue;
+        }
+        if (!link_encoded(e, link, gb_graft_encode(&link->out, entries, filled))) {
+            return;
+        }
+        e->stats.grafts_sent++;
+        for (uint32_t i = 0; i < filled; i++) {
+            know_set_lazy(e, link, entries[i].index, false);
+            allow_prune(link, entries[i].index);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* push.c: eager push of changes along one spanning tree for each origin.
+ *
+ * After Leitão, Pereira, Rodrigues, "Epidemic Broadcast Trees" (2007), with two changes: trees are
+ * per origin, and what is pushed is state (a contiguous range of a lane), so that a lost message
+ * needs no retransmission: the next one says where it begins, and a gap is asked about. */
+#include "engine/replication/push.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer_versions.h"
+#include "engine/replication/send_queue.h"
+#include "platform/limits.h"
+#include "platform/list.h"
+#include "state/map.h"
+
+/* So many versions that a peer lacks are weighed with each change. */
+#define WEIGHED_LAG_MAX 256
+
+/* Whoever lacked much before this change is catching up, and asks one of us for it: all that it
+ * lacks from each would be many times that. */
+static bool lacks_much(const gb_link *link, const gb_participant *p, gb_lane lane, uint64_t known,
+                       uint64_t before)
+{
+    const gb_know *know = known < before ? know_find(link, p->slot) : NULL;
+    if (known >= before || (know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0)) {
+        return false;
+    }
+    /* Weighing walks what it lacks: in a burst once for each I-HAVE, not for each change. */
+    bool is_told_soon = know != NULL && (know->told_soon & GB_LANE_BIT(lane)) != 0;
+    return (lane == GB_LANE_USER && is_told_soon && before - known > WEIGHED_LAG_MAX) ||
+           gb_map_bytes_after(p, lane, known) > GB_CHUNK_SIZE / 2;
+}
+
+static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
+                         uint64_t before)
+{
+    uint64_t known;
+    bool is_known = know_version(link, p, lane, &known);
+    if (is_known && known >= gb_map_version(p, lane)) {
+        return;
+    }
+    bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0; /* whom all wait for */
+    if (!is_known || (know_is_lazy(link, p->slot) && !is_newcomer) ||
+        (known < gb_map_floor(p, lane) && known > 0) || lacks_much(link, p, lane, known, before)) {
+        push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
+        return;
+    }
+    (void)feed_enqueue(e, link, p, lane, false, 0);
+}
+
+void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before,
+                  const gb_link *source)
+{
+    if (!lane_is_pushed(e, lane)) {
+        return;
+    }
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *link = link_of(node);
+        if (link != source && link_is_member(link)) {
+            push_on_link(e, link, p, lane, before);
+        }
+    }
+}
+
+void push_own(gb_engine *e, gb_lane lane)
+{
+    uint64_t version = gb_map_version(e->self, lane);
+    push_changed(e, e->self, lane, version > 0 ? version - 1 : 0, NULL);
+}

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* send_queue.c: the queue of lanes that a link still has to send; the data stays in the map. */
+#include "engine/replication/send_queue.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/link_table.h"
+#include "engine/core/peer_versions.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "platform/limits.h"
+#include "state/map.h"
+
+#include <string.h>
+
+/* ---- Queue
+ * ---------------------------------------------------------------------------------------- */
+
+static bool queue_push(gb_engine *e, gb_feed_queue *queue, uint32_t item)
+{
+    if (queue->head + queue->count == queue->capacity) {
+        if (queue->head > 0 && queue->head >= queue->capacity / 2) {
+            memmove(queue->items, queue->items + queue->head, queue->count * sizeof *queue->items);
+            queue->head = 0;
+        } else {
+            uint32_t capacity = queue->capacity == 0 ? 8 : queue->capacity * 2;
+            uint32_t *items = gb_realloc_array(e->allocator, queue->items, capacity, sizeof *items);
+            if (items == NULL) {
+                return false;
+            }
+            queue->items = items;
+            queue->capacity = capacity;
+        }
+    }
+    queue->items[queue->head + queue->count] = item;
+    queue->count++;
+    return true;
+}
+
+static void queue_pop(gb_engine *e, gb_feed_queue *queue)
+{
+    GB_ASSERT(queue->count > 0);
+    queue->head++;
+    queue->count--;
+    if (queue->count == 0) {
+        queue->head = 0;
+        if (queue->capacity > 64) {
+            gb_free(e->allocator, queue->items);
+            queue->items = NULL;
+            queue->capacity = 0;
+        }
+    }
+}
+
+bool feed_is_empty(const gb_link *link)
+{
+    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+        if (link->feed[lane].count > 0 || link->feed_bulk[lane].count > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool queue_is_resetting(const gb_link *link, const gb_feed_queue *queue, gb_lane lane)
+{
+    for (uint32_t i = 0; i < queue->count; i++) {
+        const gb_know *know = know_find(link, queue->items[queue->head + i]);
+        if (know != NULL && (know->resetting & GB_LANE_BIT(lane)) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool feed_is_resetting(const gb_link *link)
+{
+    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+        if (queue_is_resetting(link, &link->feed[lane], (gb_lane)lane) ||
+            queue_is_resetting(link, &link->feed_bulk[lane], (gb_lane)lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
+                  bool is_pulled, uint64_t floor)
+{
+    gb_know *know = know_at(e, link, p->slot);
+    if (know == NULL) {
+        return false;
+    }
+    if (is_pulled && (floor > 0 || know->is_wide)) {
+        gb_know_wide *wide = know_widen(e, link, know);
+        if (wide == NULL) {
+            return false;
+        }
+        wide->pull_floor[lane] = floor;
+    }
+    if ((know->queued & GB_LANE_BIT(lane)) != 0) {
+        know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
+        return true;
+    }
+    bool is_bulk =
+        is_pulled && gb_map_bytes_after(p, lane, know_stated(know, lane)) > GB_CHUNK_SIZE / 2;
+    gb_feed_queue *queue = is_bulk ? &link->feed_bulk[lane] : &link->feed[lane];
+    if (!queue_push(e, queue, p->slot)) {
+        link_doom(link, GB_CLOSE_BY_US);
+        return false;
+    }
+    link_touch(link);
+    e->busy_at = e->now;
+    know->queued |= GB_LANE_BIT(lane);
+    know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
+    return true;
+}
+
+/* ---- Feeding
+ * -------------------------------------------------------------------------------------- */
+
+/* Small before large within a lane, lanes in their order. */
+static gb_feed_queue *next_queue(gb_link *link, gb_lane *lane)
+{
+    for (uint8_t i = 0; i < GB_LANE_COUNT; i++) {
+        *lane = (gb_lane)i;
+        bool is_bulk_turn = (link->bulk_turn & GB_LANE_BIT(i)) != 0;
+        if (link->feed[i].count > 0 && (!is_bulk_turn || link->feed_bulk[i].count == 0)) {
+            return &link->feed[i];
+        }
+        if (link->feed_bulk[i].count > 0) {
+            return &link->feed_bulk[i];
+        }
+    }
+    return NULL;
+}
+
+/* Membership may use the reserve: who is alive must be told even where user data queues. */
+bool feed_has_room(const gb_engine *e, const gb_link *link, gb_lane lane)
+{
+    size_t most = e->settings.link_queue_max;
+    size_t window = link->window < most ? link->window : most;
+    if (lane == GB_LANE_MEMBERSHIP) {
+        window += GB_LINK_RESERVE;
+    }
+    return link->queued + link->out.len < window;
+}
+
+void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count)
+{
+    link->drained += byte_count;
+    uint64_t taken = e->now - link->drained_since;
+    if (link->drained < link->window && taken < 2 * ENGINE_WINDOW_TIME) {
+        return;
+    }
+    uint64_t fits = (uint64_t)link->drained * ENGINE_WINDOW_TIME / (taken + 1);
+    size_t most = 2 * link->window < ENGINE_WINDOW_MAX ? 2 * link->window : ENGINE_WINDOW_MAX;
+    link->window = fits < ENGINE_WINDOW_MIN ? ENGINE_WINDOW_MIN : fits < most ? (size_t)fits : most;
+    link->drained = 0;
+    link->drained_since = e->now;
+}
+
+/* Write one chunk. Returns true if the item is done with. */
+static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
+{
+    gb_participant *p = gb_map_at(e->map, slot);
+    gb_know *know = know_at(e, link, slot);
+    if (p == NULL || know == NULL) {
+        return true;
+    }
+    uint8_t bit = GB_LANE_BIT(lane);
+    uint64_t from = 0;
+    if (!know_version(link, p, lane, &from)) {
+        return true;
+    }
+    bool is_resetting = (know->resetting & bit) != 0;
+    bool is_pulled = (know->pulled & bit) != 0;
+    if (!is_pulled && !is_resetting && from >= gb_map_version(p, lane)) {
+        return true; /* learned elsewhere meanwhile */
+    }
+    if (!is_pulled && !is_resetting && lane == GB_LANE_USER && !p->is_self &&
+        know_is_lazy(link, slot)) {
+        push_tell_soon(e, link, slot, bit); /* pruned meanwhile: it has another source */
+        return true;
+    }
+    if (!know_define(e, link, &slot, 1)) {
+        return true;
+    }
+    gb_selection selection = {
+        .from = from,
+        .now = e->now,
+        .floor = is_pulled && know->is_wide ? know->as.wide->pull_floor[lane] : 0,
+        .flags =
+            (uint8_t)((is_pulled ? GB_DELTAS_PULLED : 0) | (is_resetting ? GB_DELTAS_RESET : 0)),
+    };
+    gb_err err =
+        gb_map_select(e->map, p, lane, slot, feed_chunk_size(link), &selection, &link->out);
+    if (!link_encoded(e, link, err)) {
+        return true;
+    }
+    e->stats.deltas_sent += selection.count;
+    link->delta_at = e->now;
+    if (!know_state(e, link, know, lane, selection.to)) {
+        return true;
+    }
+    bool is_end = (selection.flags & GB_DELTAS_END) != 0;
+    if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {
+        if (!is_resetting) {
+            engine_hold_floors(e);
+        }
+        know->resetting |= bit;
+    } else {
+        know->resetting &= (uint8_t)~bit;
+    }
+    return is_end;
+}
+
+/* Since when is there no room for all that waits? */
+static void note_backlog(gb_engine *e, gb_link *link)
+{
+    if (feed_is_empty(link)) {
+        link->backed_up_since = GB_NO_TIME;
+        return;
+    }
+    e->flow.has_backlog = true;
+    if (link->backed_up_since == GB_NO_TIME) {
+        link->backed_up_since = e->now;
+    }
+}
+
+static void feed_forget(gb_link *link, gb_lane lane, uint32_t slot)
+{
+    gb_know *know = know_find(link, slot);
+    if (know != NULL) {
+        know->queued &= (uint8_t)~GB_LANE_BIT(lane);
+        know->pulled &= (uint8_t)~GB_LANE_BIT(lane);
+    }
+}
+
+/* The first of the queue goes to its end. */
+static void queue_rotate(gb_engine *e, gb_link *link, gb_feed_queue *queue, gb_lane lane)
+{
+    uint32_t slot = queue->items[queue->head];
+    queue_pop(e, queue);
+    if (!queue_push(e, queue, slot)) {
+        link_doom(link, GB_CLOSE_BY_US);
+        feed_forget(link, lane, slot);
+    }
+}
+
+/* Is a large one to make way? Not before it has been sent as far as it went when its turn began:
+ * all of them half sent would help nobody. */
+static bool bulk_turn_is_over(const gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
+{
+    const gb_participant *p = gb_map_at(e->map, slot);
+    uint64_t sent;
+    if (p == NULL || !know_version(link, p, lane, &sent)) {
+        return true;
+    }
+    if (link->bulk_until[lane] == 0) {
+        link->bulk_until[lane] = gb_map_version(p, lane);
+    }
+    return sent >= link->bulk_until[lane];
+}
+
+/* What fits no chunk makes way for others of its lane: one that grows faster than it is sent would
+ * hold them up for ever. */
+void feed_link(gb_engine *e, gb_link *link)
+{
+    gb_lane lane;
+    gb_feed_queue *queue;
+    while (!link->is_doomed && (queue = next_queue(link, &lane)) != NULL &&
+           feed_has_room(e, link, lane)) {
+        uint32_t slot = queue->items[queue->head];
+        bool is_bulk = queue == &link->feed_bulk[lane];
+        bool is_done = feed_item(e, link, lane, slot);
+        if (is_bulk || is_done) {
+            link->bulk_turn &= (uint8_t)~GB_LANE_BIT(lane);
+        } else {
+            link->bulk_turn |= GB_LANE_BIT(lane);
+        }
+        bool is_turn_over = is_done || !is_bulk || bulk_turn_is_over(e, link, lane, slot);
+        if (is_bulk && is_turn_over) {
+            link->bulk_until[lane] = 0;
+        }
+        if (is_done) {
+            queue_pop(e, queue);
+            feed_forget(link, lane, slot);
+        } else if (is_turn_over && queue->count > 1) {
+            queue_rotate(e, link, queue, lane);
+        }
+        if (link->out.len >= feed_chunk_size(link)) {
+            (void)effect_send(e, link);
+        }
+    }
+    note_backlog(e, link);
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* send_queue.h: the queue of lanes that a link still has to send; the data stays in the map. */
+#ifndef GB_ENGINE_REPLICATION_SEND_QUEUE_H
+#define GB_ENGINE_REPLICATION_SEND_QUEUE_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/link.h"
+#include "platform/limits.h"
+#include "state/map.h"
+
+/* Put a lane of a participant into the link's feed. */
+bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
+                  bool is_pulled, uint64_t floor);
+/* Write as much as the link may take now. */
+void feed_link(gb_engine *e, gb_link *link);
+bool feed_is_empty(const gb_link *link);
+/* Has its peer got a part of a reset, and waits for the rest? */
+bool feed_is_resetting(const gb_link *link);
+bool feed_has_room(const gb_engine *e, const gb_link *link, gb_lane lane);
+/* So much has left: the window follows the network. */
+void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count);
+/* How large a message may be, but for a single value. */
+static inline size_t feed_chunk_size(const gb_link *link)
+{
+    return link->window < GB_CHUNK_SIZE ? link->window : GB_CHUNK_SIZE;
+}
+
+#endif

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tombstones.h: purging expired tombstones. */
+#ifndef GB_ENGINE_REPLICATION_TOMBSTONES_H
+#define GB_ENGINE_REPLICATION_TOMBSTONES_H
+
+#include <goferbroke/engine.h>
+
+/* Purge tombstones whose time is over: with each round, and soon again where there were many. */
+void engine_purge(gb_engine *e);
+
+#endif

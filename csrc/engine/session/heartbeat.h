@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* heartbeat.h: sending and answering heartbeats. */
+#ifndef GB_ENGINE_SESSION_HEARTBEAT_H
+#define GB_ENGINE_SESSION_HEARTBEAT_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/link.h"
+
+void gossip_heartbeat(gb_engine *e, gb_link *link, const gb_frame *frame);
+void send_heartbeat(gb_engine *e, gb_link *link);
+
+#endif

@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lifecycle.c: establishing and closing links, and stopping the engine. */
+#include "engine/session/lifecycle.h"
+
+#include "codec/frame.h"
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/link_table.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/core/upcalls.h"
+#include "engine/membership/probe.h"
+#include "engine/membership/verdicts.h"
+#include "engine/overlay/dial.h"
+#include "engine/overlay/seeds.h"
+#include "engine/replication/digest_out.h"
+#include "engine/replication/flow.h"
+#include "engine/replication/pull.h"
+#include "engine/replication/scuttlebutt.h"
+#include "engine/replication/tree.h"
+#include "platform/limits.h"
+#include "platform/list.h"
+#include "platform/planted.h"
+#include "platform/rng.h"
+#include "state/map.h"
+
+/* A link that lived shorter than this is no reason to dial again at once. */
+#define ENGINE_STABLE_AGE ENGINE_S
+
+void engine_stop(gb_engine *e)
+{
+    e->is_stopped = true;
+    e->is_joining = false;
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link->state == LINK_OPEN) {
+            link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
+                     e->is_leaving ? "left" : "stopped");
+        } else {
+            link_close(e, link, GB_CLOSE_BY_US);
+        }
+    }
+}
+
+bool make_room(gb_engine *e, uint8_t role)
+{
+    uint32_t silent_count = 0;
+    uint32_t held_count = 0;
+    gb_link *silent = NULL; /* links are in the order of their opening */
+    gb_link *held = NULL;
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *link = link_of(node);
+        if (link->role == role && link->state == LINK_HELLO_WAIT) {
+            silent_count++;
+            silent = silent == NULL ? link : silent;
+        } else if (link->role == role &&
+                   (link->state == LINK_HELD || link->state == LINK_WELCOMED)) {
+            held_count++;
+            held = held == NULL ? link : held;
+        }
+    }
+    uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
+    uint32_t most = role == GB_ROLE_CLIENT ? GB_HANDSHAKES_MAX / 4 : GB_HANDSHAKES_MAX;
+    if (silent_count + held_count < most && e->link_count + reserve < e->link_count_max) {
+        return true;
+    }
+    bool is_held_next = held != NULL && silent_count < GB_HANDSHAKES_SILENT_MIN;
+    gb_link *victim = is_held_next || silent == NULL ? held : silent;
+    if (victim == NULL) {
+        return false;
+    }
+    link_close(e, victim, GB_CLOSE_BY_US);
+    if (victim->is_gone) {
+        link_free(e, victim);
+    }
+    return e->link_count + reserve < e->link_count_max;
+}
+
+/* Another open link to the same peer, if any. */
+static gb_link *link_sibling(const gb_engine *e, const gb_link *link)
+{
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *other = link_of(node);
+        if (other != link && other->peer == link->peer && link_is_member(other)) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
+static void resolve_duplicate(gb_engine *e, gb_link *fresh, gb_link *old);
+
+/* What an open member link leaves behind. */
+static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
+{
+    gb_peer *peer = link->peer;
+    gb_link *sibling = link_sibling(e, link);
+    link->peer = NULL;
+    if (peer->link == link) {
+        peer->link = sibling;
+    }
+    if (sibling != NULL) {
+        /* If the one that was to stay has gone, those that remain settle it anew. */
+        gb_link *third = e->is_stopped ? NULL : link_sibling(e, sibling);
+        if (third != NULL) {
+            resolve_duplicate(e, third->id > sibling->id ? third : sibling,
+                              third->id > sibling->id ? sibling : third);
+        }
+        return;
+    }
+    peer_was_heard(e, peer, link->heard_at);
+    bool is_cut = cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED;
+    peer->is_link_lost = is_cut && peer->is_wanted;
+    if (e->has_detector && !e->is_stopped) {
+        gb_event event = event_make(e, GB_EVENT_LINK_CLOSED);
+        event.name = peer_name(e, peer);
+        event.generation = peer->generation;
+        event.cause = cause;
+        effect_notify(e, &event);
+    }
+    if (e->now - link->established_at >= ENGINE_STABLE_AGE) {
+        /* Dial a neighbour again at once: a link may break without its node. */
+        peer->dial_at = e->now;
+        peer->dial_failures = 0;
+    } else {
+        ring_dial_failed(e, peer);
+    }
+    e->dial_check_at = e->now;
+}
+
+void link_close(gb_engine *e, gb_link *link, uint8_t cause)
+{
+    if (link->state == LINK_CLOSING) {
+        return;
+    }
+    gb_link_state state = link->state;
+    link_leave_state(e, link);
+    link->state = LINK_CLOSING;
+    link->is_doomed = false;
+    link_touch(link);
+    (void)link_tell_close(e, link);
+    /* A probe that was answered ends by us. */
+    bool has_failed = link->is_dialled && state != LINK_OPEN && cause != GB_CLOSE_BY_US;
+    e->stats.dials_failed += has_failed ? 1 : 0;
+
+    if (state == LINK_OPEN && link->role == GB_ROLE_CLIENT) {
+        gb_event event = event_make(e, GB_EVENT_CLIENT_CLOSED);
+        event.link = link->id;
+        effect_notify(e, &event);
+    }
+    if (link->peer != NULL) {
+        push_link_lost(e, link);
+        pull_link_lost(e, link);
+        link_detach_peer(e, link, cause);
+    } else if (link->is_dialled && link->purpose == PURPOSE_PROBE) {
+        probe_dial_ended(e, link, NULL, cause);
+    } else if (link->is_dialled && state != LINK_OPEN) {
+        gb_peer *expected =
+            link->expected_slot == UINT64_MAX ? NULL : peer_at(e, (uint32_t)link->expected_slot);
+        if (expected != NULL && expected->dialling == link) {
+            expected->dialling = NULL;
+            ring_dial_failed(e, expected);
+            peer_was_not_found(e, expected, cause);
+        }
+    }
+    if (link->purpose == PURPOSE_SEED) {
+        gb_err code = state == LINK_OPEN            ? GB_OK
+                      : cause == GB_CLOSE_TIMED_OUT ? GB_ETIMEDOUT
+                      : cause == GB_CLOSE_PROTOCOL  ? GB_EMAGIC /* as a rule another service */
+                                                    : GB_OK;
+        join_seed_closed(e, link, code, gb_slice_make(NULL, 0));
+    }
+    probe_link_lost(e, link->id);
+    flow_link_lost(e, link);
+}
+
+void link_bye(gb_engine *e, gb_link *link, uint8_t cause, gb_err code, const char *text)
+{
+    if (link->state == LINK_OPEN) {
+        gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
+        /* Best effort: without it the peer sees the link end all the same. */
+        (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice);
+    }
+    link_close(e, link, cause);
+}
+
+/* Of two links between the same instances the one dialled by the lesser name stays. */
+static bool is_preferred(const gb_engine *e, const gb_link *link)
+{
+    bool is_ours_lesser = gb_slice_compare(engine_name(e), peer_name(e, link->peer)) < 0;
+    return link->is_dialled == is_ours_lesser;
+}
+
+static void resolve_duplicate(gb_engine *e, gb_link *fresh, gb_link *old)
+{
+    gb_link *stays = is_preferred(e, fresh) ? fresh : old;
+    if (is_preferred(e, fresh) == is_preferred(e, old)) {
+        /* The same side dialled twice: the old one may be half-open, the new one is known to work.
+         */
+        stays = fresh;
+    }
+    stays->duplicate_ping = engine_request_no(e);
+    stays->duplicate_at = e->now;
+    gossip_look_at(stays, e->now + ENGINE_DUPLICATE_BOUND);
+    (void)link_encoded(e, stays,
+                       gb_empty_encode(&stays->out, GB_FRAME_PING, stays->duplicate_ping));
+}
+
+void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
+{
+    if (link->duplicate_ping != 0 && request_id == link->duplicate_ping) {
+        link->duplicate_ping = 0;
+        link->peer->link = link;
+        ENGINE_EACH_LINK(e, other)
+        {
+            if (other != link && other->peer == link->peer && link_is_member(other)) {
+                link_bye(e, other, GB_CLOSE_REPLACED, GB_OK, "another link stays");
+            }
+        }
+    }
+    if (link->leave_ping != 0 && request_id == link->leave_ping) {
+        link->is_leave_acknowledged = true;
+    }
+}
+
+void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello *hello)
+{
+    gb_link *old = peer->link;
+    link->state = LINK_OPEN;
+    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    link->opened_at = e->now;
+    link->established_at = e->now;
+    link->heard_at = e->now;
+    link->peer = peer;
+    link->instance = hello->instance;
+    link->features = hello->features & GB_FEATURES_OURS;
+    link->peer_hash = hello->map_hash;
+    e->has_met_cluster = e->has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
+    if (peer->dialling == link) {
+        peer->dialling = NULL;
+    }
+    peer->is_link_lost = false;
+    /* Trees begin narrow: everybody's news go along two of the rings, and our own along all links.
+     * With the first of them duplicates show which links each tree does without, and these are the
+     * fewer the fewer links there were. Among few, all linked, everybody tells of itself alone.
+     * A visit is for one exchange: who dials us, is known and no neighbour, is on one. */
+    bool is_visit =
+        link->is_dialled ? link->purpose == PURPOSE_VISIT : peer->is_announced && !peer->is_wanted;
+    link->is_lazy = is_visit || (peer->is_announced && !peer->is_on_trunk);
+    if (!is_visit) {
+        know_set_lazy(e, link, e->self->slot, false);
+    }
+    if (link->is_dialled) {
+        peer_proved_diallable(e, peer);
+    } else if (e->has_detector && !peer->is_diallable) {
+        /* Only an address that answered before can prove a crash by refusing: see that it does. */
+        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    }
+    if (old == NULL) {
+        peer->link = link;
+        if (e->has_detector) {
+            gb_event event = event_make(e, GB_EVENT_LINK_OPENED);
+            event.name = peer_name(e, peer);
+            event.generation = peer->generation;
+            effect_notify(e, &event);
+        }
+    } else {
+        resolve_duplicate(e, link, old);
+    }
+    /* One heartbeat exchange per link: the lesser name asks. Those of a node's links are spread
+     * over the interval, so that of its monitors one misses it soon, whenever it falls silent.
+     * A link in place of another keeps its turn: the peer's detector counts the time between. */
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    if (gb_slice_compare(engine_name(e), peer_name(e, peer)) > 0) {
+        link->heartbeat_at = e->now + 2 * interval; /* unless it asks */
+    } else if (old != NULL) {
+        link->heartbeat_at = old->heartbeat_at;
+    } else {
+        link->heartbeat_at = engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);
+    }
+    gossip_look_at(link, earlier(link->heartbeat_at, e->now + e->settings.link_timeout_us));
+    gossip_look_at(link, link->purpose == PURPOSE_VISIT ? e->now + ENGINE_S / 2 : GB_NO_TIME);
+    if (peer->is_visit_due && link->purpose == PURPOSE_VISIT) {
+        paper_begin(e, link);
+    } else if (link->peer_hash == gb_map_hash(e->map) ||
+               GB_PLANTED(GB_PLANTED_KNOWN_ON_CLOSED_LINK)) {
+        know_agreed(e, link);
+        link->was_exchanged = true;
+    } else if (link->is_dialled) {
+        gossip_begin(e, link);
+    }
+    peer->is_visit_due = false;
+    if (link->purpose == PURPOSE_SEED && link->seed_index < e->seed_count) {
+        gb_seed *seed = &e->seeds[link->seed_index];
+        seed->is_self = false;
+        seed->self_answers = 0;
+        seed->slot = peer->slot;
+        seed->met_generation = peer->generation;
+    }
+    probe_helper_linked(e, link);
+    e->is_established = e->is_established || e->is_joining || e->is_joined;
+    e->dial_check_at = e->now; /* it may be outside the rings */
+}

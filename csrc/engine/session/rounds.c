@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rounds.c: the periodic gossip round, and the timers of each link. */
+#include "engine/session/rounds.h"
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/effects.h"
+#include "engine/core/link.h"
+#include "engine/core/link_table.h"
+#include "engine/core/peer.h"
+#include "engine/core/upcalls.h"
+#include "engine/overlay/dial.h"
+#include "engine/replication/digest_out.h"
+#include "engine/replication/flow.h"
+#include "engine/replication/scuttlebutt.h"
+#include "engine/replication/send_queue.h"
+#include "engine/replication/tombstones.h"
+#include "engine/session/heartbeat.h"
+#include "engine/session/lifecycle.h"
+#include "platform/hints.h"
+#include "platform/limits.h"
+#include "platform/list.h"
+#include "platform/rng.h"
+
+/* A link dialled for one exchange is closed after this at the latest. */
+#define ENGINE_VISIT_MAX (5 * ENGINE_S)
+/* Slots that are drawn for a random visit before all are looked at. */
+#define ENGINE_LOTS_MAX 32u
+
+/* One of the links that want an exchange, chosen uniformly. */
+static gb_link *pick_wanting(gb_engine *e)
+{
+    gb_link *picked = NULL;
+    uint32_t seen = 0;
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *link = link_of(node);
+        if (link->wants_exchange && link_is_member(link) && link->exchange_no == 0) {
+            seen++;
+            if (gb_rng_below(&e->rng, seen) == 0) {
+                picked = link;
+            }
+        }
+    }
+    return picked;
+}
+
+static bool can_be_visited(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && !peer_is_self(e, peer) && peer_is_live(peer) && peer->link == NULL &&
+           peer->dialling == NULL && peer->address_count > 0;
+}
+
+/* Slots by lot until one fits: as fair as counting all of them, and in a quiet cluster the first
+ * does. NULL: none did. */
+static gb_peer *draw_unaccused(gb_engine *e)
+{
+    for (uint32_t i = 0; i < ENGINE_LOTS_MAX && e->peer_count > 0; i++) {
+        gb_peer *peer = e->peers[gb_rng_below(&e->rng, e->peer_count)];
+        if (can_be_visited(e, peer) && peer->accuser_count == 0) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
+/* One by lot among those whom nobody accuses, or else among the others; NULL: there is nobody. */
+static gb_peer *search_visited(gb_engine *e)
+{
+    gb_peer *picked = NULL;
+    uint32_t seen = 0;
+    bool is_picked_accused = true;
+    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
+        gb_peer *peer = e->peers[slot];
+        if (!can_be_visited(e, peer)) {
+            continue;
+        }
+        bool is_accused = peer->accuser_count > 0;
+        if (is_accused && !is_picked_accused) {
+            continue;
+        }
+        if (!is_accused && is_picked_accused) {
+            is_picked_accused = false;
+            seen = 0;
+        }
+        seen++;
+        if (gb_rng_below(&e->rng, seen) == 0) {
+            picked = peer;
+        }
+    }
+    return picked;
+}
+
+/* A member that we have no link to: one exchange with it. One that nobody accuses, if there is one:
+ * it is likelier to answer, and after a split it is who knows the same part of the cluster. */
+static void visit_random(gb_engine *e)
+{
+    if (e->is_leaving || !e->is_joined) {
+        return;
+    }
+    gb_peer *drawn = draw_unaccused(e);
+    gb_peer *peer = drawn != NULL ? drawn : search_visited(e);
+    if (peer != NULL) {
+        (void)ring_dial(e, peer, PURPOSE_VISIT);
+    }
+}
+
+static gb_time_us link_due(gb_engine *e, gb_link *link)
+{
+    gb_time_us next = GB_NO_TIME;
+    if (link->state == LINK_DIALLING || link->state == LINK_CLOSING || link->is_doomed) {
+        return next;
+    }
+    if (link->state != LINK_OPEN) {
+        gb_time_us until = link->opened_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
+        if (e->now >= until) {
+            link_close(e, link, GB_CLOSE_TIMED_OUT);
+            return next;
+        }
+        return until;
+    }
+    if (link->role != GB_ROLE_MEMBER) {
+        return next;
+    }
+    gb_time_us silent_until = link->heard_at + e->settings.link_timeout_us;
+    if (e->now >= silent_until) {
+        link_close(e, link, GB_CLOSE_TIMED_OUT);
+        return next;
+    }
+    next = silent_until;
+    if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
+        link_close(e, link, GB_CLOSE_TIMED_OUT); /* it was to stay, and does not answer */
+        return GB_NO_TIME;
+    }
+    if (link->duplicate_ping != 0) {
+        next = earlier(next, link->duplicate_at + ENGINE_DUPLICATE_BOUND);
+    }
+    if (link->exchange_no != 0 && e->now >= link->exchange_at + ENGINE_EXCHANGE_BOUND) {
+        link->exchange_no = 0;
+        gossip_want(e, link);
+    }
+    if (link->exchange_no != 0) {
+        next = earlier(next, link->exchange_at + ENGINE_EXCHANGE_BOUND);
+    }
+    if (link->purpose == PURPOSE_VISIT && link->peer != NULL && !link->peer->is_wanted) {
+        bool is_done = link->was_exchanged && link->pull_count == 0 && feed_is_empty(link) &&
+                       link->queued == 0 && link->out.len == 0 &&
+                       e->now >= link->opened_at + ENGINE_S;
+        /* After a split a node that nobody can dial depends on whom it visits: until it has other
+         * links the visit goes on. */
+        if ((is_done || e->now >= link->opened_at + ENGINE_VISIT_MAX) &&
+            !engine_is_cut_off(e, link)) {
+            link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "the visit is over");
+            return GB_NO_TIME;
+        }
+        next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
+    }
+    if (link->heartbeat_at != GB_NO_TIME) {
+        if (e->now >= link->heartbeat_at) {
+            send_heartbeat(e, link);
+        }
+        next = link->heartbeat_at < next ? link->heartbeat_at : next;
+    }
+    return next;
+}
+
+static void trim_links(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->links)
+    {
+        gb_link *link = link_of(node);
+        link_trim(e, link);
+        link_touch(link);
+        e->busy_at = feed_is_empty(link) ? e->busy_at : e->now;
+    }
+}
+
+void gossip_round(gb_engine *e)
+{
+    if (e->now < e->round_at) {
+        return;
+    }
+    e->round_at = engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
+    e->exchange_tokens = e->settings.exchanges_per_round;
+    e->stats.rounds++;
+    engine_purge(e);
+    effects_trim(e);
+    bool is_busy = e->now < e->busy_at + ENGINE_BUSY_ROUNDS * e->settings.gossip_interval_us;
+    if (is_busy) {
+        trim_links(e);
+    }
+    flow_round(e);
+    if (engine_is_paper(e)) {
+        paper_round(e);
+    }
+}
+
+gb_time_us gossip_due(gb_engine *e)
+{
+    gossip_round(e);
+    if (e->now >= e->random_at) {
+        e->random_at =
+            e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
+        if (!engine_is_paper(e) || e->alive_count == 0) {
+            visit_random(e);
+        }
+    }
+    if (e->now >= e->links_look_at) {
+        e->links_look_at = GB_NO_TIME;
+        /* They lie apart in memory, and where many nodes run, none is in the cache: asked for
+         * together they come together. */
+        for (uint32_t i = 0; i < e->link_count; i++) {
+            GB_PREFETCH(e->link_index[i].link);
+        }
+        ENGINE_EACH_LINK(e, link)
+        {
+            if (e->now >= link->due_at) {
+                link->due_at = link_due(e, link);
+            }
+            e->links_look_at = earlier(e->links_look_at, link->due_at);
+        }
+    }
+    while (e->exchange_tokens > 0 && e->wants_exchange) {
+        gb_link *link = pick_wanting(e);
+        if (link == NULL) {
+            e->wants_exchange = false;
+            break;
+        }
+        e->exchange_tokens--;
+        gossip_begin(e, link);
+        if (link->exchange_no == 0) {
+            break; /* no memory: the next round tries again */
+        }
+    }
+    return earlier(e->links_look_at, earlier(e->round_at, e->random_at));
+}

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rounds.h: the periodic gossip round, and the timers of each link. */
+#ifndef GB_ENGINE_SESSION_ROUNDS_H
+#define GB_ENGINE_SESSION_ROUNDS_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/base.h"
+
+/* One exchange with a uniformly random member: keeps the cluster whole whatever the rings say. */
+#define ENGINE_RANDOM_INTERVAL (30 * ENGINE_S)
+
+/* Begin a round if it is time. */
+void gossip_round(gb_engine *e);
+/* Rounds and heartbeats that are due. Returns when the next thing is. */
+gb_time_us gossip_due(gb_engine *e);
+
+#endif
