@@ -29,8 +29,8 @@ void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     if (!e->is_stopped && !e->is_leaving) {
-        e->is_joining = true;
-        e->dial_check_at = e->now;
+        e->join.is_joining = true;
+        e->rings.dial_check_at = e->now;
     }
 }
 
@@ -70,11 +70,11 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     flow_configure(e, &before);
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max,
                       e->settings.tombstone_grace_us);
-    e->round_at = earlier(e->round_at, e->now + e->settings.gossip_interval_us);
-    e->revive_at = earlier(e->revive_at, e->now + e->settings.reconnect_interval_us);
+    e->rounds.round_at = earlier(e->rounds.round_at, e->now + e->settings.gossip_interval_us);
+    e->join.revive_at = earlier(e->join.revive_at, e->now + e->settings.reconnect_interval_us);
     e->tick_us = e->settings.detector_tick_us;
     e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
-    e->departed_check_at = e->now;
+    e->retention.departed_check_at = e->now;
     e->stall_at = e->now;
     ENGINE_EACH_LINK(e, link)
     {
@@ -82,12 +82,12 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
         if (e->settings.link_timeout_us < before.link_timeout_us) {
             link->heard_at = e->now; /* its silence was none until now */
         }
-        if (link->heartbeat_at != GB_NO_TIME) {
-            link->heartbeat_at =
-                earlier(link->heartbeat_at, e->now + e->settings.heartbeat_interval_us);
+        if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
+            link->heartbeat.heartbeat_at =
+                earlier(link->heartbeat.heartbeat_at, e->now + e->settings.heartbeat_interval_us);
         }
     }
-    e->is_ring_dirty = true;
+    e->rings.is_ring_dirty = true;
 }
 
 void gb_engine_leave(gb_engine *e, gb_time_us now)
@@ -98,12 +98,12 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     }
     admit_all(e); /* there is no later */
     e->is_leaving = true;
-    e->is_joining = false;
+    e->join.is_joining = false;
     e->leave_deadline = e->now + e->settings.leave_timeout_us;
     gb_peer *peer = peer_at(e, e->self->slot);
     GB_ASSERT(peer != NULL);
     peer_put_status(e, peer, GB_STATUS_LEFT);
-    e->is_ring_dirty = true; /* nobody is wanted any more */
+    e->rings.is_ring_dirty = true; /* nobody is wanted any more */
     (void)engine_publish_self(e);
     ENGINE_EACH_LINK(e, link)
     {
@@ -126,7 +126,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
         (void)feed_enqueue(e, link, e->self, GB_LANE_MEMBERSHIP, false, 0);
         (void)feed_enqueue(e, link, e->self, GB_LANE_CONFIG, false, 0);
         (void)feed_enqueue(e, link, e->self, GB_LANE_USER, false, 0);
-        link->leave_told = true;
+        link->leave.leave_told = true;
     }
 }
 
@@ -203,6 +203,6 @@ gb_err gb_engine_advertise(gb_engine *e, gb_time_us now, const gb_address *addre
     gb_free(e->allocator, e->addresses);
     e->addresses = copy;
     e->address_count = (uint8_t)count;
-    e->is_publish_due = true; /* engine_settle tells it */
+    e->own.is_publish_due = true; /* engine_settle tells it */
     return GB_OK;
 }

@@ -54,11 +54,11 @@ static bool is_unsettled(const gb_engine *e)
     if (e->is_stopped) {
         return false;
     }
-    if (e->is_stopping || e->is_ring_dirty || e->is_probe_due ||
-        e->renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
+    if (e->is_stopping || e->rings.is_ring_dirty || e->probing.is_probe_due ||
+        e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->has_doomed;
+    return e->table.has_doomed;
 }
 
 void engine_settle(gb_engine *e)
@@ -70,10 +70,10 @@ void engine_settle(gb_engine *e)
         return;
     }
     self_settle(e);
-    if (!e->has_doomed) {
+    if (!e->table.has_doomed) {
         return;
     }
-    e->has_doomed = false;
+    e->table.has_doomed = false;
     ENGINE_EACH_LINK(e, link)
     {
         if (link->is_doomed && link->state != LINK_CLOSING) {
@@ -176,13 +176,13 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->allocator = allocator;
     e->now = now;
     gb_rng_init(&e->rng, options->seed);
-    gb_list_init(&e->links);
-    gb_list_init(&e->touched);
+    gb_list_init(&e->table.links);
+    gb_list_init(&e->table.touched);
     e->i_have_at = GB_NO_TIME;
     e->stall_at = GB_NO_TIME;
     e->links_look_at = GB_NO_TIME;
-    gb_list_init(&e->probes);
-    gb_list_init(&e->accusers);
+    gb_list_init(&e->probing.probes);
+    gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     e->has_detector = options->has_detector;
     atomic_init(&e->watched, UINT64_MAX);
@@ -190,20 +190,21 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->settings = options->settings;
     engine_fill_settings(&e->settings);
     flow_init(e);
-    e->is_mesh = true;
+    e->rings.is_mesh = true;
     e->leave_deadline = GB_NO_TIME;
-    e->founded_at = GB_NO_TIME;
-    e->round_at = now + e->settings.gossip_interval_us;
-    e->exchange_tokens = e->settings.exchanges_per_round;
-    e->random_at = now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
-    e->revive_at = now + e->settings.reconnect_interval_us;
+    e->join.founded_at = GB_NO_TIME;
+    e->rounds.round_at = now + e->settings.gossip_interval_us;
+    e->rounds.exchange_tokens = e->settings.exchanges_per_round;
+    e->rounds.random_at =
+        now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
+    e->join.revive_at = now + e->settings.reconnect_interval_us;
     e->tick_us = e->settings.detector_tick_us;
     e->tick_at = engine_next_tick(e, now);
     e->expire_at = GB_NO_TIME;
-    e->purge_at = GB_NO_TIME;
-    e->floors_held_since = GB_NO_TIME;
-    e->departed_check_at = GB_NO_TIME;
-    e->verdict_check_at = GB_NO_TIME;
+    e->tombstones.purge_at = GB_NO_TIME;
+    e->tombstones.floors_held_since = GB_NO_TIME;
+    e->retention.departed_check_at = GB_NO_TIME;
+    e->adoption.verdict_check_at = GB_NO_TIME;
 
     err = GB_ENOMEM;
     e->cluster = gb_alloc_copy(allocator, options->cluster.base, options->cluster.len);
@@ -216,8 +217,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     if (err == GB_OK) {
         err = gb_engine_set_seeds(e, now, options->seeds, options->seed_count);
     }
-    for (uint32_t i = 0; err == GB_OK && i < options->hint_count && i < e->seed_count; i++) {
-        e->seeds[e->seed_count - 1 - i].is_hint = true;
+    for (uint32_t i = 0; err == GB_OK && i < options->hint_count && i < e->join.seed_count; i++) {
+        e->join.seeds[e->join.seed_count - 1 - i].is_hint = true;
     }
     if (err != GB_OK) {
         gb_engine_close(e);
@@ -240,18 +241,18 @@ void gb_engine_close(gb_engine *e)
     join_deinit(e);
     effects_deinit(e);
     self_release_kept(e);
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        if (e->peers[slot] != NULL) {
-            peer_free(e, e->peers[slot]);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (e->members.peers[slot] != NULL) {
+            peer_free(e, e->members.peers[slot]);
         }
     }
     gb_map_close(e->map);
-    gb_free(e->allocator, e->link_index);
-    gb_free(e->allocator, e->peers);
-    gb_free(e->allocator, e->stamps);
-    gb_free(e->allocator, e->verdicts);
+    gb_free(e->allocator, e->table.link_index);
+    gb_free(e->allocator, e->members.peers);
+    gb_free(e->allocator, e->digest.stamps);
+    gb_free(e->allocator, e->adoption.verdicts);
     gb_free(e->allocator, e->scratch);
-    gb_free(e->allocator, e->grafts);
+    gb_free(e->allocator, e->tree.grafts);
     gb_free(e->allocator, e->addresses);
     gb_free(e->allocator, e->cluster);
     gb_free(e->allocator, e);
@@ -272,9 +273,9 @@ gb_err gb_engine_accepted(gb_engine *e, gb_time_us now, uint8_t role, gb_slice h
     if (err != GB_OK) {
         return err;
     }
-    link->remote_host = gb_alloc_copy(e->allocator, host.base, host.len);
-    link->remote_port = port;
-    if (link->remote_host == NULL) {
+    link->handshake.remote_host = gb_alloc_copy(e->allocator, host.base, host.len);
+    link->handshake.remote_port = port;
+    if (link->handshake.remote_host == NULL) {
         link_free(e, link);
         return GB_ENOMEM;
     }
@@ -289,7 +290,7 @@ void gb_engine_connected(gb_engine *e, gb_time_us now, uint64_t id)
     if (link == NULL || link->state != LINK_DIALLING) {
         return;
     }
-    e->dial_count--;
+    e->table.dial_count--;
     link->state = LINK_HELLO_SENT;
     link->opened_at = e->now;
     link->heard_at = e->now;
@@ -309,7 +310,7 @@ void gb_engine_received(gb_engine *e, gb_time_us now, uint64_t id, gb_slice byte
         return;
     }
     e->stats.bytes_received += link->role == GB_ROLE_CLIENT ? 0 : bytes.len;
-    e->busy_at = bytes.len > ENGINE_BUSY_BYTES ? e->now : e->busy_at;
+    e->rounds.busy_at = bytes.len > ENGINE_BUSY_BYTES ? e->now : e->rounds.busy_at;
     link->heard_at = e->now;
     receive_bytes(e, link, bytes);
     engine_settle(e);
@@ -366,15 +367,15 @@ static void tick_map(gb_engine *e)
             }
         }
     }
-    if (e->now >= e->purge_at) {
+    if (e->now >= e->tombstones.purge_at) {
         engine_purge(e);
     }
-    if (e->now >= e->departed_check_at) {
+    if (e->now >= e->retention.departed_check_at) {
         gb_map_expire_graves(e->map, e->now);
-        e->departed_check_at = peer_forget_departed(e);
+        e->retention.departed_check_at = peer_forget_departed(e);
     }
-    if (e->now >= e->verdict_check_at) {
-        e->verdict_check_at = peer_believe_verdicts(e);
+    if (e->now >= e->adoption.verdict_check_at) {
+        e->adoption.verdict_check_at = peer_believe_verdicts(e);
     }
 }
 
@@ -400,13 +401,13 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
 {
     if (e->is_stopped) {
         /* Links whose end there was no memory to tell of. */
-        return e->link_count == 0 ? GB_NO_TIME : e->now + ENGINE_RETRY;
+        return e->table.link_count == 0 ? GB_NO_TIME : e->now + ENGINE_RETRY;
     }
     gb_time_us at = e->has_detector ? e->tick_at : GB_NO_TIME;
     at = earlier(at, e->expire_at);
-    at = earlier(at, e->purge_at);
-    at = earlier(at, e->departed_check_at);
-    at = earlier(at, e->verdict_check_at);
+    at = earlier(at, e->tombstones.purge_at);
+    at = earlier(at, e->retention.departed_check_at);
+    at = earlier(at, e->adoption.verdict_check_at);
     at = earlier(at, e->leave_deadline);
     at = earlier(at, e->next_due);
     return at;
@@ -419,7 +420,7 @@ static void flush_work(gb_engine *e)
     if (e->is_stopped) {
         return;
     }
-    if (e->is_ring_dirty) {
+    if (e->rings.is_ring_dirty) {
         ring_update(e);
     }
     gossip_round(e); /* tau may change with it, and with the next */
@@ -433,14 +434,14 @@ static void flush_work(gb_engine *e)
     at = earlier(at, join_due(e));
     at = earlier(at, ring_due(e));
     e->next_due = earlier(at, self_refutation_due(e));
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         if (!e->is_leaving) {
             break;
         }
         link_touch(link_of(node));
     }
-    GB_LIST_EACH(node, &e->touched)
+    GB_LIST_EACH(node, &e->table.touched)
     {
         gb_link *link = GB_CONTAINER_OF(node, gb_link, touched);
         if (link_is_member(link)) {
@@ -465,7 +466,7 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
     if (is_unsettled(e)) {
         e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
     }
-    GB_LIST_EACH_SAFE(node, next, &e->touched)
+    GB_LIST_EACH_SAFE(node, next, &e->table.touched)
     {
         gb_link *link = GB_CONTAINER_OF(node, gb_link, touched);
         if (link->state == LINK_CLOSING ? !link_tell_close(e, link)
@@ -477,10 +478,10 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
             gb_list_remove(node);
         }
     }
-    if (e->events_lost > 0) {
+    if (e->output.events_lost > 0) {
         gb_event event = event_make(e, GB_EVENT_LAGGED);
-        event.count = e->events_lost;
-        e->events_lost = 0;
+        event.count = e->output.events_lost;
+        e->output.events_lost = 0;
         effect_notify(e, &event);
     }
 }
@@ -490,17 +491,19 @@ static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *o
     const gb_link *link = link_find(e, queued->link);
     out->host = gb_slice_make(NULL, 0);
     if (link != NULL) {
-        out->host = gb_slice_from_str(link->dial_host);
-        out->port = link->dial_port;
+        out->host = gb_slice_from_str(link->dial.dial_host);
+        out->port = link->dial.dial_port;
     }
     /* One name may stand for many nodes, and whom it led to last did not let us in. */
-    if (link != NULL && link->purpose == PURPOSE_SEED && link->seed_index < e->seed_count) {
-        out->attempt = e->seeds[link->seed_index].failures;
+    if (link != NULL && link->purpose == PURPOSE_SEED &&
+        link->dial.seed_index < e->join.seed_count) {
+        out->attempt = e->join.seeds[link->dial.seed_index].failures;
     }
     /* Of a name with many addresses a dial reaches the first few: the next round begins further on.
      */
-    const gb_peer *peer =
-        link == NULL || link->expected_slot >= e->peer_count ? NULL : e->peers[link->expected_slot];
+    const gb_peer *peer = link == NULL || link->dial.expected_slot >= e->members.peer_count
+                              ? NULL
+                              : e->members.peers[link->dial.expected_slot];
     if (peer != NULL && peer->address_count > 0) {
         out->attempt = peer->dial_failures / peer->address_count;
     }
@@ -511,11 +514,11 @@ static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *o
 
 bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 {
-    event_free(e, e->lent_event);
-    e->lent_event = NULL;
-    while (e->effect_head < e->effect_count) {
-        gb_queued_effect *queued = &e->effects[e->effect_head];
-        e->effect_head++;
+    event_free(e, e->output.lent_event);
+    e->output.lent_event = NULL;
+    while (e->output.effect_head < e->output.effect_count) {
+        gb_queued_effect *queued = &e->output.effects[e->output.effect_head];
+        e->output.effect_head++;
         memset(out, 0, sizeof *out);
         out->kind = queued->kind;
         out->link = queued->link;
@@ -526,17 +529,18 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
                 continue; /* given up before the driver saw it */
             }
         }
-        e->lent_event = queued->event;
+        e->output.lent_event = queued->event;
         out->event = queued->event;
         return true;
     }
-    bool is_roomy = e->effect_capacity > 64 && e->effect_count < e->effect_capacity / 16;
-    e->effect_head = 0;
-    e->effect_count = 0;
-    if (is_roomy || e->effect_capacity > ENGINE_EFFECTS_KEPT) {
-        gb_free(e->allocator, e->effects);
-        e->effects = NULL;
-        e->effect_capacity = 0;
+    bool is_roomy =
+        e->output.effect_capacity > 64 && e->output.effect_count < e->output.effect_capacity / 16;
+    e->output.effect_head = 0;
+    e->output.effect_count = 0;
+    if (is_roomy || e->output.effect_capacity > ENGINE_EFFECTS_KEPT) {
+        gb_free(e->allocator, e->output.effects);
+        e->output.effects = NULL;
+        e->output.effect_capacity = 0;
     }
     return false;
 }

@@ -28,24 +28,24 @@ struct gb_map *gb_engine_map(const gb_engine *e)
 void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
 {
     *out = e->stats;
-    out->links_all = e->link_count;
-    out->clients = e->client_count;
+    out->links_all = e->table.link_count;
+    out->clients = e->table.client_count;
     out->map_hash = gb_map_hash(e->map);
     out->tau_micro = e->flow.tau;
     out->rho_micro = flow_rho(e);
     out->is_pacing = e->flow.is_on;
     out->pending_count = gb_map_waiting_count(e->map);
     gb_map_totals(e->map, &out->map_bytes, &out->map_keys);
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
         out->queued_bytes += link->queued;
         out->links_open += link_is_member(link) ? 1 : 0;
     }
-    out->members_alive = e->member_counts[GB_STATUS_ALIVE];
-    out->members_suspect = e->member_counts[GB_STATUS_SUSPECT];
-    out->members_dead = e->member_counts[GB_STATUS_DEAD];
-    out->members_left = e->member_counts[GB_STATUS_LEFT];
+    out->members_alive = e->members.member_counts[GB_STATUS_ALIVE];
+    out->members_suspect = e->members.member_counts[GB_STATUS_SUSPECT];
+    out->members_dead = e->members.member_counts[GB_STATUS_DEAD];
+    out->members_left = e->members.member_counts[GB_STATUS_LEFT];
 }
 
 bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
@@ -60,8 +60,8 @@ bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
 
 bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
 {
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || !peer->is_announced) {
             continue;
         }
@@ -83,17 +83,17 @@ bool gb_engine_member(const gb_engine *e, gb_slice name, gb_member *out)
 static void check_indexes(const gb_engine *e, const gb_link *link)
 {
     uint32_t loose = 0;
-    for (uint32_t index = 0; index < link->rx_count; index++) {
-        uint32_t rx = link->rx[index];
+    for (uint32_t index = 0; index < link->names.rx_count; index++) {
+        uint32_t rx = link->names.rx[index];
         if (rx >= ENGINE_RX_LOOSE) {
             loose++;
-            GB_ASSERT(rx - ENGINE_RX_LOOSE < link->loose_count);
-            GB_ASSERT(link->loose[rx - ENGINE_RX_LOOSE].index == index);
+            GB_ASSERT(rx - ENGINE_RX_LOOSE < link->names.loose_count);
+            GB_ASSERT(link->names.loose[rx - ENGINE_RX_LOOSE].index == index);
         } else {
             GB_ASSERT(rx == 0 || gb_map_at(e->map, rx - 1) != NULL);
         }
     }
-    GB_ASSERT(loose == link->loose_count && loose <= link->loose_capacity);
+    GB_ASSERT(loose == link->names.loose_count && loose <= link->names.loose_capacity);
 }
 
 gb_err gb_engine_get_own(const gb_engine *e, gb_lane lane, gb_slice group, gb_slice key,
@@ -122,19 +122,19 @@ gb_err gb_engine_get_own(const gb_engine *e, gb_lane lane, gb_slice group, gb_sl
 static void check_link(const gb_engine *e, const gb_link *link)
 {
     uint32_t pulls = 0;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        for (uint8_t lane = 0; e->peers[slot] != NULL && lane < GB_LANE_COUNT; lane++) {
-            pulls += pull_state(e->peers[slot], (gb_lane)lane)->link == link->id ? 1 : 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        for (uint8_t lane = 0; e->members.peers[slot] != NULL && lane < GB_LANE_COUNT; lane++) {
+            pulls += pull_state(e->members.peers[slot], (gb_lane)lane)->link == link->id ? 1 : 0;
         }
     }
-    GB_ASSERT(pulls == link->pull_count);
+    GB_ASSERT(pulls == link->pull.pull_count);
     uint32_t queued = 0;
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        queued += link->feed[lane].count + link->feed_bulk[lane].count;
+        queued += link->sending.feed[lane].count + link->sending.feed_bulk[lane].count;
     }
     uint32_t bits = 0;
     uint32_t pages = 0;
-    for (uint32_t slot = 0; slot < link->page_count * ENGINE_KNOW_PAGE; slot++) {
+    for (uint32_t slot = 0; slot < link->versions.page_count * ENGINE_KNOW_PAGE; slot++) {
         const gb_know *know = know_find(link, slot);
         if (know == NULL) {
             continue;
@@ -146,7 +146,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
         }
     }
     GB_ASSERT(queued == bits);
-    GB_ASSERT(pages == link->pages_used);
+    GB_ASSERT(pages == link->versions.pages_used);
     check_indexes(e, link);
 }
 
@@ -156,13 +156,13 @@ void gb_engine_check(const gb_engine *e)
     uint32_t links = 0;
     uint32_t clients = 0;
     uint32_t dials = 0;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
         links++;
         clients += link->role == GB_ROLE_CLIENT && link->is_counted ? 1 : 0;
         dials += link->state == LINK_DIALLING ? 1 : 0;
-        GB_ASSERT(link->id <= e->link_no);
+        GB_ASSERT(link->id <= e->table.link_no);
         if (link->peer != NULL) {
             GB_ASSERT(link->state == LINK_OPEN);
             GB_ASSERT(peer_at(e, link->peer->slot) == link->peer);
@@ -171,19 +171,20 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(link_find(e, link->id) == link);
         /* Whoever has something to send is looked at by the next flush. */
         GB_ASSERT(link->out.len == 0 || gb_list_node_is_linked(&link->touched));
-        GB_ASSERT(!link->is_doomed || (e->has_doomed && gb_list_node_is_linked(&link->touched)));
-        GB_ASSERT(link->i_have_count == 0 || !link_is_member(link) ||
-                  e->i_have_at <= link->i_have_at);
-        GB_ASSERT(link->pull_count == 0 || e->stall_at != GB_NO_TIME);
+        GB_ASSERT(!link->is_doomed ||
+                  (e->table.has_doomed && gb_list_node_is_linked(&link->touched)));
+        GB_ASSERT(link->tree.i_have_count == 0 || !link_is_member(link) ||
+                  e->i_have_at <= link->tree.i_have_at);
+        GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
     }
     ring_check(e);
-    GB_ASSERT(links == e->link_count && links <= e->link_count_max);
-    GB_ASSERT(clients == e->client_count);
-    GB_ASSERT(dials == e->dial_count);
+    GB_ASSERT(links == e->table.link_count && links <= e->link_count_max);
+    GB_ASSERT(clients == e->table.client_count);
+    GB_ASSERT(dials == e->table.dial_count);
     uint32_t departed = 0;
     uint32_t members[GB_STATUS_LEFT + 1] = {0};
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         const gb_participant *p = gb_map_at(e->map, slot);
         GB_ASSERT((peer == NULL) == (p == NULL));
         if (peer == NULL) {
@@ -195,14 +196,14 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(peer->link == NULL || peer->link->peer == peer);
         peer_check_accusers(e, peer);
         GB_ASSERT(gb_list_node_is_linked(&peer->accuser_node) == (peer->accuse_count > 0));
-        GB_ASSERT(peer->dialling == NULL || peer->dialling->expected_slot == slot);
+        GB_ASSERT(peer->dialling == NULL || peer->dialling->dial.expected_slot == slot);
         gb_node_record memory;
         const gb_address *addresses;
         GB_ASSERT(peer_addresses(e, peer, &memory, &addresses) == peer->address_count);
     }
-    GB_ASSERT(e->departed_count == departed);
-    GB_ASSERT(memcmp(e->member_counts, members, sizeof members) == 0);
-    GB_ASSERT(e->kept_at <= e->kept_count);
+    GB_ASSERT(e->members.departed_count == departed);
+    GB_ASSERT(memcmp(e->members.member_counts, members, sizeof members) == 0);
+    GB_ASSERT(e->own.kept_at <= e->own.kept_count);
     GB_ASSERT(e->flow.tau <= flow_ceiling(e));
     GB_ASSERT(e->flow.is_on || engine_is_paper(e) || e->flow.tau == flow_ceiling(e));
 }

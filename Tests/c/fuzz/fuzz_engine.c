@@ -241,8 +241,8 @@ static void make_digest(fuzz_state *s, fuzz_bytes *b)
     uint8_t type = types[take_u8(b) % 3];
     uint32_t request_id = take_u8(b);
     const gb_link *link = link_find(s->engine, link_now(s));
-    if (link != NULL && link->exchange_no != 0 && request_id % 4 != 0) {
-        request_id = link->exchange_no;
+    if (link != NULL && link->exchange.exchange_no != 0 && request_id % 4 != 0) {
+        request_id = link->exchange.exchange_no;
     }
     gb_digest_begin(&w, &s->out, type, request_id, take_number(b));
     uint8_t content = take_u8(b);

@@ -14,6 +14,13 @@
 #define ENGINE_S UINT64_C(1000000)
 /* Generations and incarnations above it are refused: one more must always be possible. */
 #define ENGINE_LIFE_MAX GB_GENERATION_MAX
+/* So must many more, whoever claims what. Third parties may tell of a life whose generation lies so
+ * far above the one known of that name, or our own (139 years, as they are milliseconds), and of a
+ * life that came a moment ago, of one as far as this above it (49 days). The node itself goes four
+ * times as far: it gets past whatever was claimed. */
+#define ENGINE_GENERATION_LEAP_MAX (UINT64_C(1) << 42)
+#define ENGINE_GENERATION_STEP_MAX (UINT64_C(1) << 32)
+#define ENGINE_LEAP_PAUSE (60 * ENGINE_S)
 /* What there was no memory for is tried again after this. */
 #define ENGINE_RETRY (10 * ENGINE_MS)
 /* Names, news and requests go so many to a frame, from the stack. */

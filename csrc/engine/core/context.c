@@ -72,53 +72,55 @@ bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port)
 
 gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end)
 {
-    if (slot_end > e->peer_count) {
+    if (slot_end > e->members.peer_count) {
         uint32_t count = slot_end < 16 ? 16 : slot_end + slot_end / 4;
-        gb_peer **peers = gb_realloc_array(e->allocator, e->peers, count, sizeof *peers);
+        gb_peer **peers = gb_realloc_array(e->allocator, e->members.peers, count, sizeof *peers);
         if (peers == NULL) {
             return GB_ENOMEM;
         }
-        memset(peers + e->peer_count, 0, (count - e->peer_count) * sizeof *peers);
-        e->peers = peers;
-        e->peer_count = count;
+        memset(peers + e->members.peer_count, 0, (count - e->members.peer_count) * sizeof *peers);
+        e->members.peers = peers;
+        e->members.peer_count = count;
     }
-    if (e->peer_count > e->stamp_count) {
-        uint32_t *stamps = gb_realloc_array(e->allocator, e->stamps, e->peer_count, sizeof *stamps);
+    if (e->members.peer_count > e->digest.stamp_count) {
+        uint32_t *stamps =
+            gb_realloc_array(e->allocator, e->digest.stamps, e->members.peer_count, sizeof *stamps);
         if (stamps == NULL) {
             return GB_ENOMEM;
         }
-        memset(stamps + e->stamp_count, 0, (e->peer_count - e->stamp_count) * sizeof *stamps);
-        e->stamps = stamps;
-        e->stamp_count = e->peer_count;
+        memset(stamps + e->digest.stamp_count, 0,
+               (e->members.peer_count - e->digest.stamp_count) * sizeof *stamps);
+        e->digest.stamps = stamps;
+        e->digest.stamp_count = e->members.peer_count;
     }
-    if (!e->has_detector && e->peer_count > e->verdict_capacity) {
-        gb_verdict *verdicts =
-            gb_realloc_array(e->allocator, e->verdicts, e->peer_count, sizeof *verdicts);
+    if (!e->has_detector && e->members.peer_count > e->adoption.verdict_capacity) {
+        gb_verdict *verdicts = gb_realloc_array(e->allocator, e->adoption.verdicts,
+                                                e->members.peer_count, sizeof *verdicts);
         if (verdicts == NULL) {
             return GB_ENOMEM;
         }
-        for (uint32_t slot = e->verdict_capacity; slot < e->peer_count; slot++) {
+        for (uint32_t slot = e->adoption.verdict_capacity; slot < e->members.peer_count; slot++) {
             verdicts[slot] = (gb_verdict){.since = GB_NO_TIME};
         }
-        e->verdicts = verdicts;
-        e->verdict_capacity = e->peer_count;
+        e->adoption.verdicts = verdicts;
+        e->adoption.verdict_capacity = e->members.peer_count;
     }
-    if (e->peer_count > e->scratch_capacity) {
+    if (e->members.peer_count > e->scratch_capacity) {
         uint32_t *scratch =
-            gb_realloc_array(e->allocator, e->scratch, e->peer_count, sizeof *scratch);
+            gb_realloc_array(e->allocator, e->scratch, e->members.peer_count, sizeof *scratch);
         if (scratch == NULL) {
             return GB_ENOMEM;
         }
         e->scratch = scratch;
-        e->scratch_capacity = e->peer_count;
+        e->scratch_capacity = e->members.peer_count;
     }
     return GB_OK;
 }
 
 void engine_hold_floors(gb_engine *e)
 {
-    if (e->floors_held_since == GB_NO_TIME) {
-        e->floors_held_since = e->now;
+    if (e->tombstones.floors_held_since == GB_NO_TIME) {
+        e->tombstones.floors_held_since = e->now;
         gb_map_hold_floors(e->map, true);
     }
 }
@@ -145,14 +147,14 @@ void engine_want_generation(gb_engine *e, uint64_t generation)
     uint64_t most = e->self->generation + 2 * ENGINE_GENERATION_LEAP_MAX;
     most = most < ENGINE_LIFE_MAX ? most : ENGINE_LIFE_MAX;
     generation = generation < most ? generation : most;
-    if (generation > e->renew_generation) {
-        e->renew_generation = generation;
+    if (generation > e->own.renew_generation) {
+        e->own.renew_generation = generation;
     }
 }
 
 void self_refute(gb_engine *e, uint64_t incarnation)
 {
-    if (incarnation >= e->refute_incarnation) {
-        e->refute_incarnation = incarnation + 1;
+    if (incarnation >= e->own.refute_incarnation) {
+        e->own.refute_incarnation = incarnation + 1;
     }
 }

@@ -19,13 +19,6 @@
 #include "platform/rng.h"
 #include "state/map.h"
 
-/* So must many more, whoever claims what. Third parties may tell of a life whose generation lies so
- * far above the one known of that name, or our own (139 years, as they are milliseconds), and of a
- * life that came a moment ago, of one as far as this above it (49 days). The node itself goes four
- * times as far: it gets past whatever was claimed. */
-#define ENGINE_GENERATION_LEAP_MAX (UINT64_C(1) << 42)
-#define ENGINE_GENERATION_STEP_MAX (UINT64_C(1) << 32)
-#define ENGINE_LEAP_PAUSE (60 * ENGINE_S)
 /* Events with up to so many bytes of names have one size, and so many of them are used again: those
  * of a turn with heartbeats. */
 #define ENGINE_EVENT_BYTES 64u
@@ -117,114 +110,160 @@ struct gb_engine {
     uint8_t address_count;
 
     gb_participant *self; /* changes with the generation */
-    uint64_t incarnation;
-    bool is_joining;
-    bool is_joined;
-    bool is_established;   /* was linked to others, or runs as their seed */
-    bool has_met_cluster;  /* somebody greeted us who was in one before */
-    gb_time_us founded_at; /* from then on who meets us meets a cluster; GB_NO_TIME: not joined */
     bool is_leaving;
     bool is_stopping; /* stop after the present event */
     bool is_stopped;
     gb_time_us leave_deadline;
-    uint64_t refute_incarnation;  /* an accusation to be answered after the present event */
-    gb_time_us refute_at;         /* but not before: see ENGINE_REFUTE_PAUSE */
-    uint64_t conflict_generation; /* a later life of our name that somebody told of; 0: none */
-    uint64_t conflict_link;
-    gb_time_us conflict_retry_at;
-    uint64_t renew_generation; /* our own must become this; 0: no */
-    bool is_publish_due;       /* our node record changed, and there was no memory to say so */
-    gb_record **kept;          /* own records of the former generation, not yet published anew */
-    uint8_t *kept_lanes;
-    size_t kept_count;
-    size_t kept_at;
-
-    gb_peer **peers; /* by slot */
-    uint32_t peer_count;
-    /* Announced peers by status, self too: statistics are read all the time, at any size. */
-    uint32_t member_counts[GB_STATUS_LEFT + 1];
-    uint32_t departed_count; /* other peers that are dead or left */
-    gb_list accusers;        /* peers whose membership lane accuses somebody */
-    gb_list links;
-    gb_list touched;           /* links with something to send, to feed or to end; see link_touch */
-    gb_link_place *link_index; /* by id, rising */
-    uint32_t link_capacity;
-    uint32_t link_count;
-    bool has_doomed;     /* a link is doomed */
     bool wants_exchange; /* a link may want one */
     /* No link has anything due of its kind before: looked at then, and put right. */
     gb_time_us i_have_at;
     gb_time_us stall_at;
     gb_time_us links_look_at;
-    gb_time_us busy_at; /* see ENGINE_BUSY_ROUNDS */
-    uint32_t client_count;
-    uint32_t dial_count;
-    uint64_t link_no;
     uint32_t request_no;
-
-    gb_seed *seeds;
-    uint32_t seed_count;
-    bool has_new_seeds; /* one of them may be new */
-
-    gb_list probes;
-    bool is_probe_due; /* one has lost what it depended on */
-    uint32_t probe_count;
-    uint64_t probe_no;
-
-    gb_pending_graft *grafts;
-    uint32_t graft_count;
-    uint32_t graft_capacity;
-
-    bool is_ring_dirty;
-    bool is_mesh;
-    uint32_t alive_count;
-    uint32_t blind_count;                /* of them, without detector */
-    uint64_t ring_after[GB_RING_COUNT];  /* places of our neighbours; where there are others and */
-    uint64_t ring_before[GB_RING_COUNT]; /* no mesh */
-    gb_time_us dial_check_at;
-
-    gb_time_us round_at;
-    uint32_t exchange_tokens;
-    gb_time_us random_at;
-    gb_time_us revive_at;
-    gb_time_us revive_often_until; /* somebody died a moment ago */
     gb_time_us tick_at;
     uint64_t tick_us; /* between ticks, as the detector asked */
     gb_time_us expire_at;
-    gb_time_us purge_at;
-    gb_time_us floors_held_since; /* GB_NO_TIME: floors rise as they should */
-    gb_time_us departed_check_at;
-    gb_time_us limit_told_at;
-    gb_time_us unheard_look_at; /* names that were never heard of make room again from then on */
-    gb_time_us eldest_look_at;  /* those who departed longest ago do */
-    gb_time_us next_due;        /* as of the last flush: what the …_due functions said */
+    gb_time_us next_due; /* as of the last flush: what the …_due functions said */
 
     gb_flow flow;
-
-    gb_verdict *verdicts; /* by slot, where has_detector is false; else NULL */
-    uint32_t verdict_capacity;
-    gb_time_us verdict_check_at; /* one of them has stood for ENGINE_VERDICT_AGE then */
-
-    uint32_t *stamps; /* by slot: marks of the digest being processed */
-    uint32_t stamp_count;
-    uint32_t stamp;
     uint32_t *scratch; /* each slot once at most: lists of slots while a message is written */
     uint32_t scratch_capacity;
 
-    gb_queued_effect *effects;
-    uint32_t effect_head;
-    uint32_t effect_count;
-    uint32_t effect_capacity;
-    gb_event *lent_event;
-    gb_event *spare_events[ENGINE_EVENTS_KEPT];
-    uint32_t spare_event_count;
-    uint64_t events_lost;
-    gb_out spare[ENGINE_BUFFERS_KEPT];
-    uint32_t spare_count;
-    gb_time_us bulk_at;  /* when a buffer over ENGINE_QUIET_KEPT was last sent */
-    uint64_t bulk_bytes; /* sent in such buffers since the last quiet round */
-
     gb_engine_stats stats;
+
+    /* membership/self.c */
+    struct {
+        uint64_t incarnation;
+        uint64_t refute_incarnation;  /* an accusation to be answered after the present event */
+        gb_time_us refute_at;         /* but not before: see ENGINE_REFUTE_PAUSE */
+        uint64_t conflict_generation; /* a later life of our name that somebody told of; 0: none */
+        uint64_t conflict_link;
+        gb_time_us conflict_retry_at;
+        uint64_t renew_generation; /* our own must become this; 0: no */
+        bool is_publish_due;       /* our node record changed, and there was no memory to say so */
+        gb_record **kept; /* own records of the former generation, not yet published anew */
+        uint8_t *kept_lanes;
+        size_t kept_count;
+        size_t kept_at;
+    } own;
+
+    /* overlay/seeds.c */
+    struct {
+        bool is_joining;
+        bool is_joined;
+        bool is_established;  /* was linked to others, or runs as their seed */
+        bool has_met_cluster; /* somebody greeted us who was in one before */
+        gb_time_us
+            founded_at; /* from then on who meets us meets a cluster; GB_NO_TIME: not joined */
+        gb_seed *seeds;
+        uint32_t seed_count;
+        bool has_new_seeds; /* one of them may be new */
+        gb_time_us revive_at;
+        gb_time_us revive_often_until; /* somebody died a moment ago */
+    } join;
+
+    /* membership/members.c, accusations.c */
+    struct {
+        gb_peer **peers; /* by slot */
+        uint32_t peer_count;
+        /* Announced peers by status, self too: statistics are read all the time, at any size. */
+        uint32_t member_counts[GB_STATUS_LEFT + 1];
+        uint32_t departed_count; /* other peers that are dead or left */
+        gb_list accusers;        /* peers whose membership lane accuses somebody */
+        gb_time_us limit_told_at;
+    } members;
+
+    /* membership/retention.c */
+    struct {
+        gb_time_us departed_check_at;
+        gb_time_us
+            unheard_look_at;       /* names that were never heard of make room again from then on */
+        gb_time_us eldest_look_at; /* those who departed longest ago do */
+    } retention;
+
+    /* core/link_table.c */
+    struct {
+        gb_list links;
+        gb_list touched; /* links with something to send, to feed or to end; see link_touch */
+        gb_link_place *link_index; /* by id, rising */
+        uint32_t link_capacity;
+        uint32_t link_count;
+        bool has_doomed; /* a link is doomed */
+        uint32_t client_count;
+        uint32_t dial_count;
+        uint64_t link_no;
+    } table;
+
+    /* membership/probe.c */
+    struct {
+        gb_list probes;
+        bool is_probe_due; /* one has lost what it depended on */
+        uint32_t probe_count;
+        uint64_t probe_no;
+    } probing;
+
+    /* replication/graft.c */
+    struct {
+        gb_pending_graft *grafts;
+        uint32_t graft_count;
+        uint32_t graft_capacity;
+    } tree;
+
+    /* overlay/rings.c, dial.c */
+    struct {
+        bool is_ring_dirty;
+        bool is_mesh;
+        uint32_t alive_count;
+        uint32_t blind_count; /* of them, without detector */
+        uint64_t
+            ring_after[GB_RING_COUNT]; /* places of our neighbours; where there are others and */
+        uint64_t ring_before[GB_RING_COUNT]; /* no mesh */
+        gb_time_us dial_check_at;
+    } rings;
+
+    /* session/rounds.c */
+    struct {
+        gb_time_us busy_at; /* see ENGINE_BUSY_ROUNDS */
+        gb_time_us round_at;
+        uint32_t exchange_tokens;
+        gb_time_us random_at;
+    } rounds;
+
+    /* replication/tombstones.c */
+    struct {
+        gb_time_us purge_at;
+        gb_time_us floors_held_since; /* GB_NO_TIME: floors rise as they should */
+    } tombstones;
+
+    /* membership/verdicts.c */
+    struct {
+        gb_verdict *verdicts; /* by slot, where has_detector is false; else NULL */
+        uint32_t verdict_capacity;
+        gb_time_us verdict_check_at; /* one of them has stood for ENGINE_VERDICT_AGE then */
+    } adoption;
+
+    /* replication/digest_out.c */
+    struct {
+        uint32_t *stamps; /* by slot: marks of the digest being processed */
+        uint32_t stamp_count;
+        uint32_t stamp;
+    } digest;
+
+    /* core/effects.c */
+    struct {
+        gb_queued_effect *effects;
+        uint32_t effect_head;
+        uint32_t effect_count;
+        uint32_t effect_capacity;
+        gb_event *lent_event;
+        gb_event *spare_events[ENGINE_EVENTS_KEPT];
+        uint32_t spare_event_count;
+        uint64_t events_lost;
+        gb_out spare[ENGINE_BUFFERS_KEPT];
+        uint32_t spare_count;
+        gb_time_us bulk_at;  /* when a buffer over ENGINE_QUIET_KEPT was last sent */
+        uint64_t bulk_bytes; /* sent in such buffers since the last quiet round */
+    } output;
 };
 
 /* The clock of an event; never goes back. */
@@ -251,7 +290,7 @@ void self_refute(gb_engine *e, uint64_t incarnation);
 /* When an accusation of us is to be refuted; GB_NO_TIME: none stands. */
 static inline gb_time_us self_refutation_due(const gb_engine *e)
 {
-    return e->refute_incarnation > e->incarnation ? e->refute_at : GB_NO_TIME;
+    return e->own.refute_incarnation > e->own.incarnation ? e->own.refute_at : GB_NO_TIME;
 }
 static inline bool engine_is_paper(const gb_engine *e)
 {

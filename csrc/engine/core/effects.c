@@ -14,19 +14,19 @@
 
 gb_queued_effect *effect_add(gb_engine *e)
 {
-    if (e->effect_count == e->effect_capacity) {
-        uint32_t capacity = e->effect_capacity == 0 ? 16 : e->effect_capacity * 2;
+    if (e->output.effect_count == e->output.effect_capacity) {
+        uint32_t capacity = e->output.effect_capacity == 0 ? 16 : e->output.effect_capacity * 2;
         gb_queued_effect *effects =
-            gb_realloc_array(e->allocator, e->effects, capacity, sizeof *effects);
+            gb_realloc_array(e->allocator, e->output.effects, capacity, sizeof *effects);
         if (effects == NULL) {
             return NULL;
         }
-        e->effects = effects;
-        e->effect_capacity = capacity;
+        e->output.effects = effects;
+        e->output.effect_capacity = capacity;
     }
-    gb_queued_effect *effect = &e->effects[e->effect_count];
+    gb_queued_effect *effect = &e->output.effects[e->output.effect_count];
     memset(effect, 0, sizeof *effect);
-    e->effect_count++;
+    e->output.effect_count++;
     return effect;
 }
 
@@ -59,11 +59,11 @@ static gb_event *event_alloc(gb_engine *e, size_t bytes)
     if (bytes > ENGINE_EVENT_BYTES) {
         return gb_alloc(e->allocator, sizeof(gb_event) + bytes);
     }
-    if (e->spare_event_count == 0) {
+    if (e->output.spare_event_count == 0) {
         return gb_alloc(e->allocator, sizeof(gb_event) + ENGINE_EVENT_BYTES);
     }
-    e->spare_event_count--;
-    return e->spare_events[e->spare_event_count];
+    e->output.spare_event_count--;
+    return e->output.spare_events[e->output.spare_event_count];
 }
 
 static gb_event *event_copy(gb_engine *e, const gb_event *event)
@@ -95,12 +95,13 @@ void event_free(gb_engine *e, gb_event *event)
     }
     gb_record_release(e->allocator, event->record);
     gb_record_release(e->allocator, event->before);
-    if (event_bytes(event) > ENGINE_EVENT_BYTES || e->spare_event_count == ENGINE_EVENTS_KEPT) {
+    if (event_bytes(event) > ENGINE_EVENT_BYTES ||
+        e->output.spare_event_count == ENGINE_EVENTS_KEPT) {
         gb_free(e->allocator, event);
         return;
     }
-    e->spare_events[e->spare_event_count] = event;
-    e->spare_event_count++;
+    e->output.spare_events[e->output.spare_event_count] = event;
+    e->output.spare_event_count++;
 }
 
 void effect_notify(gb_engine *e, const gb_event *event)
@@ -109,7 +110,7 @@ void effect_notify(gb_engine *e, const gb_event *event)
     gb_queued_effect *effect = copy == NULL ? NULL : effect_add(e);
     if (effect == NULL) {
         event_free(e, copy);
-        e->events_lost++; /* told as GB_EVENT_LAGGED when there is memory again */
+        e->output.events_lost++; /* told as GB_EVENT_LAGGED when there is memory again */
         return;
     }
     effect->kind = GB_EFFECT_NOTIFY;
@@ -129,11 +130,13 @@ bool effect_close(gb_engine *e, uint64_t link)
 
 void gb_engine_recycle(gb_engine *e, gb_out *buffer)
 {
-    size_t most = e->bulk_bytes < ENGINE_STREAM_BYTES ? ENGINE_QUIET_KEPT : 2 * GB_CHUNK_SIZE;
-    if (buffer->base != NULL && e->spare_count < ENGINE_BUFFERS_KEPT && buffer->capacity <= most) {
+    size_t most =
+        e->output.bulk_bytes < ENGINE_STREAM_BYTES ? ENGINE_QUIET_KEPT : 2 * GB_CHUNK_SIZE;
+    if (buffer->base != NULL && e->output.spare_count < ENGINE_BUFFERS_KEPT &&
+        buffer->capacity <= most) {
         gb_out_clear(buffer);
-        e->spare[e->spare_count] = *buffer;
-        e->spare_count++;
+        e->output.spare[e->output.spare_count] = *buffer;
+        e->output.spare_count++;
     } else {
         gb_out_deinit(buffer);
     }
@@ -142,41 +145,41 @@ void gb_engine_recycle(gb_engine *e, gb_out *buffer)
 
 void effects_trim(gb_engine *e)
 {
-    if (e->graft_count == 0 && e->graft_capacity > 64) {
-        gb_free(e->allocator, e->grafts);
-        e->grafts = NULL;
-        e->graft_capacity = 0;
+    if (e->tree.graft_count == 0 && e->tree.graft_capacity > 64) {
+        gb_free(e->allocator, e->tree.grafts);
+        e->tree.grafts = NULL;
+        e->tree.graft_capacity = 0;
     }
-    if (e->now < e->bulk_at + e->settings.gossip_interval_us) {
+    if (e->now < e->output.bulk_at + e->settings.gossip_interval_us) {
         return;
     }
-    e->bulk_bytes = 0;
+    e->output.bulk_bytes = 0;
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < e->spare_count; i++) {
-        if (e->spare[i].capacity > ENGINE_QUIET_KEPT || kept == ENGINE_QUIET_BUFFERS) {
-            gb_out_deinit(&e->spare[i]);
+    for (uint32_t i = 0; i < e->output.spare_count; i++) {
+        if (e->output.spare[i].capacity > ENGINE_QUIET_KEPT || kept == ENGINE_QUIET_BUFFERS) {
+            gb_out_deinit(&e->output.spare[i]);
         } else {
-            e->spare[kept] = e->spare[i];
+            e->output.spare[kept] = e->output.spare[i];
             kept++;
         }
     }
-    e->spare_count = kept;
+    e->output.spare_count = kept;
 }
 
 void effects_deinit(gb_engine *e)
 {
-    event_free(e, e->lent_event);
-    for (uint32_t i = e->effect_head; i < e->effect_count; i++) {
-        event_free(e, e->effects[i].event);
-        if (e->effects[i].kind == GB_EFFECT_SEND) {
-            gb_out_deinit(&e->effects[i].buffer);
+    event_free(e, e->output.lent_event);
+    for (uint32_t i = e->output.effect_head; i < e->output.effect_count; i++) {
+        event_free(e, e->output.effects[i].event);
+        if (e->output.effects[i].kind == GB_EFFECT_SEND) {
+            gb_out_deinit(&e->output.effects[i].buffer);
         }
     }
-    for (uint32_t i = 0; i < e->spare_count; i++) {
-        gb_out_deinit(&e->spare[i]);
+    for (uint32_t i = 0; i < e->output.spare_count; i++) {
+        gb_out_deinit(&e->output.spare[i]);
     }
-    for (uint32_t i = 0; i < e->spare_event_count; i++) {
-        gb_free(e->allocator, e->spare_events[i]);
+    for (uint32_t i = 0; i < e->output.spare_event_count; i++) {
+        gb_free(e->allocator, e->output.spare_events[i]);
     }
-    gb_free(e->allocator, e->effects);
+    gb_free(e->allocator, e->output.effects);
 }

@@ -11,10 +11,10 @@
 uint32_t index_place(const gb_engine *e, uint64_t id)
 {
     uint32_t low = 0;
-    uint32_t high = e->link_count;
+    uint32_t high = e->table.link_count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
-        if (e->link_index[middle].id < id) {
+        if (e->table.link_index[middle].id < id) {
             low = middle + 1;
         } else {
             high = middle;
@@ -26,13 +26,14 @@ uint32_t index_place(const gb_engine *e, uint64_t id)
 gb_link *link_find(const gb_engine *e, uint64_t id)
 {
     uint32_t place = index_place(e, id);
-    return place < e->link_count && e->link_index[place].id == id ? e->link_index[place].link
-                                                                  : NULL;
+    return place < e->table.link_count && e->table.link_index[place].id == id
+               ? e->table.link_index[place].link
+               : NULL;
 }
 
 bool engine_is_cut_off(const gb_engine *e, const gb_link *without)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
         if (link != without && link_is_member(link) && link->peer != NULL &&
@@ -47,7 +48,7 @@ void link_doom(gb_link *link, uint8_t cause)
 {
     link->is_doomed = true;
     link->doom_cause = cause;
-    link->engine->has_doomed = true;
+    link->engine->table.has_doomed = true;
     link_touch(link);
 }
 
@@ -107,19 +108,19 @@ bool effect_send(gb_engine *e, gb_link *link)
     effect->link = link->id;
     effect->buffer = link->out;
     if (link->queued == 0) {
-        link->drained = 0;
-        link->drained_since = e->now;
+        link->sending.drained = 0;
+        link->sending.drained_since = e->now;
     }
     link->queued += link->out.len;
-    e->busy_at = link->out.len > ENGINE_BUSY_BYTES ? e->now : e->busy_at;
+    e->rounds.busy_at = link->out.len > ENGINE_BUSY_BYTES ? e->now : e->rounds.busy_at;
     if (link->out.len > ENGINE_QUIET_KEPT) {
-        e->bulk_at = e->now;
-        e->bulk_bytes += link->out.len;
+        e->output.bulk_at = e->now;
+        e->output.bulk_bytes += link->out.len;
     }
     e->stats.bytes_sent += link->role == GB_ROLE_CLIENT ? 0 : link->out.len;
-    if (e->spare_count > 0) {
-        e->spare_count--;
-        link->out = e->spare[e->spare_count];
+    if (e->output.spare_count > 0) {
+        e->output.spare_count--;
+        link->out = e->output.spare[e->output.spare_count];
     } else {
         gb_out_init(&link->out, e->allocator);
     }

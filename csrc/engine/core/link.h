@@ -47,7 +47,7 @@ typedef struct gb_know_page gb_know_page; /* core/peer_versions.h */
 typedef struct gb_loose_index gb_loose_index; /* core/name_index.h */
 
 typedef struct gb_link {
-    gb_list_node node; /* in engine->links */
+    gb_list_node node; /* in engine->table.links */
     gb_time_us due_at; /* nothing of it is due before: heartbeat, timeouts, the end of a visit */
     uint64_t id;
     uint64_t known_no; /* what has not changed here since is known there as here, but for the
@@ -65,83 +65,125 @@ typedef struct gb_link {
     uint64_t features; /* that both sides have */
     gb_peer *peer;     /* open member links alone; NULL else */
     gb_engine *engine;
-    gb_list_node touched; /* in engine->touched: the next flush looks at it */
+    gb_list_node touched; /* in engine->table.touched: the next flush looks at it */
     uint64_t instance;
-    uint64_t expected_slot; /* dialled for this participant; UINT64_MAX: a seed or probe */
-    uint64_t expected_generation;
-    uint32_t seed_index; /* PURPOSE_SEED */
-    uint64_t probe_no;   /* PURPOSE_PROBE */
-    gb_hello *held;      /* from LINK_HELD on: its HELLO, slices into held_bytes */
-    uint8_t *held_bytes;
-    char *remote_host;
-    uint16_t remote_port;
-    char *dial_host;
-    uint16_t dial_port;
 
     gb_parser *parser;
-    gb_out out;     /* collected since the last flush */
-    size_t queued;  /* handed to the driver, not yet sent */
-    size_t window;  /* how much of the feed may be */
-    size_t drained; /* has left since `drained_since`, when there was something to send */
-    gb_time_us drained_since;
-    gb_time_us backed_up_since; /* since then something waits for room; GB_NO_TIME: nothing */
-    uint64_t flow_known;        /* what the peer knew of our data, and lacked, when flow.c last */
-    uint64_t flow_lag;          /* looked and it had learned something; versions */
-    gb_time_us opened_at;       /* of the present state */
+    gb_out out;           /* collected since the last flush */
+    size_t queued;        /* handed to the driver, not yet sent */
+    gb_time_us opened_at; /* of the present state */
     gb_time_us established_at;
     gb_time_us duplicate_at; /* when `duplicate_ping` was sent */
     gb_time_us heard_at;
     gb_time_us activity_at;
-    gb_time_us unwanted_since; /* GB_NO_TIME: wanted */
-
-    gb_know_page *pages; /* by slot / ENGINE_KNOW_PAGE */
-    uint32_t page_count;
-    uint32_t pages_used; /* that have entries */
-    uint32_t rx_count;
-    uint16_t *rx; /* by the peer's index: 0: not defined; 1 + slot: the present life there; from
-                     ENGINE_RX_LOOSE on: a place in `loose` */
-    gb_loose_index *loose;
-    uint32_t loose_count;
-    uint32_t loose_capacity;
-    bool is_agreed; /* hashes agreed at some time: when the map's change counter was agreed_no */
-    uint64_t agreed_no;
-
-    gb_feed_queue feed[GB_LANE_COUNT]; /* small first, within a lane */
-    gb_feed_queue feed_bulk[GB_LANE_COUNT];
-    uint8_t bulk_turn;                  /* lanes whose bulk goes before the small next time */
-    uint64_t bulk_until[GB_LANE_COUNT]; /* version at which the first of them makes way; 0: its turn
-                                           has not begun */
-    uint32_t *i_have_slots;             /* whose know has something in told_soon */
-    uint32_t i_have_count;
-    uint32_t i_have_capacity;
-    gb_time_us i_have_at; /* when they are told; where there are any */
-
-    gb_time_us heartbeat_at; /* when we send the next, unless the peer does */
-    gb_time_us heartbeat_sent;
-    gb_time_us asked_at;     /* when the peer sent its last; 0: never */
-    uint32_t asked_in_time;  /* so many in a row, while we ask too */
-    uint32_t heartbeat_no;   /* request id of the one that is out; 0: none */
-    uint64_t heartbeat_hash; /* what it said */
-    uint64_t peer_hash;
-    uint32_t mismatch_count;
-    gb_time_us delta_at; /* last DELTAS sent or received */
-    bool wants_exchange;
-    bool was_exchanged; /* one was completed on this link */
-    bool needs_fingerprints;
-    uint32_t comparison_count; /* complete ones, since hashes agreed last */
-    uint32_t exchange_no;      /* request id; 0: none under way */
-    gb_time_us exchange_at;
-    uint64_t exchange_change_no; /* the map's change counter at its SYN */
-    uint32_t exchange_pulls;
-    uint32_t pull_count;        /* outstanding pulls asked here */
-    gb_time_us pull_at;         /* last progress of them */
+    gb_time_us unwanted_since;  /* GB_NO_TIME: wanted */
+    gb_time_us delta_at;        /* last DELTAS sent or received */
     uint32_t asked_probe_count; /* PROBE_FOR_PEER of this peer */
 
     uint32_t requests_open;  /* of a client: without an answer yet */
     uint32_t duplicate_ping; /* its PONG closes all other links to the peer; 0: none is out */
-    bool leave_told;         /* our leave is in its feed, or was */
-    uint32_t leave_ping;
-    bool is_leave_acknowledged;
+
+    /* overlay/dial.c, seeds.c, membership/probe.c */
+    struct {
+        uint64_t expected_slot; /* dialled for this participant; UINT64_MAX: a seed or probe */
+        uint64_t expected_generation;
+        uint32_t seed_index; /* PURPOSE_SEED */
+        uint64_t probe_no;   /* PURPOSE_PROBE */
+        char *dial_host;
+        uint16_t dial_port;
+    } dial;
+
+    /* session/handshake.c */
+    struct {
+        gb_hello *held; /* from LINK_HELD on: its HELLO, slices into held_bytes */
+        uint8_t *held_bytes;
+        char *remote_host;
+        uint16_t remote_port;
+    } handshake;
+
+    /* replication/send_queue.c */
+    struct {
+        size_t window;  /* how much of the feed may be */
+        size_t drained; /* has left since `drained_since`, when there was something to send */
+        gb_time_us drained_since;
+        gb_time_us backed_up_since; /* since then something waits for room; GB_NO_TIME: nothing */
+        gb_feed_queue feed[GB_LANE_COUNT]; /* small first, within a lane */
+        gb_feed_queue feed_bulk[GB_LANE_COUNT];
+        uint8_t bulk_turn;                  /* lanes whose bulk goes before the small next time */
+        uint64_t bulk_until[GB_LANE_COUNT]; /* version at which the first of them makes way; 0: its
+                                               turn has not begun */
+    } sending;
+
+    /* replication/flow.c */
+    struct {
+        uint64_t flow_known; /* what the peer knew of our data, and lacked, when flow.c last */
+        uint64_t flow_lag;   /* looked and it had learned something; versions */
+    } flow;
+
+    /* core/peer_versions.c */
+    struct {
+        gb_know_page *pages; /* by slot / ENGINE_KNOW_PAGE */
+        uint32_t page_count;
+        uint32_t pages_used; /* that have entries */
+        bool
+            is_agreed; /* hashes agreed at some time: when the map's change counter was agreed_no */
+        uint64_t agreed_no;
+    } versions;
+
+    /* core/name_index.c */
+    struct {
+        uint32_t rx_count;
+        uint16_t *rx; /* by the peer's index: 0: not defined; 1 + slot: the present life there; from
+                         ENGINE_RX_LOOSE on: a place in `loose` */
+        gb_loose_index *loose;
+        uint32_t loose_count;
+        uint32_t loose_capacity;
+    } names;
+
+    /* replication/tree.c */
+    struct {
+        uint32_t *i_have_slots; /* whose know has something in told_soon */
+        uint32_t i_have_count;
+        uint32_t i_have_capacity;
+        gb_time_us i_have_at; /* when they are told; where there are any */
+    } tree;
+
+    /* session/heartbeat.c */
+    struct {
+        gb_time_us heartbeat_at; /* when we send the next, unless the peer does */
+        gb_time_us heartbeat_sent;
+        gb_time_us asked_at;     /* when the peer sent its last; 0: never */
+        uint32_t asked_in_time;  /* so many in a row, while we ask too */
+        uint32_t heartbeat_no;   /* request id of the one that is out; 0: none */
+        uint64_t heartbeat_hash; /* what it said */
+        uint64_t peer_hash;
+        uint32_t mismatch_count;
+    } heartbeat;
+
+    /* replication/exchange.c, digest_out.c */
+    struct {
+        bool wants_exchange;
+        bool was_exchanged; /* one was completed on this link */
+        bool needs_fingerprints;
+        uint32_t comparison_count; /* complete ones, since hashes agreed last */
+        uint32_t exchange_no;      /* request id; 0: none under way */
+        gb_time_us exchange_at;
+        uint64_t exchange_change_no; /* the map's change counter at its SYN */
+        uint32_t exchange_pulls;
+    } exchange;
+
+    /* replication/pull.c */
+    struct {
+        uint32_t pull_count; /* outstanding pulls asked here */
+        gb_time_us pull_at;  /* last progress of them */
+    } pull;
+
+    /* session/leave.c */
+    struct {
+        bool leave_told; /* our leave is in its feed, or was */
+        uint32_t leave_ping;
+        bool is_leave_acknowledged;
+    } leave;
 } gb_link;
 
 void effect_dial(gb_engine *e, gb_link *link);
@@ -159,7 +201,7 @@ bool engine_is_cut_off(const gb_engine *e, const gb_link *without);
 static inline void link_touch(gb_link *link)
 {
     if (!gb_list_node_is_linked(&link->touched)) {
-        gb_list_push_back(&link->engine->touched, &link->touched);
+        gb_list_push_back(&link->engine->table.touched, &link->touched);
     }
 }
 /* The peer broke the protocol, or we ran out of memory for it: say so and close. */
@@ -184,7 +226,7 @@ static inline gb_link *link_of(gb_list_node *node)
 /* It wants an exchange when its turn comes. */
 static inline void gossip_want(gb_engine *e, gb_link *link)
 {
-    link->wants_exchange = true;
+    link->exchange.wants_exchange = true;
     e->wants_exchange = true;
 }
 /* Something of the link is due at `at`. */
@@ -198,8 +240,8 @@ uint32_t index_place(const gb_engine *e, uint64_t id);
 
 /* Walk over all links; the present one may be freed. */
 #define ENGINE_EACH_LINK(e, link)                                                                  \
-    for (gb_list_node *node_##link = (e)->links.head.next, *next_##link = node_##link->next;       \
-         node_##link != &(e)->links.head;                                                          \
+    for (gb_list_node *node_##link = (e)->table.links.head.next, *next_##link = node_##link->next; \
+         node_##link != &(e)->table.links.head;                                                    \
          node_##link = next_##link, next_##link = node_##link->next)                               \
         for (gb_link *link = link_of(node_##link); link != NULL; link = NULL)
 

@@ -18,31 +18,32 @@
 /* Ids rise: a new link is the last one. */
 static bool index_reserve(gb_engine *e)
 {
-    if (e->link_count < e->link_capacity) {
+    if (e->table.link_count < e->table.link_capacity) {
         return true;
     }
-    uint32_t capacity = e->link_capacity == 0 ? 16 : e->link_capacity * 2;
-    gb_link_place *index = gb_realloc_array(e->allocator, e->link_index, capacity, sizeof *index);
+    uint32_t capacity = e->table.link_capacity == 0 ? 16 : e->table.link_capacity * 2;
+    gb_link_place *index =
+        gb_realloc_array(e->allocator, e->table.link_index, capacity, sizeof *index);
     if (index == NULL) {
         return false;
     }
-    e->link_index = index;
-    e->link_capacity = capacity;
+    e->table.link_index = index;
+    e->table.link_capacity = capacity;
     return true;
 }
 
 static void index_remove(gb_engine *e, const gb_link *link)
 {
     uint32_t place = index_place(e, link->id);
-    GB_ASSERT(place < e->link_count && e->link_index[place].link == link);
-    memmove(e->link_index + place, e->link_index + place + 1,
-            (e->link_count - place - 1) * sizeof *e->link_index);
-    e->link_count--;
+    GB_ASSERT(place < e->table.link_count && e->table.link_index[place].link == link);
+    memmove(e->table.link_index + place, e->table.link_index + place + 1,
+            (e->table.link_count - place - 1) * sizeof *e->table.link_index);
+    e->table.link_count--;
 }
 
 gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **out)
 {
-    if (e->link_count >= e->link_count_max) {
+    if (e->table.link_count >= e->link_count_max) {
         return GB_EFULL;
     }
     gb_link *link = index_reserve(e) ? gb_alloc_zeroed(e->allocator, sizeof *link) : NULL;
@@ -54,24 +55,24 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
         gb_free(e->allocator, link);
         return err;
     }
-    e->link_no++;
-    link->id = e->link_no;
+    e->table.link_no++;
+    link->id = e->table.link_no;
     link->engine = e;
     link->role = role;
     link->purpose = purpose;
     link->state = LINK_HELLO_WAIT; /* link_dial says otherwise */
-    link->expected_slot = UINT64_MAX;
+    link->dial.expected_slot = UINT64_MAX;
     link->opened_at = e->now;
     link->heard_at = e->now;
-    link->heartbeat_at = GB_NO_TIME;
+    link->heartbeat.heartbeat_at = GB_NO_TIME;
     link->unwanted_since = GB_NO_TIME;
-    link->backed_up_since = GB_NO_TIME;
-    link->window = ENGINE_WINDOW_MIN;
-    link->flow_lag = UINT64_MAX; /* whatever it is at first, it was not less before */
+    link->sending.backed_up_since = GB_NO_TIME;
+    link->sending.window = ENGINE_WINDOW_MIN;
+    link->flow.flow_lag = UINT64_MAX; /* whatever it is at first, it was not less before */
     gb_out_init(&link->out, e->allocator);
-    gb_list_push_back(&e->links, &link->node);
-    e->link_index[e->link_count] = (gb_link_place){link->id, link};
-    e->link_count++;
+    gb_list_push_back(&e->table.links, &link->node);
+    e->table.link_index[e->table.link_count] = (gb_link_place){link->id, link};
+    e->table.link_count++;
     link->due_at = GB_NO_TIME;
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
     *out = link;
@@ -81,16 +82,16 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
 gb_link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_t port)
 {
     gb_link *link;
-    if (e->dial_count >= GB_DIALS_MAX || host.len == 0 || port == 0 ||
+    if (e->table.dial_count >= GB_DIALS_MAX || host.len == 0 || port == 0 ||
         link_open(e, GB_ROLE_MEMBER, purpose, &link) != GB_OK) {
         return NULL;
     }
     link->is_dialled = true;
     link->state = LINK_DIALLING;
-    link->dial_host = gb_alloc_copy(e->allocator, host.base, host.len);
-    link->dial_port = port;
-    e->dial_count++;
-    if (link->dial_host == NULL) {
+    link->dial.dial_host = gb_alloc_copy(e->allocator, host.base, host.len);
+    link->dial.dial_port = port;
+    e->table.dial_count++;
+    if (link->dial.dial_host == NULL) {
         link_free(e, link);
         return NULL;
     }
@@ -101,11 +102,11 @@ gb_link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_
 void link_leave_state(gb_engine *e, gb_link *link)
 {
     if (link->state == LINK_DIALLING) {
-        e->dial_count--;
+        e->table.dial_count--;
     }
     if (link->is_counted) {
         link->is_counted = false;
-        e->client_count--;
+        e->table.client_count--;
     }
 }
 
@@ -118,12 +119,12 @@ void link_free(gb_engine *e, gb_link *link)
     gb_parser_close(link->parser);
     gb_out_deinit(&link->out);
     feed_deinit(e, link);
-    gb_free(e->allocator, link->i_have_slots);
+    gb_free(e->allocator, link->tree.i_have_slots);
     know_deinit(e, link);
-    gb_free(e->allocator, link->held);
-    gb_free(e->allocator, link->held_bytes);
-    gb_free(e->allocator, link->remote_host);
-    gb_free(e->allocator, link->dial_host);
+    gb_free(e->allocator, link->handshake.held);
+    gb_free(e->allocator, link->handshake.held_bytes);
+    gb_free(e->allocator, link->handshake.remote_host);
+    gb_free(e->allocator, link->dial.dial_host);
     gb_free(e->allocator, link);
 }
 
@@ -136,17 +137,17 @@ void link_trim(gb_engine *e, gb_link *link)
     if (link->out.len == 0 && link->out.capacity > ENGINE_QUIET_KEPT) {
         gb_out_deinit(&link->out);
     }
-    if (link->i_have_count == 0 && link->i_have_capacity > 64) {
-        gb_free(e->allocator, link->i_have_slots);
-        link->i_have_slots = NULL;
-        link->i_have_capacity = 0;
+    if (link->tree.i_have_count == 0 && link->tree.i_have_capacity > 64) {
+        gb_free(e->allocator, link->tree.i_have_slots);
+        link->tree.i_have_slots = NULL;
+        link->tree.i_have_capacity = 0;
     }
 }
 
 void feed_deinit(gb_engine *e, gb_link *link)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        gb_free(e->allocator, link->feed[lane].items);
-        gb_free(e->allocator, link->feed_bulk[lane].items);
+        gb_free(e->allocator, link->sending.feed[lane].items);
+        gb_free(e->allocator, link->sending.feed_bulk[lane].items);
     }
 }

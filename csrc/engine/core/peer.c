@@ -90,9 +90,9 @@ void peer_proved_diallable(gb_engine *e, gb_peer *peer)
 
 void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
 {
-    e->member_counts[peer->status] -= peer->is_announced;
+    e->members.member_counts[peer->status] -= peer->is_announced;
     peer->status = status & 7u;
-    e->member_counts[peer->status] += peer->is_announced;
+    e->members.member_counts[peer->status] += peer->is_announced;
 }
 
 bool is_heard_of(const gb_participant *p)

@@ -36,7 +36,7 @@ typedef struct gb_peer {
     gb_time_us departed_at; /* dead or left since; GB_NO_TIME: neither. Of one that we know by name
                                alone, or that others have forgotten: since when they hold it so.
                                Differences to it count, since it may lie before our clock began */
-    gb_list_node accuser_node; /* in engine->accusers while accuse_count > 0 */
+    gb_list_node accuser_node; /* in engine->members.accusers while accuse_count > 0 */
     uint64_t accused_most;     /* no accusation that is counted names a greater incarnation */
     uint32_t accuse_count;     /* accusations in its membership lane, not taken back */
     uint16_t slot;
@@ -65,7 +65,7 @@ _Static_assert(GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 7, "they fit th
 
 static inline gb_peer *peer_at(const gb_engine *e, uint32_t slot)
 {
-    return slot < e->peer_count ? e->peers[slot] : NULL;
+    return slot < e->members.peer_count ? e->members.peers[slot] : NULL;
 }
 static inline gb_participant *peer_participant(const gb_engine *e, const gb_peer *peer)
 {

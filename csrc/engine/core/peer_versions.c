@@ -24,19 +24,21 @@
 static gb_know_page *page_at(gb_engine *e, gb_link *link, uint32_t slot)
 {
     uint32_t page = slot / ENGINE_KNOW_PAGE;
-    if (page >= link->page_count) {
-        uint32_t slots = e->peer_count > slot ? e->peer_count : slot + 1;
+    if (page >= link->versions.page_count) {
+        uint32_t slots = e->members.peer_count > slot ? e->members.peer_count : slot + 1;
         uint32_t count = (slots + ENGINE_KNOW_PAGE - 1) / ENGINE_KNOW_PAGE;
-        gb_know_page *pages = gb_realloc_array(e->allocator, link->pages, count, sizeof *pages);
+        gb_know_page *pages =
+            gb_realloc_array(e->allocator, link->versions.pages, count, sizeof *pages);
         if (pages == NULL) {
             link_doom(link, GB_CLOSE_BY_US);
             return NULL;
         }
-        memset(pages + link->page_count, 0, (count - link->page_count) * sizeof *pages);
-        link->pages = pages;
-        link->page_count = count;
+        memset(pages + link->versions.page_count, 0,
+               (count - link->versions.page_count) * sizeof *pages);
+        link->versions.pages = pages;
+        link->versions.page_count = count;
     }
-    return &link->pages[page];
+    return &link->versions.pages[page];
 }
 
 gb_know *know_at(gb_engine *e, gb_link *link, uint32_t slot)
@@ -51,7 +53,7 @@ gb_know *know_at(gb_engine *e, gb_link *link, uint32_t slot)
             link_doom(link, GB_CLOSE_BY_US);
             return NULL;
         }
-        link->pages_used++;
+        link->versions.pages_used++;
     }
     return &page->entries[slot % ENGINE_KNOW_PAGE];
 }
@@ -69,19 +71,19 @@ static void page_free(gb_engine *e, gb_link *link, gb_know_page *page)
     for (uint32_t i = 0; page->entries != NULL && i < ENGINE_KNOW_PAGE; i++) {
         entry_clear(e, &page->entries[i]);
     }
-    link->pages_used -= page->entries != NULL ? 1 : 0;
+    link->versions.pages_used -= page->entries != NULL ? 1 : 0;
     gb_free(e->allocator, page->entries);
     page->entries = NULL;
 }
 
 void know_deinit(gb_engine *e, gb_link *link)
 {
-    for (uint32_t i = 0; i < link->page_count; i++) {
-        page_free(e, link, &link->pages[i]);
+    for (uint32_t i = 0; i < link->versions.page_count; i++) {
+        page_free(e, link, &link->versions.pages[i]);
     }
-    gb_free(e->allocator, link->pages);
-    gb_free(e->allocator, link->rx);
-    gb_free(e->allocator, link->loose);
+    gb_free(e->allocator, link->versions.pages);
+    gb_free(e->allocator, link->names.rx);
+    gb_free(e->allocator, link->names.loose);
 }
 
 gb_know_wide *know_widen(gb_engine *e, gb_link *link, gb_know *know)
@@ -122,8 +124,8 @@ void know_set_default_lazy(gb_engine *e, gb_link *link, bool is_lazy)
         return;
     }
     link->is_lazy = is_lazy;
-    for (uint32_t i = 0; i < link->page_count; i++) {
-        link->pages[i].turned = 0;
+    for (uint32_t i = 0; i < link->versions.page_count; i++) {
+        link->versions.pages[i].turned = 0;
     }
     know_set_lazy(e, link, e->self->slot, false);
 }
@@ -177,7 +179,7 @@ void know_write_down(gb_engine *e, gb_link *link, const gb_participant *p)
 
 void know_before_change(gb_engine *e, const gb_participant *p)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link)) {
@@ -198,8 +200,8 @@ static bool entry_is_idle(const gb_engine *e, const gb_know *know)
 /* Everything is known there as here: entries with nothing else to say go. */
 static void forget_stated(gb_engine *e, gb_link *link)
 {
-    for (uint32_t i = 0; link->pages_used > 0 && i < link->page_count; i++) {
-        gb_know_page *page = &link->pages[i];
+    for (uint32_t i = 0; link->versions.pages_used > 0 && i < link->versions.page_count; i++) {
+        gb_know_page *page = &link->versions.pages[i];
         bool is_used = false;
         for (uint32_t k = 0; page->entries != NULL && k < ENGINE_KNOW_PAGE; k++) {
             gb_know *know = &page->entries[k];
@@ -218,13 +220,13 @@ static void forget_stated(gb_engine *e, gb_link *link)
 
 void know_agreed(gb_engine *e, gb_link *link)
 {
-    link->is_agreed = true;
-    link->agreed_no = gb_map_change_no(e->map);
-    link->known_no = link->agreed_no;
-    link->mismatch_count = 0;
-    link->needs_fingerprints = false;
-    link->comparison_count = 0;
-    link->wants_exchange = false;
+    link->versions.is_agreed = true;
+    link->versions.agreed_no = gb_map_change_no(e->map);
+    link->known_no = link->versions.agreed_no;
+    link->heartbeat.mismatch_count = 0;
+    link->exchange.needs_fingerprints = false;
+    link->exchange.comparison_count = 0;
+    link->exchange.wants_exchange = false;
     forget_stated(e, link);
 }
 
@@ -235,8 +237,8 @@ void know_raise(gb_engine *e, gb_link *link, uint64_t no,
     if (no > link->known_no) {
         link->known_no = no;
     }
-    for (uint32_t i = 0; link->pages_used > 0 && i < link->page_count; i++) {
-        gb_know *entries = link->pages[i].entries;
+    for (uint32_t i = 0; link->versions.pages_used > 0 && i < link->versions.page_count; i++) {
+        gb_know *entries = link->versions.pages[i].entries;
         for (uint32_t k = 0; entries != NULL && k < ENGINE_KNOW_PAGE; k++) {
             const gb_participant *p = gb_map_at(e->map, i * ENGINE_KNOW_PAGE + k);
             if (p != NULL && p->changed_no <= no) {
@@ -248,7 +250,7 @@ void know_raise(gb_engine *e, gb_link *link, uint64_t no,
 
 void know_forget_slot(gb_engine *e, uint32_t slot)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         gb_know *know = know_find(link, slot);
@@ -257,8 +259,8 @@ void know_forget_slot(gb_engine *e, uint32_t slot)
             entry_clear(e, know);
             know->queued = queued; /* the feed's items are still there */
         }
-        if (slot / ENGINE_KNOW_PAGE < link->page_count) {
-            gb_know_page *page = &link->pages[slot / ENGINE_KNOW_PAGE];
+        if (slot / ENGINE_KNOW_PAGE < link->versions.page_count) {
+            gb_know_page *page = &link->versions.pages[slot / ENGINE_KNOW_PAGE];
             page->defined &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
             page->turned &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
         }
@@ -267,14 +269,15 @@ void know_forget_slot(gb_engine *e, uint32_t slot)
 
 void know_redefine_on(gb_link *link, uint32_t slot)
 {
-    if (slot / ENGINE_KNOW_PAGE < link->page_count) {
-        link->pages[slot / ENGINE_KNOW_PAGE].defined &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
+    if (slot / ENGINE_KNOW_PAGE < link->versions.page_count) {
+        link->versions.pages[slot / ENGINE_KNOW_PAGE].defined &=
+            ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
     }
 }
 
 void know_redefine(gb_engine *e, uint32_t slot)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         know_redefine_on(link_of(node), slot);
     }
@@ -331,27 +334,27 @@ bool know_define(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_t co
 
 static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot)
 {
-    if (link->i_have_count == link->i_have_capacity) {
-        uint32_t capacity = link->i_have_capacity == 0 ? 16 : link->i_have_capacity * 2;
+    if (link->tree.i_have_count == link->tree.i_have_capacity) {
+        uint32_t capacity = link->tree.i_have_capacity == 0 ? 16 : link->tree.i_have_capacity * 2;
         uint32_t *slots =
-            gb_realloc_array(e->allocator, link->i_have_slots, capacity, sizeof *slots);
+            gb_realloc_array(e->allocator, link->tree.i_have_slots, capacity, sizeof *slots);
         if (slots == NULL) {
             return false;
         }
-        link->i_have_slots = slots;
-        link->i_have_capacity = capacity;
+        link->tree.i_have_slots = slots;
+        link->tree.i_have_capacity = capacity;
     }
-    if (link->i_have_count == 0) {
+    if (link->tree.i_have_count == 0) {
         /* Both ends hear the same news: of two, the lesser name tells, and the other has nothing to
          * say then. */
         bool is_second =
             link->peer != NULL && gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
-        link->i_have_at = e->now + (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
-        e->i_have_at = earlier(e->i_have_at, link->i_have_at);
+        link->tree.i_have_at = e->now + (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
+        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
         e->next_due = earlier(e->next_due, e->i_have_at); /* a flush may be what tells it */
     }
-    link->i_have_slots[link->i_have_count] = slot;
-    link->i_have_count++;
+    link->tree.i_have_slots[link->tree.i_have_count] = slot;
+    link->tree.i_have_count++;
     return true;
 }
 

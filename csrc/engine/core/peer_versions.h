@@ -62,7 +62,7 @@ gb_know *know_at(gb_engine *e, gb_link *link, uint32_t slot);
 static inline gb_know *know_find(const gb_link *link, uint32_t slot)
 {
     uint32_t page = slot / ENGINE_KNOW_PAGE;
-    gb_know *entries = page < link->page_count ? link->pages[page].entries : NULL;
+    gb_know *entries = page < link->versions.page_count ? link->versions.pages[page].entries : NULL;
     return entries == NULL ? NULL : &entries[slot % ENGINE_KNOW_PAGE];
 }
 /* The version that its entry states: of lanes in `known`. */
@@ -78,8 +78,8 @@ gb_know_wide *know_widen(gb_engine *e, gb_link *link, gb_know *know);
 static inline bool know_is_lazy(const gb_link *link, uint32_t slot)
 {
     uint32_t page = slot / ENGINE_KNOW_PAGE;
-    bool is_turned =
-        page < link->page_count && (link->pages[page].turned >> slot % ENGINE_KNOW_PAGE & 1) != 0;
+    bool is_turned = page < link->versions.page_count &&
+                     (link->versions.pages[page].turned >> slot % ENGINE_KNOW_PAGE & 1) != 0;
     return is_turned != link->is_lazy;
 }
 /* Whether others than the node itself are told by I-HAVE alone there from now on, until a GRAFT or
@@ -91,8 +91,8 @@ void know_set_lazy(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy);
 static inline bool know_is_defined(const gb_link *link, uint32_t slot)
 {
     uint32_t page = slot / ENGINE_KNOW_PAGE;
-    return page < link->page_count &&
-           (link->pages[page].defined >> slot % ENGINE_KNOW_PAGE & 1) != 0;
+    return page < link->versions.page_count &&
+           (link->versions.pages[page].defined >> slot % ENGINE_KNOW_PAGE & 1) != 0;
 }
 /* Does an agreement say that the peer has it as we have it? */
 bool know_is_covered(const gb_link *link, const gb_participant *p);

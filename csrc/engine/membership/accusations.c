@@ -60,7 +60,7 @@ static void accused_by_one_more(gb_accused *accused, const gb_accusation *accusa
 static void note_proof(gb_engine *e, const gb_peer *peer, bool is_proved)
 {
     if (!e->has_detector && is_proved) {
-        e->verdicts[peer->slot].is_proved = true;
+        e->adoption.verdicts[peer->slot].is_proved = true;
     }
 }
 
@@ -70,7 +70,7 @@ static gb_accused look_for_accusers(const gb_engine *e, const gb_peer *peer)
     gb_slice name = peer_name(e, peer);
     gb_slice group = gb_slice_from_str("accuse");
     gb_accused found = {0};
-    GB_LIST_EACH(node, &e->accusers)
+    GB_LIST_EACH(node, &e->members.accusers)
     {
         const gb_peer *accuser = GB_CONTAINER_OF(node, gb_peer, accuser_node);
         const gb_participant *p = peer_participant(e, accuser);
@@ -99,7 +99,7 @@ void recount_accusations(gb_engine *e, gb_peer *peer)
 void incarnation_grew(gb_engine *e, gb_peer *peer)
 {
     if (!e->has_detector) {
-        e->verdicts[peer->slot].is_buried = false;
+        e->adoption.verdicts[peer->slot].is_buried = false;
     }
     if (peer->accuser_count > 0 && peer->accused_most >= peer->incarnation) {
         recount_accusations(e, peer);
@@ -155,7 +155,7 @@ static void count_accusation(gb_engine *e, gb_peer *accuser, const gb_record *be
     if (is_said && !was_said) {
         accuser->accuse_count++;
         if (accuser->accuse_count == 1) {
-            gb_list_push_back(&e->accusers, &accuser->accuser_node);
+            gb_list_push_back(&e->members.accusers, &accuser->accuser_node);
         }
     } else if (was_said && !is_said && accuser->accuse_count > 0) {
         accuser->accuse_count--;
@@ -193,7 +193,8 @@ void peer_unsay_accusations(gb_engine *e, gb_peer *accuser)
         if (!e->has_detector && peer->status == GB_STATUS_DEAD &&
             accusation_stands(peer, r, &accusation) &&
             (accusation.flags & GB_ACCUSE_VERDICT) != 0) {
-            e->verdicts[peer->slot].is_buried = true; /* its judge's end brings nobody back */
+            e->adoption.verdicts[peer->slot].is_buried =
+                true; /* its judge's end brings nobody back */
         }
         count_accuser(e, peer, r, NULL);
     }
@@ -233,7 +234,7 @@ static void notify_accusation(gb_engine *e, const gb_participant *accuser, gb_sl
 void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record *before,
                    const gb_record *after)
 {
-    count_accusation(e, e->peers[accuser->slot], before, after);
+    count_accusation(e, e->members.peers[accuser->slot], before, after);
     const gb_record *named = after != NULL ? after : before;
     gb_slice target_name = gb_record_key(named);
     if (gb_slice_equal(target_name, gb_participant_name(accuser))) {
@@ -257,14 +258,14 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
     if (peer_is_self(e, peer)) {
         bool stands = is_valid && accusation.reason != GB_ACCUSE_RETRACTED &&
                       accusation.generation == e->self->generation &&
-                      accusation.incarnation >= e->incarnation && !accuser->is_self;
-        if (stands && incarnation_is_credible(e->incarnation, accusation.incarnation)) {
+                      accusation.incarnation >= e->own.incarnation && !accuser->is_self;
+        if (stands && incarnation_is_credible(e->own.incarnation, accusation.incarnation)) {
             if (!GB_PLANTED(GB_PLANTED_REFUTATION_LOST)) {
                 self_refute(e, accusation.incarnation);
             }
             gb_event event = event_make(e, GB_EVENT_SELF_ACCUSED);
             event.accuser = gb_participant_name(accuser);
-            event.incarnation = e->refute_incarnation;
+            event.incarnation = e->own.refute_incarnation;
             effect_notify(e, &event);
         }
         return;

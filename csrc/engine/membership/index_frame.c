@@ -17,11 +17,11 @@
 /* Somebody holds a life of ours that we are not: see engine_settle. */
 static void note_conflict(gb_engine *e, const gb_link *link, uint64_t generation)
 {
-    if (generation > e->conflict_generation && generation <= ENGINE_LIFE_MAX &&
+    if (generation > e->own.conflict_generation && generation <= ENGINE_LIFE_MAX &&
         generation - e->self->generation <= 2 * ENGINE_GENERATION_LEAP_MAX) {
-        e->conflict_generation = generation;
-        e->conflict_link = link->id;
-        e->conflict_retry_at = e->now;
+        e->own.conflict_generation = generation;
+        e->own.conflict_link = link->id;
+        e->own.conflict_retry_at = e->now;
     }
 }
 

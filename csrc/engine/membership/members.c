@@ -32,7 +32,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->has_record = false;
     peer->is_diallable = false;
     peer->is_link_lost = false;
-    e->departed_count -= peer_is_live(peer) ? 0 : 1;
+    e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     peer_put_status(e, peer, GB_STATUS_ALIVE);
     peer->departed_at = GB_NO_TIME;
     peer->known_since = e->now;
@@ -43,7 +43,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->verdict_count = 0;
     peer->accused_most = 0;
     if (!e->has_detector) {
-        e->verdicts[peer->slot] = (gb_verdict){.since = GB_NO_TIME};
+        e->adoption.verdicts[peer->slot] = (gb_verdict){.since = GB_NO_TIME};
     }
 }
 
@@ -57,7 +57,7 @@ static gb_peer *peer_add(gb_engine *e, gb_participant *p)
         return NULL;
     }
     peer->slot = (uint16_t)p->slot;
-    e->peers[p->slot] = peer;
+    e->members.peers[p->slot] = peer;
     know_forget_slot(e, p->slot);
     peer_begin_life(e, peer, p->generation);
     return peer;
@@ -70,8 +70,8 @@ static gb_peer *peer_add_unknown(gb_engine *e, gb_slice name, uint64_t generatio
     if (err == GB_EPARTICIPANTS && (forget_unheard(e) || forget_eldest(e))) {
         err = gb_map_add(e->map, name, generation, &p);
     }
-    if (err == GB_EPARTICIPANTS && e->now >= e->limit_told_at) {
-        e->limit_told_at = e->now + 60 * ENGINE_S;
+    if (err == GB_EPARTICIPANTS && e->now >= e->members.limit_told_at) {
+        e->members.limit_told_at = e->now + 60 * ENGINE_S;
         gb_event event = event_make(e, GB_EVENT_LIMIT);
         event.code = err;
         event.name = name;
@@ -115,15 +115,16 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
         }
     }
     if (peer->dialling != NULL) {
-        peer->dialling->expected_generation = generation;
+        peer->dialling->dial.expected_generation = generation;
     }
     know_forget_slot(e, peer->slot);
     gb_map_set_departed(e->map, p, false);
     peer_begin_life(e, peer, generation);
-    e->is_ring_dirty = true;
+    e->rings.is_ring_dirty = true;
     recount_accusations(e, peer);
     /* What we said of its former life is taken back when others have heard of this one. */
-    e->departed_check_at = earlier(e->departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
+    e->retention.departed_check_at =
+        earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
     if (peer->is_announced) {
         peer_notify(e, peer, GB_CHANGE_RESTARTED);
     }
@@ -181,14 +182,14 @@ void peer_hello(gb_engine *e, gb_peer *peer, const gb_hello *hello)
     if (!peer->has_record && flags != peer->record_flags) {
         peer->record_flags = flags;
         if (peer->is_announced) {
-            e->is_ring_dirty = true;
+            e->rings.is_ring_dirty = true;
             peer_notify(e, peer, GB_CHANGE_UPDATED);
         }
     }
     /* Who was dead and speaks again is alive to a node without detector; a detector decides itself.
      */
     if (!e->has_detector && peer->status != GB_STATUS_LEFT) {
-        e->verdicts[peer->slot].is_buried = false;
+        e->adoption.verdicts[peer->slot].is_buried = false;
         peer_set_status(e, peer, GB_STATUS_ALIVE);
     }
     /* Who is known by its greeting alone is known to nobody else: if it ended now, no judge would

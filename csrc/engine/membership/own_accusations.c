@@ -60,7 +60,7 @@ void act_accuse_buried(gb_engine *e, gb_slice target, uint64_t generation, uint6
         publish_accusation(e, target, &accusation);
         /* It may have buried us as well, and hears nothing of ours then. A greater incarnation
          * opens that grave. */
-        self_refute(e, e->incarnation);
+        self_refute(e, e->own.incarnation);
     }
 }
 

@@ -37,7 +37,7 @@ static gb_slice op_name(const gb_probe_op *op)
 
 static gb_probe_op *op_find(gb_engine *e, uint64_t no)
 {
-    GB_LIST_EACH(node, &e->probes)
+    GB_LIST_EACH(node, &e->probing.probes)
     {
         if (op_of(node)->no == no) {
             return op_of(node);
@@ -48,15 +48,15 @@ static gb_probe_op *op_find(gb_engine *e, uint64_t no)
 
 static gb_probe_op *op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
 {
-    if (e->probe_count >= GB_PROBES_MAX || name.len > GB_NAME_SIZE_MAX) {
+    if (e->probing.probe_count >= GB_PROBES_MAX || name.len > GB_NAME_SIZE_MAX) {
         return NULL;
     }
     gb_probe_op *op = gb_alloc_zeroed(e->allocator, sizeof *op);
     if (op == NULL) {
         return NULL;
     }
-    e->probe_no++;
-    op->no = e->probe_no;
+    e->probing.probe_no++;
+    op->no = e->probing.probe_no;
     op->kind = kind;
     op->generation = generation;
     op->is_refused_only = true;
@@ -65,18 +65,18 @@ static gb_probe_op *op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uin
     op->timeout_us = e->settings.probe_timeout_us;
     op->name_size = (uint8_t)name.len;
     memcpy(op->name, name.base, name.len);
-    gb_list_push_back(&e->probes, &op->node);
-    e->probe_count++;
+    gb_list_push_back(&e->probing.probes, &op->node);
+    e->probing.probe_count++;
     e->stats.probes++;
     return op;
 }
 
 static void op_close(gb_engine *e, gb_probe_op *op)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (link->purpose == PURPOSE_PROBE && link->probe_no == op->no) {
+        if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no) {
             link->purpose = PURPOSE_ACCEPTED; /* its end is nobody's news */
             if (link->state != LINK_CLOSING) {
                 link_doom(link, GB_CLOSE_BY_US);
@@ -89,18 +89,18 @@ static void op_close(gb_engine *e, gb_probe_op *op)
         asker->asked_probe_count--;
     }
     gb_list_remove(&op->node);
-    e->probe_count--;
+    e->probing.probe_count--;
     gb_free(e->allocator, op);
 }
 
 void probe_deinit(gb_engine *e)
 {
-    GB_LIST_EACH_SAFE(node, next, &e->probes)
+    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
         gb_list_remove(node);
         gb_free(e->allocator, op_of(node));
     }
-    e->probe_count = 0;
+    e->probing.probe_count = 0;
 }
 
 /* ---- Results
@@ -150,7 +150,7 @@ static void tell_asker(gb_engine *e, gb_link *link, uint32_t request_id, uint8_t
 /* Only the word of whom we asked counts: that nothing came from there says nothing about us. */
 static void self_result(gb_engine *e, uint64_t generation, uint8_t outcome, bool is_answer)
 {
-    if (!is_answer || generation != e->conflict_generation) {
+    if (!is_answer || generation != e->own.conflict_generation) {
         return; /* engine_settle asks again */
     }
     if (outcome == GB_PROBE_ANSWERED || outcome == GB_PROBE_NEWER_GENERATION) {
@@ -172,7 +172,7 @@ static void visit_who_answered(gb_engine *e, gb_peer *peer)
     /* A firewall may have forgotten the connection. The new one takes its place. */
     bool is_mute = peer->link != NULL &&
                    e->now > peer->link->heard_at + e->settings.heartbeat_interval_us + ENGINE_S;
-    if (!e->is_joined || e->is_leaving || (peer->link != NULL && !is_mute) ||
+    if (!e->join.is_joined || e->is_leaving || (peer->link != NULL && !is_mute) ||
         peer->dialling != NULL ||
         !(is_mute || is_dead || peer->accuser_count > 0 || engine_is_cut_off(e, NULL))) {
         return;
@@ -256,7 +256,7 @@ static uint8_t op_failure(const gb_probe_op *op)
 /* Dials for others leave room for our own. */
 static bool may_dial(const gb_engine *e, const gb_probe_op *op)
 {
-    return op->kind != PROBE_FOR_PEER || e->dial_count < GB_DIALS_MAX / 2;
+    return op->kind != PROBE_FOR_PEER || e->table.dial_count < GB_DIALS_MAX / 2;
 }
 
 /* Fresh dials in parallel, one per address. */
@@ -270,13 +270,13 @@ static void op_dial_addresses(gb_engine *e, gb_probe_op *op)
     for (uint8_t i = 0; i < count && may_dial(e, op); i++) {
         gb_link *link = link_dial(e, PURPOSE_PROBE, addresses[i].host, addresses[i].port);
         if (link != NULL) {
-            link->probe_no = op->no;
+            link->dial.probe_no = op->no;
             op->dial_count++;
         }
     }
     op->has_dialled = op->has_dialled || op->dial_count > 0;
     op->is_waiting =
-        !op->has_dialled && count > 0 && (!may_dial(e, op) || e->dial_count >= GB_DIALS_MAX);
+        !op->has_dialled && count > 0 && (!may_dial(e, op) || e->table.dial_count >= GB_DIALS_MAX);
 }
 
 static void op_dial(gb_engine *e, gb_probe_op *op)
@@ -370,7 +370,7 @@ static bool op_plan_redial(gb_engine *e, gb_probe_op *op, uint8_t cause)
 
 void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_t cause)
 {
-    gb_probe_op *op = op_find(e, link->probe_no);
+    gb_probe_op *op = op_find(e, link->dial.probe_no);
     if (op == NULL) {
         return;
     }
@@ -402,7 +402,7 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
 #ifdef GB_PLANTED_BUGS
 void probe_planted_answer(gb_engine *e, gb_link *link)
 {
-    gb_probe_op *op = op_find(e, link->probe_no);
+    gb_probe_op *op = op_find(e, link->dial.probe_no);
     if (op != NULL) {
         op_finish(e, op, GB_PROBE_ANSWERED, 0);
     }
@@ -432,7 +432,7 @@ void probe_takeover(gb_engine *e, gb_link *held, gb_peer *incumbent)
 
 void probe_pong(gb_engine *e, gb_link *link, uint32_t request_id)
 {
-    GB_LIST_EACH_SAFE(node, next, &e->probes)
+    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
         if (op->ping_link == link->id && op->ping_no == request_id) {
@@ -488,7 +488,7 @@ void probe_through(gb_engine *e, gb_peer *helper, gb_slice name, uint64_t genera
 
 void probe_helper_linked(gb_engine *e, gb_link *link)
 {
-    GB_LIST_EACH(node, &e->probes)
+    GB_LIST_EACH(node, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
         if (op->kind == PROBE_REMOTE && op->link == 0 && op->helper_slot == link->peer->slot &&
@@ -529,7 +529,7 @@ void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, err, "malformed PROBE-RESULT");
         return;
     }
-    GB_LIST_EACH_SAFE(node, next, &e->probes)
+    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
         bool is_asked = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
@@ -548,33 +548,33 @@ void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame)
 
 gb_time_us probe_timeout(gb_engine *e, const gb_link *link)
 {
-    const gb_probe_op *op = op_find(e, link->probe_no);
+    const gb_probe_op *op = op_find(e, link->dial.probe_no);
     return op == NULL ? e->settings.probe_timeout_us : op->timeout_us;
 }
 
 void probe_link_lost(gb_engine *e, uint64_t link)
 {
-    GB_LIST_EACH_SAFE(node, next, &e->probes)
+    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
         bool was_pinged = op->ping_link == link;
         op->ping_link = was_pinged ? 0 : op->ping_link;
         if ((was_pinged && op_is_over(op)) || (op->link == link && op->kind != PROBE_LOCAL)) {
             op->deadline = e->now; /* judged by probe_due: the list may be under another walk */
-            e->is_probe_due = true;
+            e->probing.is_probe_due = true;
         }
     }
 }
 
 gb_time_us probe_due(gb_engine *e)
 {
-    e->is_probe_due = false;
+    e->probing.is_probe_due = false;
     gb_time_us next_at = GB_NO_TIME;
     bool is_again = true;
     while (is_again) {
         is_again = false;
         next_at = GB_NO_TIME;
-        GB_LIST_EACH(node, &e->probes)
+        GB_LIST_EACH(node, &e->probing.probes)
         {
             gb_probe_op *op = op_of(node);
             if (op->deadline <= e->now) {

@@ -42,7 +42,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     peer->record_flags = record.flags;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && was_detector != ((record.flags & GB_NODE_RECORD_HAS_DETECTOR) != 0)) {
-        e->is_ring_dirty = true;
+        e->rings.is_ring_dirty = true;
     }
     if (is_later) {
         know_redefine(e, peer->slot);
@@ -72,8 +72,9 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
         if (!is_watched(e, lane, after != NULL ? after : before)) {
             return;
         }
-        if (e->effect_count >= GB_EVENTS_MAX) {
-            e->events_lost++; /* a lane of a million keys went at one stroke: no host takes that */
+        if (e->output.effect_count >= GB_EVENTS_MAX) {
+            e->output.events_lost++; /* a lane of a million keys went at one stroke: no host takes
+                                        that */
             return;
         }
         gb_event event = event_make(e, GB_EVENT_DELTA);

@@ -39,10 +39,10 @@ static void peer_remove(gb_engine *e, gb_peer *peer)
     pull_forget(e, peer);
     know_forget_slot(e, peer->slot);
     know_life_ends(e, p);
-    e->is_ring_dirty = e->is_ring_dirty || (peer->is_announced && peer_is_live(peer));
-    e->departed_count -= peer_is_live(peer) ? 0 : 1;
-    e->member_counts[peer->status] -= peer->is_announced;
-    e->peers[peer->slot] = NULL;
+    e->rings.is_ring_dirty = e->rings.is_ring_dirty || (peer->is_announced && peer_is_live(peer));
+    e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
+    e->members.member_counts[peer->status] -= peer->is_announced;
+    e->members.peers[peer->slot] = NULL;
     gb_map_remove(e->map, p);
     peer_free(e, peer);
 }
@@ -50,11 +50,11 @@ static void peer_remove(gb_engine *e, gb_peer *peer)
 bool forget_unheard(gb_engine *e)
 {
     bool was_any = false;
-    if (e->now < e->unheard_look_at) {
+    if (e->now < e->retention.unheard_look_at) {
         return false; /* a moment ago there were none, and a frame may name thousands */
     }
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer->is_announced || peer_is_self(e, peer) || peer->link != NULL ||
             peer->dialling != NULL || e->now < peer->known_since + ENGINE_UNHEARD_AGE ||
             is_heard_of(peer_participant(e, peer))) {
@@ -63,7 +63,7 @@ bool forget_unheard(gb_engine *e)
         peer_remove(e, peer);
         was_any = true;
     }
-    e->unheard_look_at = was_any ? 0 : e->now + ENGINE_S;
+    e->retention.unheard_look_at = was_any ? 0 : e->now + ENGINE_S;
     return was_any;
 }
 
@@ -77,14 +77,14 @@ static bool may_give_way(const gb_engine *e, const gb_peer *peer)
 
 bool forget_eldest(gb_engine *e)
 {
-    if (e->now < e->eldest_look_at) {
+    if (e->now < e->retention.eldest_look_at) {
         return false;
     }
-    e->eldest_look_at = e->now + ENGINE_S;
+    e->retention.eldest_look_at = e->now + ENGINE_S;
     uint64_t eldest = 0;
     uint64_t youngest = UINT64_MAX;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         if (may_give_way(e, peer)) {
             uint64_t age = e->now - peer->departed_at;
             eldest = age > eldest ? age : eldest;
@@ -94,8 +94,8 @@ bool forget_eldest(gb_engine *e)
     uint32_t wanted = gb_map_participant_count(e->map) / ENGINE_GIVING_WAY_PART;
     uint32_t count = 0;
     for (uint64_t span = (eldest - youngest) / 8; youngest <= eldest; span *= 2) {
-        for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-            gb_peer *peer = e->peers[slot];
+        for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+            gb_peer *peer = e->members.peers[slot];
             if (may_give_way(e, peer) && e->now - peer->departed_at >= eldest - span) {
                 count += forget(e, peer) ? 1 : 0;
             }
@@ -178,7 +178,7 @@ static gb_time_us retractable_at(const gb_engine *e, const gb_record *accusation
         uint64_t incarnation;
         return gb_map_grave(e->map, name, &generation, &incarnation) ? GB_NO_TIME : e->now;
     }
-    const gb_peer *peer = e->peers[p->slot];
+    const gb_peer *peer = e->members.peers[p->slot];
     return said.generation < peer->generation ? peer->known_since + ENGINE_RETRACT_PAUSE
                                               : GB_NO_TIME;
 }
@@ -226,7 +226,7 @@ static void leave_to_us(gb_engine *e, gb_peer *peer, gb_slice teller)
         effect_notify(e, &event);
         return;
     }
-    e->verdicts[peer->slot].is_buried = true;
+    e->adoption.verdicts[peer->slot].is_buried = true;
     adopt_verdicts(e, peer);
 }
 
@@ -299,8 +299,8 @@ gb_time_us peer_forget_departed(gb_engine *e)
 {
     /* Graves end at times of their own. */
     gb_time_us next = earlier(retract_outdated(e), e->now + e->settings.departed_retention_us);
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer_is_self(e, peer)) {
             continue;
         }

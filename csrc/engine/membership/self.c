@@ -31,7 +31,7 @@ gb_err engine_publish_self(gb_engine *e)
         .flags = (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
                            (e->is_leaving ? GB_NODE_RECORD_LEFT : 0)),
         .instance = e->instance,
-        .incarnation = e->incarnation,
+        .incarnation = e->own.incarnation,
         .address_count = e->address_count,
     };
     for (uint8_t i = 0; i < e->address_count; i++) {
@@ -47,7 +47,7 @@ gb_err engine_publish_self(gb_engine *e)
                          gb_slice_make(value.base, value.len), 0, e->now);
     }
     gb_out_deinit(&value);
-    e->is_publish_due = err != GB_OK; /* engine_settle tries again */
+    e->own.is_publish_due = err != GB_OK; /* engine_settle tries again */
     if (err == GB_OK) {
         push_own(e, GB_LANE_MEMBERSHIP);
     }
@@ -61,7 +61,7 @@ gb_err engine_publish_self(gb_engine *e)
  * goes, and published again as memory allows. */
 static gb_err keep_own_records(gb_engine *e)
 {
-    GB_ASSERT(e->kept_count == 0);
+    GB_ASSERT(e->own.kept_count == 0);
     size_t capacity = e->self->key_count;
     gb_record **records = gb_alloc_array(e->allocator, capacity + 1, sizeof *records);
     uint8_t *lanes = gb_alloc_array(e->allocator, capacity + 1, sizeof *lanes);
@@ -70,17 +70,17 @@ static gb_err keep_own_records(gb_engine *e)
         gb_free(e->allocator, lanes);
         return GB_ENOMEM;
     }
-    e->kept = records;
-    e->kept_lanes = lanes;
+    e->own.kept = records;
+    e->own.kept_lanes = lanes;
     for (uint8_t lane = GB_LANE_CONFIG; lane < GB_LANE_COUNT; lane++) {
         for (gb_record *r = gb_map_first(e->self, (gb_lane)lane); r != NULL; r = r->newer) {
             if (gb_record_is_tombstone(r)) {
                 continue;
             }
-            GB_ASSERT(e->kept_count < capacity);
-            records[e->kept_count] = gb_record_ref(r);
-            lanes[e->kept_count] = lane;
-            e->kept_count++;
+            GB_ASSERT(e->own.kept_count < capacity);
+            records[e->own.kept_count] = gb_record_ref(r);
+            lanes[e->own.kept_count] = lane;
+            e->own.kept_count++;
         }
     }
     return GB_OK;
@@ -88,22 +88,22 @@ static gb_err keep_own_records(gb_engine *e)
 
 void self_release_kept(gb_engine *e)
 {
-    for (size_t i = e->kept_at; i < e->kept_count; i++) {
-        gb_record_release(e->allocator, e->kept[i]);
+    for (size_t i = e->own.kept_at; i < e->own.kept_count; i++) {
+        gb_record_release(e->allocator, e->own.kept[i]);
     }
-    gb_free(e->allocator, e->kept);
-    gb_free(e->allocator, e->kept_lanes);
-    e->kept = NULL;
-    e->kept_lanes = NULL;
-    e->kept_count = 0;
-    e->kept_at = 0;
+    gb_free(e->allocator, e->own.kept);
+    gb_free(e->allocator, e->own.kept_lanes);
+    e->own.kept = NULL;
+    e->own.kept_lanes = NULL;
+    e->own.kept_count = 0;
+    e->own.kept_at = 0;
 }
 
 static gb_err publish_kept(gb_engine *e)
 {
-    for (; e->kept_at < e->kept_count; e->kept_at++) {
-        gb_record *r = e->kept[e->kept_at];
-        gb_lane lane = (gb_lane)e->kept_lanes[e->kept_at];
+    for (; e->own.kept_at < e->own.kept_count; e->own.kept_at++) {
+        gb_record *r = e->own.kept[e->own.kept_at];
+        gb_lane lane = (gb_lane)e->own.kept_lanes[e->own.kept_at];
         uint32_t ttl_ms = gb_record_ttl_ms(r);
         if (ttl_ms != 0 && gb_record_expires_us(r) != GB_NO_TIME) {
             uint64_t left = gb_record_expires_us(r) > e->now
@@ -126,7 +126,7 @@ static gb_err publish_kept(gb_engine *e)
 /* Errors: GB_ENOMEM: some are still kept. */
 gb_err self_publish_kept(gb_engine *e)
 {
-    if (e->kept == NULL) {
+    if (e->own.kept == NULL) {
         return GB_OK; /* no renewal is under way */
     }
     /* What it had it keeps, although limits were lowered since. */
@@ -164,9 +164,9 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
     e->self = self;
     gb_map_set_self(e->map, self);
     know_forget_slot(e, self->slot);
-    e->incarnation = 0;
-    e->refute_incarnation = 0;
-    e->refute_at = 0;
+    e->own.incarnation = 0;
+    e->own.refute_incarnation = 0;
+    e->own.refute_at = 0;
     peer->generation = generation;
     peer->incarnation = 0;
     gb_event event = event_make(e, GB_EVENT_GENERATION);
@@ -180,7 +180,7 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
     }
     (void)engine_publish_self(e);
     (void)self_publish_kept(e);
-    e->is_ring_dirty = true;
+    e->rings.is_ring_dirty = true;
     return GB_OK;
 }
 
@@ -188,10 +188,10 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
  * have gone, others will. */
 static void ask_conflict(gb_engine *e)
 {
-    gb_link *link = link_find(e, e->conflict_link);
+    gb_link *link = link_find(e, e->own.conflict_link);
     if (link == NULL || !link_is_member(link)) {
         link = NULL;
-        GB_LIST_EACH(node, &e->links)
+        GB_LIST_EACH(node, &e->table.links)
         {
             if (link_is_member(link_of(node))) {
                 link = link_of(node);
@@ -199,33 +199,35 @@ static void ask_conflict(gb_engine *e)
         }
     }
     if (link != NULL) {
-        probe_ask(e, PROBE_SELF, link, engine_name(e), e->conflict_generation);
-        e->conflict_link = 0; /* another one next time, should this one not answer */
-        e->conflict_retry_at = e->now + ENGINE_CONFLICT_PAUSE;
+        probe_ask(e, PROBE_SELF, link, engine_name(e), e->own.conflict_generation);
+        e->own.conflict_link = 0; /* another one next time, should this one not answer */
+        e->own.conflict_retry_at = e->now + ENGINE_CONFLICT_PAUSE;
     }
 }
 
 void self_settle(gb_engine *e)
 {
-    if (e->renew_generation > e->self->generation) {
-        (void)renew_self(e, e->renew_generation); /* without memory the next event tries again */
+    if (e->own.renew_generation > e->self->generation) {
+        (void)renew_self(e,
+                         e->own.renew_generation); /* without memory the next event tries again */
     }
-    if (e->kept_count > 0) {
+    if (e->own.kept_count > 0) {
         (void)self_publish_kept(e);
     }
     if (e->now >= self_refutation_due(e)) {
-        e->refute_at = e->now + earlier(e->settings.heartbeat_interval_us / 4, ENGINE_REFUTE_PAUSE);
-        e->incarnation = e->refute_incarnation;
+        e->own.refute_at =
+            e->now + earlier(e->settings.heartbeat_interval_us / 4, ENGINE_REFUTE_PAUSE);
+        e->own.incarnation = e->own.refute_incarnation;
         gb_peer *peer = peer_at(e, e->self->slot);
         GB_ASSERT(peer != NULL);
-        peer->incarnation = e->incarnation;
+        peer->incarnation = e->own.incarnation;
         know_redefine(e, peer->slot);
-        e->is_publish_due = true;
+        e->own.is_publish_due = true;
     }
-    if (e->is_publish_due) {
+    if (e->own.is_publish_due) {
         (void)engine_publish_self(e);
     }
-    if (e->conflict_generation > e->self->generation && e->now >= e->conflict_retry_at) {
+    if (e->own.conflict_generation > e->self->generation && e->now >= e->own.conflict_retry_at) {
         ask_conflict(e);
     }
 }

@@ -15,7 +15,8 @@ void plan_forgetting(gb_engine *e, const gb_peer *peer)
     uint64_t age = e->now - peer->departed_at;
     uint64_t most = e->settings.departed_retention_us;
     gb_time_us at = e->now + (age < most ? most - age : ENGINE_MS);
-    e->departed_check_at = at < e->departed_check_at ? at : e->departed_check_at;
+    e->retention.departed_check_at =
+        at < e->retention.departed_check_at ? at : e->retention.departed_check_at;
 }
 
 void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
@@ -26,7 +27,7 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
     bool was_live = peer_is_live(peer);
     peer_put_status(e, peer, status);
     bool is_live = peer_is_live(peer);
-    e->departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
+    e->members.departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
     if (was_live && !is_live) {
         join_somebody_departed(e);
     }
@@ -67,7 +68,7 @@ void announce(gb_engine *e, gb_peer *peer, bool is_changed)
         peer_set_status(e, peer, GB_STATUS_DEAD);
     }
     peer->is_announced = true;
-    e->member_counts[peer->status]++;
+    e->members.member_counts[peer->status]++;
     if (!peer_is_self(e, peer) && peer_is_live(peer)) {
         ring_joined(e, peer); /* the rings go by who is announced */
     }

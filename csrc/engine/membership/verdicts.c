@@ -18,7 +18,7 @@
  */
 static gb_time_us verdict_due(const gb_engine *e, const gb_peer *peer)
 {
-    const gb_verdict *verdict = &e->verdicts[peer->slot];
+    const gb_verdict *verdict = &e->adoption.verdicts[peer->slot];
     gb_time_us at = verdict->since + ENGINE_VERDICT_AGE;
     if (peer->link != NULL) {
         gb_time_us silent_at = peer->link->heard_at + e->settings.heartbeat_interval_us * 5 / 2;
@@ -35,19 +35,19 @@ static gb_time_us verdict_due(const gb_engine *e, const gb_peer *peer)
 
 void peer_was_heard(gb_engine *e, const gb_peer *peer, gb_time_us at)
 {
-    if (!e->has_detector && at > e->verdicts[peer->slot].since) {
-        e->verdicts[peer->slot].since = at;
-        e->verdicts[peer->slot].dial_count = 0;
+    if (!e->has_detector && at > e->adoption.verdicts[peer->slot].since) {
+        e->adoption.verdicts[peer->slot].since = at;
+        e->adoption.verdicts[peer->slot].dial_count = 0;
     }
 }
 
 gb_time_us peer_dial_timeout(const gb_engine *e, const gb_link *link)
 {
     gb_time_us whole = e->settings.dial_timeout_us;
-    if (e->has_detector || link == NULL || link->expected_slot == UINT64_MAX) {
+    if (e->has_detector || link == NULL || link->dial.expected_slot == UINT64_MAX) {
         return whole;
     }
-    uint8_t dial_count = e->verdicts[link->expected_slot].dial_count;
+    uint8_t dial_count = e->adoption.verdicts[link->dial.expected_slot].dial_count;
     return dial_count == 0                     ? whole
            : dial_count < ENGINE_VERDICT_DIALS ? whole / (2 * (ENGINE_VERDICT_DIALS - 1))
                                                : whole / 2;
@@ -55,13 +55,13 @@ gb_time_us peer_dial_timeout(const gb_engine *e, const gb_link *link)
 
 void peer_was_not_found(gb_engine *e, const gb_peer *peer, uint8_t cause)
 {
-    if (e->has_detector || e->verdicts[peer->slot].since == GB_NO_TIME) {
+    if (e->has_detector || e->adoption.verdicts[peer->slot].since == GB_NO_TIME) {
         return;
     }
     if (cause == GB_CLOSE_REFUSED || cause == GB_CLOSE_UNREACHABLE) {
-        e->verdicts[peer->slot].dial_count = ENGINE_VERDICT_DIALS;
+        e->adoption.verdicts[peer->slot].dial_count = ENGINE_VERDICT_DIALS;
     }
-    e->verdict_check_at = e->now + ENGINE_MS;
+    e->adoption.verdict_check_at = e->now + ENGINE_MS;
 }
 
 void adopt_verdicts(gb_engine *e, gb_peer *peer)
@@ -69,13 +69,13 @@ void adopt_verdicts(gb_engine *e, gb_peer *peer)
     if (e->has_detector || peer->status == GB_STATUS_LEFT || peer_is_self(e, peer)) {
         return;
     }
-    gb_verdict *verdict = &e->verdicts[peer->slot];
+    gb_verdict *verdict = &e->adoption.verdicts[peer->slot];
     bool is_condemned = peer->verdict_count > 0 || verdict->is_buried;
     if (!is_condemned) {
         *verdict = (gb_verdict){.since = GB_NO_TIME};
     } else if (verdict->since == GB_NO_TIME) {
         verdict->since = e->now;
-        e->verdict_check_at = e->now; /* it is dialled first */
+        e->adoption.verdict_check_at = e->now; /* it is dialled first */
     } else if (peer->link != NULL) {
         peer_was_heard(e, peer, peer->link->heard_at);
     }
@@ -90,12 +90,12 @@ void adopt_verdicts(gb_engine *e, gb_peer *peer)
 gb_time_us peer_believe_verdicts(gb_engine *e)
 {
     gb_time_us next = GB_NO_TIME;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
-        if (peer == NULL || e->verdicts[slot].since == GB_NO_TIME || !peer_is_live(peer)) {
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || e->adoption.verdicts[slot].since == GB_NO_TIME || !peer_is_live(peer)) {
             continue;
         }
-        gb_verdict *verdict = &e->verdicts[slot];
+        gb_verdict *verdict = &e->adoption.verdicts[slot];
         if (verdict->dial_count < ENGINE_VERDICT_DIALS && peer->link == NULL &&
             peer->dialling == NULL) {
             /* If it runs it hears on that link what is said of it. */

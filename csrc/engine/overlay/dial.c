@@ -34,7 +34,7 @@ void ring_dial_failed(gb_engine *e, gb_peer *peer)
     peer->dial_failures = peer->dial_failures < UINT8_MAX ? peer->dial_failures + 1 : 8;
     peer->is_visit_due = false;
     peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
-    e->dial_check_at = e->now;
+    e->rings.dial_check_at = e->now;
 }
 
 bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
@@ -52,8 +52,8 @@ bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
         peer->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return false;
     }
-    link->expected_slot = peer->slot;
-    link->expected_generation = peer->generation;
+    link->dial.expected_slot = peer->slot;
+    link->dial.expected_generation = peer->generation;
     peer->dialling = link;
     return true;
 }
@@ -62,7 +62,7 @@ bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
 static bool is_settled(const gb_engine *e)
 {
     uint32_t count = 0;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
         count += link_is_member(link) && link->peer->is_wanted ? 1 : 0;
@@ -91,7 +91,7 @@ static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighb
         link->unwanted_since = GB_NO_TIME;
         return GB_NO_TIME;
     }
-    if (link->pull_count > 0) {
+    if (link->pull.pull_count > 0) {
         link->unwanted_since = GB_NO_TIME;
         return e->now + ENGINE_S; /* it is of use for now */
     }
@@ -113,8 +113,8 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
 {
     *has_all_neighbours = true;
     gb_time_us next = GB_NO_TIME;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || !peer->is_wanted || peer->link != NULL) {
             continue;
         }
@@ -137,11 +137,11 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
 
 gb_time_us ring_due(gb_engine *e)
 {
-    if (!(e->is_joining || e->is_joined)) {
+    if (!(e->join.is_joining || e->join.is_joined)) {
         return GB_NO_TIME;
     }
-    if (e->now < e->dial_check_at) {
-        return e->dial_check_at;
+    if (e->now < e->rings.dial_check_at) {
+        return e->rings.dial_check_at;
     }
     bool has_all_neighbours;
     gb_time_us next = dial_wanted(e, &has_all_neighbours);
@@ -150,6 +150,6 @@ gb_time_us ring_due(gb_engine *e)
         gb_time_us at = drop_unwanted(e, link, has_all_neighbours);
         next = at < next ? at : next;
     }
-    e->dial_check_at = next;
+    e->rings.dial_check_at = next;
     return next;
 }

@@ -158,8 +158,8 @@ static bool peer_has_detector(const gb_peer *peer)
 
 static void want_mesh(gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (is_other_live(e, peer)) {
             peer->is_wanted = true;
             peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
@@ -178,8 +178,8 @@ static void want_ring(gb_engine *e, uint32_t ring, bool judges_only)
     uint64_t own_place = place_of_hash(e->self->name_hash, ring);
     ring_search search;
     search_begin(&search, own_place, engine_name(e));
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         if (is_other_live(e, peer) && (!judges_only || peer_has_detector(peer))) {
             const gb_participant *p = peer_participant(e, peer);
             search_offer(&search, slot, place_of_hash(p->name_hash, ring), gb_participant_name(p));
@@ -187,23 +187,23 @@ static void want_ring(gb_engine *e, uint32_t ring, bool judges_only)
     }
     search_end(&search);
     if (search.after != UINT32_MAX) {
-        e->peers[search.after]->is_wanted = true;
-        e->peers[search.after]->is_successor = true;
-        e->peers[search.before]->is_wanted = true;
+        e->members.peers[search.after]->is_wanted = true;
+        e->members.peers[search.after]->is_successor = true;
+        e->members.peers[search.before]->is_wanted = true;
     }
     if (!judges_only) {
         if (search.after != UINT32_MAX) {
-            e->ring_after[ring] = search.after_place;
-            e->ring_before[ring] = search.before_place;
-            e->peers[search.after]->is_on_trunk |= ring < ENGINE_TRUNK_RINGS;
-            e->peers[search.before]->is_on_trunk |= ring < ENGINE_TRUNK_RINGS;
+            e->rings.ring_after[ring] = search.after_place;
+            e->rings.ring_before[ring] = search.before_place;
+            e->members.peers[search.after]->is_on_trunk |= ring < ENGINE_TRUNK_RINGS;
+            e->members.peers[search.before]->is_on_trunk |= ring < ENGINE_TRUNK_RINGS;
         }
         return;
     }
     /* Members without a detector lie on the ring of those who have one: a judge watches the next
      * judges, and whoever lies between them and itself. */
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (!is_other_live(e, peer) || peer_has_detector(peer)) {
             continue;
         }
@@ -222,9 +222,9 @@ static void want_ring(gb_engine *e, uint32_t ring, bool judges_only)
  * has none does not dial for that. */
 static void want_judged_by_all(gb_engine *e)
 {
-    uint32_t judge_count = e->alive_count - e->blind_count + 1;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    uint32_t judge_count = e->rings.alive_count - e->rings.blind_count + 1;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (!is_other_live(e, peer)) {
             continue;
         }
@@ -239,11 +239,11 @@ static void want_judged_by_all(gb_engine *e)
 
 void ring_update(gb_engine *e)
 {
-    e->is_ring_dirty = false;
-    e->alive_count = 0;
-    e->blind_count = 0;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    e->rings.is_ring_dirty = false;
+    e->rings.alive_count = 0;
+    e->rings.blind_count = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL) {
             continue;
         }
@@ -251,38 +251,38 @@ void ring_update(gb_engine *e)
         peer->is_successor = false;
         peer->is_on_trunk = false;
         if (is_other_live(e, peer)) {
-            e->alive_count++;
-            e->blind_count += peer_has_detector(peer) ? 0 : 1;
+            e->rings.alive_count++;
+            e->rings.blind_count += peer_has_detector(peer) ? 0 : 1;
         }
     }
     /* Hysteresis, so that a cluster at the border does not re-link at each join and leave. */
     uint32_t mesh_max =
-        e->settings.full_mesh_max + (e->is_mesh ? e->settings.full_mesh_max / 4 : 0);
-    e->is_mesh = e->alive_count + 1 <= mesh_max;
+        e->settings.full_mesh_max + (e->rings.is_mesh ? e->settings.full_mesh_max / 4 : 0);
+    e->rings.is_mesh = e->rings.alive_count + 1 <= mesh_max;
     if (e->is_leaving || e->is_stopped) {
         return;
     }
-    if (e->is_mesh) {
+    if (e->rings.is_mesh) {
         want_mesh(e);
     } else {
         for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
             want_ring(e, ring, false);
-            if (e->has_detector && e->blind_count > 0) {
+            if (e->has_detector && e->rings.blind_count > 0) {
                 want_ring(e, ring, true);
             }
         }
-        if (e->has_detector && e->blind_count > 0) {
+        if (e->has_detector && e->rings.blind_count > 0) {
             want_judged_by_all(e);
         }
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link) && link->purpose != PURPOSE_VISIT) {
             know_set_default_lazy(e, link, !link->peer->is_on_trunk);
         }
     }
-    e->dial_check_at = e->now;
+    e->rings.dial_check_at = e->now;
 }
 
 /* Would it be, or is it, next to us on a ring? Also where places are equal, and names would decide.
@@ -293,10 +293,10 @@ static bool is_next_to_us(const gb_engine *e, const gb_peer *peer)
     for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
         uint64_t own = place_of_hash(e->self->name_hash, ring);
         uint64_t place = place_of_hash(name_hash, ring);
-        bool is_far = place != own && place != e->ring_after[ring] &&
-                      place != e->ring_before[ring] &&
-                      !is_between(place, own, e->ring_after[ring]) &&
-                      !is_between(place, e->ring_before[ring], own);
+        bool is_far = place != own && place != e->rings.ring_after[ring] &&
+                      place != e->rings.ring_before[ring] &&
+                      !is_between(place, own, e->rings.ring_after[ring]) &&
+                      !is_between(place, e->rings.ring_before[ring], own);
         if (!is_far) {
             return true;
         }
@@ -307,49 +307,49 @@ static bool is_next_to_us(const gb_engine *e, const gb_peer *peer)
 /* Are rings all that our neighbours follow from, and are they up to date? */
 static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 {
-    return !e->is_ring_dirty && !e->is_mesh && !e->is_leaving && !e->is_stopped &&
-           e->alive_count > 1 &&
-           !(e->has_detector && (e->blind_count > 0 || !peer_has_detector(peer)));
+    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !e->is_leaving && !e->is_stopped &&
+           e->rings.alive_count > 1 &&
+           !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector(peer)));
 }
 
 void ring_joined(gb_engine *e, const gb_peer *peer)
 {
     if (!are_plain_rings(e, peer) || is_next_to_us(e, peer)) {
-        e->is_ring_dirty = true;
+        e->rings.is_ring_dirty = true;
         return;
     }
-    e->alive_count++;
-    e->blind_count += peer_has_detector(peer) ? 0 : 1;
+    e->rings.alive_count++;
+    e->rings.blind_count += peer_has_detector(peer) ? 0 : 1;
 }
 
 void ring_left(gb_engine *e, const gb_peer *peer)
 {
     if (!are_plain_rings(e, peer) || is_next_to_us(e, peer) ||
-        e->alive_count <= e->settings.full_mesh_max) {
-        e->is_ring_dirty = true;
+        e->rings.alive_count <= e->settings.full_mesh_max) {
+        e->rings.is_ring_dirty = true;
         return;
     }
-    e->alive_count--;
-    e->blind_count -= peer_has_detector(peer) ? 0 : 1;
+    e->rings.alive_count--;
+    e->rings.blind_count -= peer_has_detector(peer) ? 0 : 1;
 }
 
 void ring_check(const gb_engine *e)
 {
-    if (e->is_ring_dirty || e->is_leaving || e->is_stopped) {
+    if (e->rings.is_ring_dirty || e->is_leaving || e->is_stopped) {
         return;
     }
     uint32_t alive = 0;
     uint32_t blind = 0;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         if (is_other_live(e, peer)) {
             alive++;
             blind += peer_has_detector(peer) ? 0 : 1;
         }
-        bool is_plain = !e->is_mesh && !(e->has_detector && e->blind_count > 0);
-        if (peer != NULL && is_plain && e->alive_count > 1 && !peer_is_self(e, peer)) {
+        bool is_plain = !e->rings.is_mesh && !(e->has_detector && e->rings.blind_count > 0);
+        if (peer != NULL && is_plain && e->rings.alive_count > 1 && !peer_is_self(e, peer)) {
             GB_ASSERT(peer->is_wanted == (is_other_live(e, peer) && is_next_to_us(e, peer)));
         }
     }
-    GB_ASSERT(e->alive_count == alive && e->blind_count == blind);
+    GB_ASSERT(e->rings.alive_count == alive && e->rings.blind_count == blind);
 }

@@ -33,13 +33,13 @@ static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 
 void join_deinit(gb_engine *e)
 {
-    seeds_free(e, e->seeds, e->seed_count);
+    seeds_free(e, e->join.seeds, e->join.seed_count);
 }
 
 static const gb_seed *seed_find(const gb_engine *e, gb_slice host, uint16_t port)
 {
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        const gb_seed *seed = &e->seeds[i];
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
         if (seed->port == port && gb_slice_equal(gb_slice_from_str(seed->host), host)) {
             return seed;
         }
@@ -74,41 +74,41 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
         copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
         copy[i].is_self = former != NULL && former->is_self;
         copy[i].self_answers = former != NULL ? former->self_answers : 0;
-        copy[i].is_new = former != NULL ? former->is_new : e->is_joined;
+        copy[i].is_new = former != NULL ? former->is_new : e->join.is_joined;
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link->purpose == PURPOSE_SEED) {
             link->purpose = PURPOSE_RING; /* its index means another seed now, or none */
         }
     }
-    seeds_free(e, e->seeds, e->seed_count);
-    e->seeds = copy;
-    e->seed_count = count;
-    e->has_new_seeds = true;
+    seeds_free(e, e->join.seeds, e->join.seed_count);
+    e->join.seeds = copy;
+    e->join.seed_count = count;
+    e->join.has_new_seeds = true;
     return GB_OK;
 }
 
 bool join_is_refused_everywhere(const gb_engine *e)
 {
     bool is_any = false;
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        if (e->seeds[i].is_hint) {
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        if (e->join.seeds[i].is_hint) {
             continue;
         }
-        if (!e->seeds[i].is_self && !e->seeds[i].is_refused) {
+        if (!e->join.seeds[i].is_self && !e->join.seeds[i].is_refused) {
             return false;
         }
-        is_any = is_any || e->seeds[i].is_refused;
+        is_any = is_any || e->join.seeds[i].is_refused;
     }
     return is_any;
 }
 
 static bool is_any_untried(const gb_engine *e)
 {
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        if (!e->seeds[i].is_self && !e->seeds[i].has_failed) {
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        if (!e->join.seeds[i].is_self && !e->join.seeds[i].has_failed) {
             return true;
         }
     }
@@ -117,10 +117,11 @@ static bool is_any_untried(const gb_engine *e)
 
 void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
 {
-    if (link->seed_index >= e->seed_count || e->seeds[link->seed_index].link != link->id) {
+    if (link->dial.seed_index >= e->join.seed_count ||
+        e->join.seeds[link->dial.seed_index].link != link->id) {
         return;
     }
-    gb_seed *seed = &e->seeds[link->seed_index];
+    gb_seed *seed = &e->join.seeds[link->dial.seed_index];
     seed->link = 0;
     uint32_t shift = seed->failures < 6 ? seed->failures : 6;
     gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
@@ -140,7 +141,7 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
         seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
     }
     /* Nobody named an address that is only remembered: to a member its silence is no news. */
-    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->is_joined)) {
+    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->join.is_joined)) {
         return;
     }
     gb_event event = event_make(e, GB_EVENT_SEED_FAILED);
@@ -155,13 +156,13 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
 
 static void dial_seed(gb_engine *e, uint32_t index)
 {
-    gb_seed *seed = &e->seeds[index];
+    gb_seed *seed = &e->join.seeds[index];
     gb_link *link = link_dial(e, PURPOSE_SEED, gb_slice_from_str(seed->host), seed->port);
     if (link == NULL) {
         seed->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return;
     }
-    link->seed_index = index;
+    link->dial.seed_index = index;
     seed->link = link->id;
 }
 
@@ -171,8 +172,8 @@ static void dial_seed(gb_engine *e, uint32_t index)
 /* Is there news of who is a member that was asked for, of anybody? */
 static bool is_pulling_membership(const gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0) {
             return true;
         }
@@ -182,40 +183,40 @@ static bool is_pulling_membership(const gb_engine *e)
 
 static void joined(gb_engine *e)
 {
-    e->is_joined = true;
-    e->is_established = true;
+    e->join.is_joined = true;
+    e->join.is_established = true;
     gb_event event = event_make(e, GB_EVENT_JOINED);
-    event.flags = e->has_met_cluster ? 0 : GB_JOINED_IS_NEW;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    event.flags = e->join.has_met_cluster ? 0 : GB_JOINED_IS_NEW;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         event.count += peer != NULL && peer->is_announced && peer_is_live(peer) ? 1 : 0;
     }
     effect_notify(e, &event);
     bool is_founding = event.flags != 0 && event.count > 1;
-    e->founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
-    e->dial_check_at = e->now;
+    e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
+    e->rings.dial_check_at = e->now;
 }
 
 void join_check(gb_engine *e)
 {
-    if (!e->is_joining || e->is_joined) {
+    if (!e->join.is_joining || e->join.is_joined) {
         return;
     }
     uint32_t others = 0;
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        const gb_seed *seed = &e->seeds[i];
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
         others += seed->is_self || (seed->is_hint && seed->has_failed) ? 0 : 1;
     }
     if (others == 0) {
         joined(e);
         return;
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         /* An exchange with one seed names nobody that another one is being asked for: whom we
          * joined through must be known by its record. */
-        if (link_is_member(link) && link->was_exchanged && link->peer->is_announced &&
+        if (link_is_member(link) && link->exchange.was_exchanged && link->peer->is_announced &&
             !is_pulling_membership(e)) {
             joined(e);
             return;
@@ -249,8 +250,8 @@ static bool is_known_address(const gb_engine *e, gb_seed *seed)
     if (lives_at(e, peer_at(e, seed->slot), seed)) {
         return true;
     }
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        if (lives_at(e, e->peers[slot], seed)) {
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (lives_at(e, e->members.peers[slot], seed)) {
             seed->slot = slot;
             return true;
         }
@@ -272,12 +273,12 @@ static bool is_met(const gb_engine *e, const gb_seed *seed)
  * so that the one that leads to the others is not left to luck. */
 static void revive_seed(gb_engine *e)
 {
-    uint32_t next = e->seed_count;
-    uint32_t at = e->seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->seed_count);
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        uint32_t index = (at + i) % e->seed_count;
-        gb_seed *seed = &e->seeds[index];
-        bool is_earlier = next == e->seed_count || seed->dial_at < e->seeds[next].dial_at;
+    uint32_t next = e->join.seed_count;
+    uint32_t at = e->join.seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->join.seed_count);
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        uint32_t index = (at + i) % e->join.seed_count;
+        gb_seed *seed = &e->join.seeds[index];
+        bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
         if (seed->link != 0 || !is_earlier) {
             continue; /* before all members are looked through for its address */
         }
@@ -286,7 +287,7 @@ static void revive_seed(gb_engine *e)
             next = index;
         }
     }
-    if (next < e->seed_count) {
+    if (next < e->join.seed_count) {
         dial_seed(e, next);
     }
 }
@@ -296,14 +297,14 @@ static void revive_seed(gb_engine *e)
 static uint64_t revive_interval(const gb_engine *e)
 {
     uint64_t interval = e->settings.reconnect_interval_us;
-    uint64_t often = interval / 10 * (1 + e->alive_count / 10);
-    return e->now < e->revive_often_until && often < interval ? often : interval;
+    uint64_t often = interval / 10 * (1 + e->rings.alive_count / 10);
+    return e->now < e->join.revive_often_until && often < interval ? often : interval;
 }
 
 void join_somebody_departed(gb_engine *e)
 {
-    e->revive_often_until = e->now + ENGINE_FRESH_DEATH;
-    e->revive_at = earlier(e->revive_at, e->now + revive_interval(e));
+    e->join.revive_often_until = e->now + ENGINE_FRESH_DEATH;
+    e->join.revive_at = earlier(e->join.revive_at, e->now + revive_interval(e));
 }
 
 /* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
@@ -312,8 +313,8 @@ static void revive(gb_engine *e)
 {
     gb_peer *found[2] = {NULL, NULL}; /* dead, left */
     uint32_t seen[2] = {0, 0};
-    for (uint32_t slot = 0; e->departed_count > 0 && slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; e->members.departed_count > 0 && slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
             peer->address_count == 0) {
             continue;
@@ -337,13 +338,13 @@ static void revive(gb_engine *e)
  * once, and from then on with the others. */
 static gb_time_us dial_new_seeds(gb_engine *e)
 {
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        gb_seed *seed = &e->seeds[i];
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
         if (!seed->is_new) {
             continue;
         }
         bool is_needless = seed->is_self || seed->link != 0 || is_known_address(e, seed);
-        if (!is_needless && e->dial_count >= GB_SEED_DIALS_MAX) {
+        if (!is_needless && e->table.dial_count >= GB_SEED_DIALS_MAX) {
             return e->now + ENGINE_DIAL_BACKOFF_MIN; /* neighbours and probes are dialled too */
         }
         seed->is_new = false;
@@ -351,26 +352,27 @@ static gb_time_us dial_new_seeds(gb_engine *e)
             dial_seed(e, i);
         }
     }
-    e->has_new_seeds = false;
+    e->join.has_new_seeds = false;
     return GB_NO_TIME;
 }
 
 gb_time_us join_due(gb_engine *e)
 {
-    if (!e->is_joining || e->is_leaving) {
+    if (!e->join.is_joining || e->is_leaving) {
         return GB_NO_TIME;
     }
-    if (e->is_joined) {
-        if (e->now >= e->revive_at) {
+    if (e->join.is_joined) {
+        if (e->now >= e->join.revive_at) {
             uint64_t interval = revive_interval(e);
-            e->revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
+            e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
             revive(e);
         }
-        return e->has_new_seeds ? earlier(e->revive_at, dial_new_seeds(e)) : e->revive_at;
+        return e->join.has_new_seeds ? earlier(e->join.revive_at, dial_new_seeds(e))
+                                     : e->join.revive_at;
     }
     gb_time_us next = GB_NO_TIME;
-    for (uint32_t i = 0; i < e->seed_count; i++) {
-        gb_seed *seed = &e->seeds[i];
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
         if (seed->is_self || seed->link != 0) {
             continue;
         }

@@ -180,7 +180,7 @@ gb_time_us admit_due(gb_engine *e)
 {
     flow_switch(e);
     while (gb_map_waiting_count(e->map) > 0) {
-        if (e->kept_count > 0) {
+        if (e->own.kept_count > 0) {
             return e->now + ENGINE_RETRY; /* what was said in the former life comes first */
         }
         if (!tokens_take(e)) {
@@ -196,6 +196,6 @@ gb_time_us admit_due(gb_engine *e)
 
 void admit_all(gb_engine *e)
 {
-    while (gb_map_waiting_count(e->map) > 0 && e->kept_count == 0 && admit_one(e) == GB_OK) {
+    while (gb_map_waiting_count(e->map) > 0 && e->own.kept_count == 0 && admit_one(e) == GB_OK) {
     }
 }

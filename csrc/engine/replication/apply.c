@@ -79,8 +79,8 @@ static bool takes_reset(gb_engine *e, gb_link *link, gb_peer *peer, const gb_del
     }
     pull->link = link->id;
     pull->is_unasked = true;
-    link->pull_count++;
-    link->pull_at = e->now;
+    link->pull.pull_count++;
+    link->pull.pull_at = e->now;
     e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
     return true;
 }
@@ -160,7 +160,7 @@ void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
     switch (err) {
     case GB_OK:
         if (pull_state(peer, lane)->link == link->id) {
-            link->pull_at = e->now; /* by nothing less is the next source put off */
+            link->pull.pull_at = e->now; /* by nothing less is the next source put off */
         }
         after_apply(e, link, peer, p, &deltas, &result);
         break;

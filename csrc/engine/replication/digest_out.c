@@ -54,16 +54,16 @@ static uint8_t bucket_bits(const gb_engine *e)
 bool list_recent(gb_engine *e, const gb_link *link, uint32_t *count)
 {
     for (gb_participant *p = gb_map_changed_last(e->map); p != NULL; p = p->changed_older) {
-        if (link->is_agreed && p->changed_no <= link->agreed_no) {
+        if (link->versions.is_agreed && p->changed_no <= link->versions.agreed_no) {
             return true;
         }
-        if (e->stamps[p->slot] == e->stamp) {
+        if (e->digest.stamps[p->slot] == e->digest.stamp) {
             continue; /* listed already */
         }
         if (*count >= GB_DIGEST_ENTRIES_MAX) {
             return false;
         }
-        e->stamps[p->slot] = e->stamp;
+        e->digest.stamps[p->slot] = e->digest.stamp;
         e->scratch[*count] = p->slot;
         (*count)++;
     }
@@ -87,10 +87,10 @@ void list_bucket(gb_engine *e, uint8_t bits, const uint8_t *is_wanted, uint32_t 
 
 void next_stamp(gb_engine *e)
 {
-    e->stamp++;
-    if (e->stamp == 0) {
-        memset(e->stamps, 0, e->stamp_count * sizeof *e->stamps);
-        e->stamp = 1;
+    e->digest.stamp++;
+    if (e->digest.stamp == 0) {
+        memset(e->digest.stamps, 0, e->digest.stamp_count * sizeof *e->digest.stamps);
+        e->digest.stamp = 1;
     }
 }
 
@@ -107,7 +107,7 @@ uint32_t gossip_list_all(gb_engine *e)
  */
 static bool are_names_due(const gb_link *link)
 {
-    return link->comparison_count % 4 == 2;
+    return link->exchange.comparison_count % 4 == 2;
 }
 
 bool gossip_send(gb_engine *e, gb_link *link, const gb_digest_plan *plan, uint32_t count)
@@ -146,18 +146,18 @@ bool gossip_send(gb_engine *e, gb_link *link, const gb_digest_plan *plan, uint32
 
 void gossip_begun(gb_engine *e, gb_link *link, uint32_t request_id)
 {
-    link->exchange_no = request_id;
-    link->exchange_at = e->now;
+    link->exchange.exchange_no = request_id;
+    link->exchange.exchange_at = e->now;
     gossip_look_at(link, e->now + ENGINE_EXCHANGE_BOUND);
-    link->exchange_change_no = gb_map_change_no(e->map);
-    link->exchange_pulls = 0;
-    link->wants_exchange = false;
+    link->exchange.exchange_change_no = gb_map_change_no(e->map);
+    link->exchange.exchange_pulls = 0;
+    link->exchange.wants_exchange = false;
     e->stats.exchanges_begun++;
 }
 
 void gossip_begin(gb_engine *e, gb_link *link)
 {
-    if (link->exchange_no != 0) {
+    if (link->exchange.exchange_no != 0) {
         return;
     }
     static const uint32_t whole[1] = {0};
@@ -165,10 +165,10 @@ void gossip_begin(gb_engine *e, gb_link *link)
     uint32_t count = 0;
     uint64_t *fingerprints = NULL;
     next_stamp(e);
-    bool is_recent_enough =
-        link->is_agreed && !link->needs_fingerprints && list_recent(e, link, &count);
+    bool is_recent_enough = link->versions.is_agreed && !link->exchange.needs_fingerprints &&
+                            list_recent(e, link, &count);
     if (!is_recent_enough) {
-        link->comparison_count++;
+        link->exchange.comparison_count++;
         plan.bits = bucket_bits(e);
         count = 0;
         if (plan.bits == 0) {
@@ -186,7 +186,7 @@ void gossip_begin(gb_engine *e, gb_link *link)
         }
     }
     /* If this one does not make the hashes agree, the next compares everything. */
-    link->needs_fingerprints = is_recent_enough;
+    link->exchange.needs_fingerprints = is_recent_enough;
     if (gossip_send(e, link, &plan, count)) {
         gossip_begun(e, link, plan.request_id);
     }
@@ -197,18 +197,18 @@ void gossip_ended(gb_engine *e, gb_link *link)
 {
     gb_event event = event_make(e, GB_EVENT_EXCHANGE);
     event.name = peer_name(e, link->peer);
-    event.duration_us = e->now - link->exchange_at;
-    event.count = link->exchange_pulls;
+    event.duration_us = e->now - link->exchange.exchange_at;
+    event.count = link->exchange.exchange_pulls;
     effect_notify(e, &event);
-    link->exchange_no = 0;
-    link->was_exchanged = true;
+    link->exchange.exchange_no = 0;
+    link->exchange.was_exchanged = true;
 }
 
 void gossip_want_elsewhere(gb_engine *e, uint64_t except)
 {
     gb_link *picked = NULL;
     uint32_t seen = 0;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link->id != except && link_is_member(link)) {
@@ -219,7 +219,7 @@ void gossip_want_elsewhere(gb_engine *e, uint64_t except)
         }
     }
     if (picked != NULL) {
-        picked->exchange_no = 0;
+        picked->exchange.exchange_no = 0;
         gossip_begin(e, picked);
     }
 }

@@ -116,7 +116,7 @@ static uint32_t learn_digest(gb_engine *e, gb_link *link, const gb_digest *diges
             know_note_outdated(e, link, entry.index);
             continue;
         }
-        e->stamps[p->slot] = e->stamp;
+        e->digest.stamps[p->slot] = e->digest.stamp;
         bool is_complete = buckets->is_any && set_has(buckets, p, digest->bucket_bits);
         uint8_t lanes = is_complete ? GB_LANES_ALL : entry.lane_mask;
         learn_entry(e, link, p, &entry, lanes);
@@ -142,7 +142,8 @@ static uint32_t learn_digest(gb_engine *e, gb_link *link, const gb_digest *diges
     gb_digest_entry nothing = {0};
     for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
         gb_participant *p = gb_map_at(e->map, slot);
-        if (p != NULL && e->stamps[slot] != e->stamp && set_has(buckets, p, digest->bucket_bits)) {
+        if (p != NULL && e->digest.stamps[slot] != e->digest.stamp &&
+            set_has(buckets, p, digest->bucket_bits)) {
             learn_entry(e, link, p, &nothing, GB_LANES_ALL);
         }
     }
@@ -172,7 +173,7 @@ static uint32_t list_answer(gb_engine *e, gb_link *link, const gb_digest *digest
                             const bucket_set *buckets, bool with_recent)
 {
     uint32_t count = 0;
-    uint32_t named = e->stamp;
+    uint32_t named = e->digest.stamp;
     next_stamp(e);
     for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
         const gb_participant *p = gb_map_at(e->map, slot);
@@ -181,18 +182,19 @@ static uint32_t list_answer(gb_engine *e, gb_link *link, const gb_digest *digest
         }
         const gb_know *know = know_find(link, slot);
         bool is_outdated = know != NULL && know->is_outdated;
-        bool is_named = e->stamps[slot] == named || is_outdated ||
+        bool is_named = e->digest.stamps[slot] == named || is_outdated ||
                         (buckets->is_any && set_has(buckets, p, digest->bucket_bits));
         if (!is_named) {
             continue;
         }
-        e->stamps[slot] = e->stamp; /* dealt with, also where there is nothing to say */
+        e->digest.stamps[slot] =
+            e->digest.stamp; /* dealt with, also where there is nothing to say */
         if (differs(link, p)) {
             e->scratch[count] = slot;
             count++;
         }
     }
-    if (with_recent && count < GB_DIGEST_ENTRIES_MAX && link->is_agreed) {
+    if (with_recent && count < GB_DIGEST_ENTRIES_MAX && link->versions.is_agreed) {
         (void)list_recent(e, link, &count);
     }
     return count;
@@ -255,7 +257,7 @@ typedef struct digest_names {
 static bool is_named(const gb_engine *e, const gb_participant *p, const void *user)
 {
     const digest_names *names = user;
-    return e->stamps[p->slot] == e->stamp ||
+    return e->digest.stamps[p->slot] == e->digest.stamp ||
            (names->buckets->is_any && set_has(names->buckets, p, names->bits));
 }
 
@@ -265,7 +267,7 @@ static void learn_silence(gb_engine *e, gb_link *link, const gb_digest *digest,
                           const bucket_set *theirs)
 {
     const digest_names names = {.buckets = theirs, .bits = digest->bucket_bits};
-    know_raise(e, link, link->exchange_change_no, is_named, &names);
+    know_raise(e, link, link->exchange.exchange_change_no, is_named, &names);
 }
 
 static void answer_syn_ack(gb_engine *e, gb_link *link, const gb_digest *digest,
@@ -287,11 +289,11 @@ void gossip_digest(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (frame->type == GB_FRAME_SYN_ACK &&
-        (link->exchange_no == 0 || frame->request_id != link->exchange_no)) {
+        (link->exchange.exchange_no == 0 || frame->request_id != link->exchange.exchange_no)) {
         e->stats.frames_ignored++; /* the answer to an exchange that was given up */
         return;
     }
-    link->peer_hash = digest.map_hash;
+    link->heartbeat.peer_hash = digest.map_hash;
     bucket_set theirs;
     read_buckets(&digest, &theirs);
     /* Deltas of a direct exchange come by themselves. */
@@ -303,10 +305,10 @@ void gossip_digest(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
     next_stamp(e);
     if (frame->type == GB_FRAME_SYN && (digest.has_fingerprints || digest.has_buckets)) {
-        link->comparison_count++;
+        link->exchange.comparison_count++;
     }
     uint32_t pull_count = learn_digest(e, link, &digest, &theirs, pulls, pull_max);
-    link->exchange_pulls += pull_count;
+    link->exchange.exchange_pulls += pull_count;
     if (digest.is_direct) {
         paper_digest(e, link, frame, &digest);
     } else if (frame->type == GB_FRAME_SYN) {
@@ -314,13 +316,13 @@ void gossip_digest(gb_engine *e, gb_link *link, const gb_frame *frame)
     } else if (frame->type == GB_FRAME_SYN_ACK) {
         answer_syn_ack(e, link, &digest, &theirs, frame->request_id);
     } else {
-        link->was_exchanged = true;
+        link->exchange.was_exchanged = true;
     }
     if (pull_count > 0 && !link->is_doomed) {
         pull_send(e, link, pulls, pull_count);
     }
     gb_free(e->allocator, pulls);
-    if (link->peer_hash == gb_map_hash(e->map)) {
+    if (link->heartbeat.peer_hash == gb_map_hash(e->map)) {
         know_agreed(e, link);
     }
 }

@@ -85,7 +85,7 @@ void flow_configure(gb_engine *e, const gb_engine_settings *before)
 /* With nobody else there, nobody can be overloaded. */
 static bool is_active(const gb_engine *e)
 {
-    return !e->settings.is_flow_disabled && e->alive_count > 0 && !e->is_leaving;
+    return !e->settings.is_flow_disabled && e->rings.alive_count > 0 && !e->is_leaving;
 }
 
 void flow_switch(gb_engine *e)
@@ -159,18 +159,18 @@ static link_verdict judge_link(const gb_engine *e, gb_link *link, uint64_t admit
     if (!link_is_member(link) || !measure_link(e, link, &known, &lag)) {
         return LINK_IS_CALM;
     }
-    uint64_t lag_before = link->flow_lag;
-    bool has_learned = known != link->flow_known;
-    bool is_full =
-        link->backed_up_since != GB_NO_TIME && e->now - link->backed_up_since >= FLOW_JUDGE_PAUSE;
+    uint64_t lag_before = link->flow.flow_lag;
+    bool has_learned = known != link->flow.flow_known;
+    bool is_full = link->sending.backed_up_since != GB_NO_TIME &&
+                   e->now - link->sending.backed_up_since >= FLOW_JUDGE_PAUSE;
     if (is_full && lag > 0 && !has_learned) {
         return LINK_CATCHES_UP;
     }
-    if (known < link->flow_known) {
+    if (known < link->flow.flow_known) {
         lag_before = UINT64_MAX; /* it has begun anew, and lacks more for that alone */
     }
-    link->flow_known = known;
-    link->flow_lag = lag;
+    link->flow.flow_known = known;
+    link->flow.flow_lag = lag;
     if (!is_full || lag == 0) {
         return LINK_IS_CALM;
     }
@@ -182,10 +182,10 @@ static link_verdict judge_links(gb_engine *e, uint64_t admitted)
 {
     link_verdict worst = LINK_IS_CALM;
     e->flow.has_backlog = false;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         link_verdict verdict = judge_link(e, link_of(node), admitted);
-        e->flow.has_backlog |= link_of(node)->backed_up_since != GB_NO_TIME;
+        e->flow.has_backlog |= link_of(node)->sending.backed_up_since != GB_NO_TIME;
         worst = verdict < worst ? verdict : worst;
     }
     return worst;

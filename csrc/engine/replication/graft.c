@@ -25,23 +25,23 @@ void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
     if (peer->is_graft_pending) {
         return;
     }
-    if (e->graft_count == e->graft_capacity) {
-        uint32_t capacity = e->graft_capacity == 0 ? 16 : e->graft_capacity * 2;
+    if (e->tree.graft_count == e->tree.graft_capacity) {
+        uint32_t capacity = e->tree.graft_capacity == 0 ? 16 : e->tree.graft_capacity * 2;
         gb_pending_graft *grafts =
             capacity > GB_PARTICIPANTS_MAX
                 ? NULL
-                : gb_realloc_array(e->allocator, e->grafts, capacity, sizeof *grafts);
+                : gb_realloc_array(e->allocator, e->tree.grafts, capacity, sizeof *grafts);
         if (grafts == NULL) {
             return; /* the next heartbeat finds the difference */
         }
-        e->grafts = grafts;
-        e->graft_capacity = capacity;
+        e->tree.grafts = grafts;
+        e->tree.graft_capacity = capacity;
     }
-    e->grafts[e->graft_count] = (gb_pending_graft){.slot = peer->slot,
-                                                   .generation = peer->generation,
-                                                   .link = link->id,
-                                                   .at = e->now + ENGINE_GRAFT_DELAY};
-    e->graft_count++;
+    e->tree.grafts[e->tree.graft_count] = (gb_pending_graft){.slot = peer->slot,
+                                                             .generation = peer->generation,
+                                                             .link = link->id,
+                                                             .at = e->now + ENGINE_GRAFT_DELAY};
+    e->tree.graft_count++;
     peer->is_graft_pending = true;
 }
 

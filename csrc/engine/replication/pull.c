@@ -83,8 +83,8 @@ void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t coun
             pull->link = link->id;
             pull->gap_link = 0;
             pull->is_unasked = false;
-            link->pull_count++;
-            link->pull_at = e->now;
+            link->pull.pull_count++;
+            link->pull.pull_at = e->now;
             e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
             entries[part] = make_pull(p, lane);
             part++;
@@ -139,8 +139,8 @@ void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane)
     }
     gb_pull_state *pull = &peer->pulls[lane];
     gb_link *source = link_find(e, pull->link);
-    if (source != NULL && source->pull_count > 0) {
-        source->pull_count--;
+    if (source != NULL && source->pull.pull_count > 0) {
+        source->pull.pull_count--;
     }
     uint64_t gap_link = pull->gap_link;
     pull->link = 0;
@@ -158,8 +158,8 @@ void pull_forget(gb_engine *e, gb_peer *peer)
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         uint64_t asked = pull_state(peer, (gb_lane)lane)->link;
         gb_link *source = asked == 0 ? NULL : link_find(e, asked);
-        if (source != NULL && source->pull_count > 0) {
-            source->pull_count--;
+        if (source != NULL && source->pull.pull_count > 0) {
+            source->pull.pull_count--;
         }
     }
     gb_free(e->allocator, peer->pulls);
@@ -177,8 +177,8 @@ static bool is_asked_for_news(const gb_participant *p, gb_lane lane)
 static bool release_pulls(gb_engine *e, const gb_link *link)
 {
     bool had_any = false;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer->pulls == NULL) {
             continue;
         }
@@ -200,8 +200,8 @@ static bool release_pulls(gb_engine *e, const gb_link *link)
 
 void pull_link_lost(gb_engine *e, gb_link *link)
 {
-    bool had_any = link->pull_count > 0 && release_pulls(e, link);
-    link->pull_count = 0;
+    bool had_any = link->pull.pull_count > 0 && release_pulls(e, link);
+    link->pull.pull_count = 0;
     if (had_any && !e->is_stopped) {
         gossip_want_elsewhere(e, link->id);
     }
@@ -211,8 +211,8 @@ static void cancel_pulls(gb_engine *e, gb_link *link)
 {
     gb_lane_entry entries[ENGINE_LIST_ENTRIES];
     uint32_t count = 0;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         if (count > 64 - GB_LANE_COUNT) {
             if (!link_encoded(
                     e, link,
@@ -242,9 +242,9 @@ static void cancel_pulls(gb_engine *e, gb_link *link)
 static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
 {
     uint64_t stall = e->settings.pull_stall_us;
-    gb_time_us patience = link->pull_at + ENGINE_STALL_PATIENCE * stall;
+    gb_time_us patience = link->pull.pull_at + ENGINE_STALL_PATIENCE * stall;
     gb_time_us heard = link->heard_at < patience ? link->heard_at : patience;
-    return (heard > link->pull_at ? heard : link->pull_at) + stall;
+    return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
 gb_time_us pull_due(gb_engine *e)
@@ -255,7 +255,7 @@ gb_time_us pull_due(gb_engine *e)
     e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
-        if (!link_is_member(link) || link->pull_count == 0) {
+        if (!link_is_member(link) || link->pull.pull_count == 0) {
             continue;
         }
         gb_time_us until = stalled_at(e, link);
@@ -266,7 +266,7 @@ gb_time_us pull_due(gb_engine *e)
         /* Nothing came for too long: somebody else is asked, if there is somebody. */
         cancel_pulls(e, link);
         (void)release_pulls(e, link);
-        link->pull_count = 0;
+        link->pull.pull_count = 0;
         gossip_want(e, link);
         gossip_want_elsewhere(e, link->id);
     }

@@ -56,7 +56,7 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
     if (!lane_is_pushed(e, lane)) {
         return;
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link != source && link_is_member(link)) {

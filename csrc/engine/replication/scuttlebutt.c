@@ -206,7 +206,7 @@ static gb_digest_plan make_plan(uint8_t frame_type, uint32_t request_id)
 
 void paper_begin(gb_engine *e, gb_link *link)
 {
-    if (link->exchange_no != 0) {
+    if (link->exchange.exchange_no != 0) {
         return;
     }
     gb_load load;
@@ -246,7 +246,7 @@ void paper_digest(gb_engine *e, gb_link *link, const gb_frame *frame, const gb_d
         gossip_ended(e, link);
         return;
     default:
-        link->was_exchanged = true;
+        link->exchange.was_exchanged = true;
         return;
     }
 }
@@ -258,8 +258,8 @@ static gb_peer *pick_live(gb_engine *e)
 {
     gb_peer *picked = NULL;
     uint32_t seen = 0;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer_is_self(e, peer) || !peer->is_announced || !peer_is_live(peer) ||
             (peer->link == NULL && peer->address_count == 0)) {
             continue;
@@ -274,11 +274,11 @@ static gb_peer *pick_live(gb_engine *e)
 
 void paper_round(gb_engine *e)
 {
-    if (!e->is_joined || e->is_leaving) {
+    if (!e->join.is_joined || e->is_leaving) {
         return;
     }
     uint32_t count = e->settings.exchanges_per_round;
-    count = count < e->alive_count ? count : e->alive_count;
+    count = count < e->rings.alive_count ? count : e->rings.alive_count;
     for (uint32_t i = 0; i < count; i++) {
         gb_peer *peer = pick_live(e);
         if (peer == NULL) {
@@ -288,7 +288,8 @@ void paper_round(gb_engine *e)
         if (link == NULL || !link_is_member(link)) {
             /* Whom others have declared dead is dialled for that, and believed so when none of our
              * dials is left. */
-            bool is_condemned = !e->has_detector && e->verdicts[peer->slot].since != GB_NO_TIME;
+            bool is_condemned =
+                !e->has_detector && e->adoption.verdicts[peer->slot].since != GB_NO_TIME;
             bool is_on_its_way =
                 peer->dialling != NULL || (!is_condemned && ring_dial(e, peer, PURPOSE_VISIT));
             peer->is_visit_due = is_on_its_way;

@@ -56,7 +56,7 @@ static void queue_pop(gb_engine *e, gb_feed_queue *queue)
 bool feed_is_empty(const gb_link *link)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        if (link->feed[lane].count > 0 || link->feed_bulk[lane].count > 0) {
+        if (link->sending.feed[lane].count > 0 || link->sending.feed_bulk[lane].count > 0) {
             return false;
         }
     }
@@ -77,8 +77,8 @@ static bool queue_is_resetting(const gb_link *link, const gb_feed_queue *queue, 
 bool feed_is_resetting(const gb_link *link)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        if (queue_is_resetting(link, &link->feed[lane], (gb_lane)lane) ||
-            queue_is_resetting(link, &link->feed_bulk[lane], (gb_lane)lane)) {
+        if (queue_is_resetting(link, &link->sending.feed[lane], (gb_lane)lane) ||
+            queue_is_resetting(link, &link->sending.feed_bulk[lane], (gb_lane)lane)) {
             return true;
         }
     }
@@ -105,13 +105,13 @@ bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane 
     }
     bool is_bulk =
         is_pulled && gb_map_bytes_after(p, lane, know_stated(know, lane)) > GB_CHUNK_SIZE / 2;
-    gb_feed_queue *queue = is_bulk ? &link->feed_bulk[lane] : &link->feed[lane];
+    gb_feed_queue *queue = is_bulk ? &link->sending.feed_bulk[lane] : &link->sending.feed[lane];
     if (!queue_push(e, queue, p->slot)) {
         link_doom(link, GB_CLOSE_BY_US);
         return false;
     }
     link_touch(link);
-    e->busy_at = e->now;
+    e->rounds.busy_at = e->now;
     know->queued |= GB_LANE_BIT(lane);
     know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
     return true;
@@ -125,12 +125,13 @@ static gb_feed_queue *next_queue(gb_link *link, gb_lane *lane)
 {
     for (uint8_t i = 0; i < GB_LANE_COUNT; i++) {
         *lane = (gb_lane)i;
-        bool is_bulk_turn = (link->bulk_turn & GB_LANE_BIT(i)) != 0;
-        if (link->feed[i].count > 0 && (!is_bulk_turn || link->feed_bulk[i].count == 0)) {
-            return &link->feed[i];
+        bool is_bulk_turn = (link->sending.bulk_turn & GB_LANE_BIT(i)) != 0;
+        if (link->sending.feed[i].count > 0 &&
+            (!is_bulk_turn || link->sending.feed_bulk[i].count == 0)) {
+            return &link->sending.feed[i];
         }
-        if (link->feed_bulk[i].count > 0) {
-            return &link->feed_bulk[i];
+        if (link->sending.feed_bulk[i].count > 0) {
+            return &link->sending.feed_bulk[i];
         }
     }
     return NULL;
@@ -140,7 +141,7 @@ static gb_feed_queue *next_queue(gb_link *link, gb_lane *lane)
 bool feed_has_room(const gb_engine *e, const gb_link *link, gb_lane lane)
 {
     size_t most = e->settings.link_queue_max;
-    size_t window = link->window < most ? link->window : most;
+    size_t window = link->sending.window < most ? link->sending.window : most;
     if (lane == GB_LANE_MEMBERSHIP) {
         window += GB_LINK_RESERVE;
     }
@@ -149,16 +150,19 @@ bool feed_has_room(const gb_engine *e, const gb_link *link, gb_lane lane)
 
 void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count)
 {
-    link->drained += byte_count;
-    uint64_t taken = e->now - link->drained_since;
-    if (link->drained < link->window && taken < 2 * ENGINE_WINDOW_TIME) {
+    link->sending.drained += byte_count;
+    uint64_t taken = e->now - link->sending.drained_since;
+    if (link->sending.drained < link->sending.window && taken < 2 * ENGINE_WINDOW_TIME) {
         return;
     }
-    uint64_t fits = (uint64_t)link->drained * ENGINE_WINDOW_TIME / (taken + 1);
-    size_t most = 2 * link->window < ENGINE_WINDOW_MAX ? 2 * link->window : ENGINE_WINDOW_MAX;
-    link->window = fits < ENGINE_WINDOW_MIN ? ENGINE_WINDOW_MIN : fits < most ? (size_t)fits : most;
-    link->drained = 0;
-    link->drained_since = e->now;
+    uint64_t fits = (uint64_t)link->sending.drained * ENGINE_WINDOW_TIME / (taken + 1);
+    size_t most =
+        2 * link->sending.window < ENGINE_WINDOW_MAX ? 2 * link->sending.window : ENGINE_WINDOW_MAX;
+    link->sending.window = fits < ENGINE_WINDOW_MIN ? ENGINE_WINDOW_MIN
+                           : fits < most            ? (size_t)fits
+                                                    : most;
+    link->sending.drained = 0;
+    link->sending.drained_since = e->now;
 }
 
 /* Write one chunk. Returns true if the item is done with. */
@@ -220,12 +224,12 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
 static void note_backlog(gb_engine *e, gb_link *link)
 {
     if (feed_is_empty(link)) {
-        link->backed_up_since = GB_NO_TIME;
+        link->sending.backed_up_since = GB_NO_TIME;
         return;
     }
     e->flow.has_backlog = true;
-    if (link->backed_up_since == GB_NO_TIME) {
-        link->backed_up_since = e->now;
+    if (link->sending.backed_up_since == GB_NO_TIME) {
+        link->sending.backed_up_since = e->now;
     }
 }
 
@@ -258,10 +262,10 @@ static bool bulk_turn_is_over(const gb_engine *e, gb_link *link, gb_lane lane, u
     if (p == NULL || !know_version(link, p, lane, &sent)) {
         return true;
     }
-    if (link->bulk_until[lane] == 0) {
-        link->bulk_until[lane] = gb_map_version(p, lane);
+    if (link->sending.bulk_until[lane] == 0) {
+        link->sending.bulk_until[lane] = gb_map_version(p, lane);
     }
-    return sent >= link->bulk_until[lane];
+    return sent >= link->sending.bulk_until[lane];
 }
 
 /* What fits no chunk makes way for others of its lane: one that grows faster than it is sent would
@@ -273,16 +277,16 @@ void feed_link(gb_engine *e, gb_link *link)
     while (!link->is_doomed && (queue = next_queue(link, &lane)) != NULL &&
            feed_has_room(e, link, lane)) {
         uint32_t slot = queue->items[queue->head];
-        bool is_bulk = queue == &link->feed_bulk[lane];
+        bool is_bulk = queue == &link->sending.feed_bulk[lane];
         bool is_done = feed_item(e, link, lane, slot);
         if (is_bulk || is_done) {
-            link->bulk_turn &= (uint8_t)~GB_LANE_BIT(lane);
+            link->sending.bulk_turn &= (uint8_t)~GB_LANE_BIT(lane);
         } else {
-            link->bulk_turn |= GB_LANE_BIT(lane);
+            link->sending.bulk_turn |= GB_LANE_BIT(lane);
         }
         bool is_turn_over = is_done || !is_bulk || bulk_turn_is_over(e, link, lane, slot);
         if (is_bulk && is_turn_over) {
-            link->bulk_until[lane] = 0;
+            link->sending.bulk_until[lane] = 0;
         }
         if (is_done) {
             queue_pop(e, queue);

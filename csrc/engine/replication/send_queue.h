@@ -23,7 +23,7 @@ void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count);
 /* How large a message may be, but for a single value. */
 static inline size_t feed_chunk_size(const gb_link *link)
 {
-    return link->window < GB_CHUNK_SIZE ? link->window : GB_CHUNK_SIZE;
+    return link->sending.window < GB_CHUNK_SIZE ? link->sending.window : GB_CHUNK_SIZE;
 }
 
 #endif

@@ -13,11 +13,11 @@
  * twice their time, and no longer. */
 static bool floors_are_held(const gb_engine *e)
 {
-    if (e->floors_held_since == GB_NO_TIME ||
-        e->now - e->floors_held_since >= e->settings.tombstone_grace_us) {
+    if (e->tombstones.floors_held_since == GB_NO_TIME ||
+        e->now - e->tombstones.floors_held_since >= e->settings.tombstone_grace_us) {
         return false;
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         if (feed_is_resetting(link_of(node))) {
             return true;
@@ -29,11 +29,12 @@ static bool floors_are_held(const gb_engine *e)
 void engine_purge(gb_engine *e)
 {
     if (floors_are_held(e)) {
-        e->purge_at = GB_NO_TIME; /* the next round looks again */
+        e->tombstones.purge_at = GB_NO_TIME; /* the next round looks again */
         return;
     }
-    e->floors_held_since = GB_NO_TIME;
+    e->tombstones.floors_held_since = GB_NO_TIME;
     gb_map_hold_floors(e->map, false);
     gb_time_us next = gb_map_purge(e->map, e->now, 10000);
-    e->purge_at = next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME; /* the next round looks again */
+    e->tombstones.purge_at =
+        next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME; /* the next round looks again */
 }

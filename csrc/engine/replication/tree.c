@@ -149,7 +149,7 @@ static gb_link *next_parent(gb_engine *e, const gb_link *lost, const gb_peer *pe
 {
     gb_link *found = NULL;
     uint32_t lazy_count = 0;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link == lost || link->id == peer->parent_link || !link_is_member(link)) {
@@ -173,7 +173,7 @@ static uint32_t find_parents(gb_engine *e, const gb_link *lost, uint32_t count)
 {
     uint32_t found = 0;
     for (uint32_t i = 0; i < count; i++) {
-        gb_peer *peer = e->peers[e->scratch[i]];
+        gb_peer *peer = e->members.peers[e->scratch[i]];
         gb_link *next = next_parent(e, lost, peer);
         if (next != NULL) {
             next->is_parent = true;
@@ -182,13 +182,13 @@ static uint32_t find_parents(gb_engine *e, const gb_link *lost, uint32_t count)
             found++;
         }
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         uint32_t slots[ENGINE_LIST_ENTRIES];
         uint32_t asked = 0;
         for (uint32_t i = 0; i < found && link != lost; i++) {
-            if (e->peers[e->scratch[i]]->parent_link == link->id) {
+            if (e->members.peers[e->scratch[i]]->parent_link == link->id) {
                 slots[asked] = e->scratch[i];
                 asked++;
             }
@@ -204,7 +204,7 @@ static uint32_t find_parents(gb_engine *e, const gb_link *lost, uint32_t count)
 /* The same of all others. */
 static void ask_all(gb_engine *e, const gb_link *lost, const uint32_t *slots, uint32_t count)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (count > 0 && link != lost && link_is_member(link)) {
@@ -218,8 +218,8 @@ void push_link_lost(gb_engine *e, const gb_link *lost)
     /* From the front of `scratch` on: whose news come often; from its end on: the others. */
     uint32_t flowing = 0;
     uint32_t quiet = 0;
-    for (uint32_t slot = 0; lost->is_parent && slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; lost->is_parent && slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer->parent_link != lost->id) {
             continue;
         }
@@ -286,10 +286,10 @@ static void send_told(gb_engine *e, gb_link *link)
     told all; /* clearing its lists would cost more than what is told, most of the time */
     all.count = 0;
     all.prune_count = 0;
-    uint32_t slot_count = link->i_have_count;
-    link->i_have_count = 0;
+    uint32_t slot_count = link->tree.i_have_count;
+    link->tree.i_have_count = 0;
     for (uint32_t i = 0; i < slot_count && !link->is_doomed; i++) {
-        uint32_t slot = link->i_have_slots[i];
+        uint32_t slot = link->tree.i_have_slots[i];
         gb_know *know = know_find(link, slot);
         uint8_t what = know == NULL ? 0 : know->told_soon;
         const gb_participant *p = gb_map_at(e->map, slot);
@@ -342,7 +342,7 @@ static gb_link *graft_source(const gb_engine *e, const gb_pending_graft *graft, 
     if (link != NULL && link_is_member(link)) {
         return is_behind(e, link, peer) ? link : NULL;
     }
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         link = link_of(node);
         if (link_is_member(link) && is_behind(e, link, peer)) {
@@ -373,11 +373,11 @@ static gb_time_us grafts_due(gb_engine *e)
     gb_link *asked = NULL; /* what one I-HAVE told of is asked for in one GRAFT */
     uint32_t slots[ENGINE_LIST_ENTRIES];
     uint32_t count = 0;
-    for (uint32_t i = 0; i < e->graft_count; i++) {
-        gb_pending_graft graft = e->grafts[i];
+    for (uint32_t i = 0; i < e->tree.graft_count; i++) {
+        gb_pending_graft graft = e->tree.grafts[i];
         if (graft.at > e->now || graft_is_too_soon(e, &graft)) {
             next = graft.at < next ? graft.at : next;
-            e->grafts[kept] = graft;
+            e->tree.grafts[kept] = graft;
             kept++;
             continue;
         }
@@ -401,27 +401,27 @@ static gb_time_us grafts_due(gb_engine *e)
     if (count > 0) {
         push_send_graft(e, asked, slots, count);
     }
-    e->graft_count = kept;
+    e->tree.graft_count = kept;
     return next;
 }
 
 gb_time_us push_due(gb_engine *e)
 {
-    gb_time_us next = e->graft_count == 0 ? GB_NO_TIME : grafts_due(e);
+    gb_time_us next = e->tree.graft_count == 0 ? GB_NO_TIME : grafts_due(e);
     if (e->now < e->i_have_at) {
         return earlier(next, e->i_have_at);
     }
     e->i_have_at = GB_NO_TIME;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (link->i_have_count == 0 || !link_is_member(link)) {
+        if (link->tree.i_have_count == 0 || !link_is_member(link)) {
             continue;
         }
-        if (link->i_have_at <= e->now) {
+        if (link->tree.i_have_at <= e->now) {
             send_told(e, link);
         } else {
-            e->i_have_at = earlier(e->i_have_at, link->i_have_at);
+            e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
         }
     }
     return earlier(next, e->i_have_at);

@@ -37,10 +37,10 @@ void engine_fill_hello(const gb_engine *e, gb_hello *hello)
     hello->features = GB_FEATURES_OURS;
     hello->role = GB_ROLE_MEMBER;
     hello->flags = e->has_detector ? GB_HELLO_HAS_DETECTOR : 0;
-    if (e->is_established) {
+    if (e->join.is_established) {
         hello->flags |= GB_HELLO_IS_ESTABLISHED;
     }
-    if (e->has_met_cluster || e->now >= e->founded_at) {
+    if (e->join.has_met_cluster || e->now >= e->join.founded_at) {
         hello->flags |= GB_HELLO_IS_IN_CLUSTER;
     }
     hello->cluster = gb_slice_make(e->cluster, e->cluster_size);
@@ -80,10 +80,11 @@ static bool send_welcome(gb_engine *e, gb_link *link, const gb_hello *theirs)
     hello.protocol_min =
         GB_PROTOCOL_MAX < theirs->protocol_max ? GB_PROTOCOL_MAX : theirs->protocol_max;
     hello.protocol_max = hello.protocol_min;
-    gb_slice seen = gb_slice_from_str(link->remote_host != NULL ? link->remote_host : "");
+    gb_slice seen =
+        gb_slice_from_str(link->handshake.remote_host != NULL ? link->handshake.remote_host : "");
     if (gb_name_validate(seen) == GB_OK) {
         hello.observed.host = seen;
-        hello.observed.port = link->remote_port;
+        hello.observed.port = link->handshake.remote_port;
     }
     return link_encoded(e, link, gb_hello_encode(&link->out, GB_FRAME_WELCOME, 0, &hello));
 }
@@ -120,7 +121,7 @@ static void goodbye_older_life(gb_engine *e, gb_link *link, const gb_peer *known
 static void accept_client(gb_engine *e, gb_link *link, const gb_hello *hello)
 {
     uint32_t places = e->link_count_max / 4;
-    if (e->client_count >= (places < GB_CLIENTS_MAX ? places : GB_CLIENTS_MAX)) {
+    if (e->table.client_count >= (places < GB_CLIENTS_MAX ? places : GB_CLIENTS_MAX)) {
         reject(e, link, GB_EREJECTED_FULL, 0, "too many clients");
         return;
     }
@@ -128,7 +129,7 @@ static void accept_client(gb_engine *e, gb_link *link, const gb_hello *hello)
         link->state = LINK_OPEN;
         gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
         link->is_counted = true;
-        e->client_count++;
+        e->table.client_count++;
     }
 }
 
@@ -192,10 +193,12 @@ static void meet_namesake(gb_engine *e, gb_link *link, const gb_hello *hello)
 /* Keep the HELLO until it is known whether the incumbent answers. */
 static void hold(gb_engine *e, gb_link *link, const gb_frame *frame, gb_peer *incumbent)
 {
-    link->held_bytes = gb_alloc_copy(e->allocator, frame->payload.base, frame->payload.len);
-    link->held = gb_alloc(e->allocator, sizeof *link->held);
-    if (link->held_bytes == NULL || link->held == NULL ||
-        gb_hello_decode(gb_slice_make(link->held_bytes, frame->payload.len), link->held) != GB_OK) {
+    link->handshake.held_bytes =
+        gb_alloc_copy(e->allocator, frame->payload.base, frame->payload.len);
+    link->handshake.held = gb_alloc(e->allocator, sizeof *link->handshake.held);
+    if (link->handshake.held_bytes == NULL || link->handshake.held == NULL ||
+        gb_hello_decode(gb_slice_make(link->handshake.held_bytes, frame->payload.len),
+                        link->handshake.held) != GB_OK) {
         link_fail(e, link, GB_ENOMEM, "out of memory");
         return;
     }
@@ -248,7 +251,7 @@ static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, cons
  * hear of a life that nobody can find. */
 static void welcome_held(gb_engine *e, gb_link *link)
 {
-    if (send_welcome(e, link, link->held)) {
+    if (send_welcome(e, link, link->handshake.held)) {
         link->state = LINK_WELCOMED;
         link->opened_at = e->now;
         gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
@@ -261,7 +264,7 @@ void handshake_resume(gb_engine *e, gb_link *link, bool is_incumbent_there)
         return;
     }
     /* The name may have been given to somebody else while we waited. */
-    const gb_hello *hello = link->held;
+    const gb_hello *hello = link->handshake.held;
     const gb_peer *peer = namesake_of(e, hello);
     bool is_later = peer == NULL || hello->generation > peer->generation;
     if (peer != NULL && is_same_life(peer, hello)) {
@@ -289,7 +292,7 @@ void handshake_resume(gb_engine *e, gb_link *link, bool is_incumbent_there)
 
 void handshake_answered(gb_engine *e, gb_link *link)
 {
-    const gb_hello *hello = link->held;
+    const gb_hello *hello = link->handshake.held;
     const gb_peer *known = namesake_of(e, hello);
     if (known != NULL && !is_same_life(known, hello) && hello->generation <= known->generation) {
         goodbye_older_life(e, link, known); /* another took the name meanwhile */
@@ -403,8 +406,8 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, GB_EREJECTED_SELF, "this is the dialling node itself");
         return;
     }
-    if (link->expected_slot != UINT64_MAX) {
-        gb_peer *expected = peer_at(e, (uint32_t)link->expected_slot);
+    if (link->dial.expected_slot != UINT64_MAX) {
+        gb_peer *expected = peer_at(e, (uint32_t)link->dial.expected_slot);
         if (expected == NULL || !gb_slice_equal(peer_name(e, expected), hello.name)) {
             goodbye(e, link, "somebody else was expected"); /* its next address is tried */
             return;
@@ -432,12 +435,12 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
 /* A refusal that ends this node: another node or cluster has the right to be here. */
 static void refused_for_good(gb_engine *e, const gb_link *link, const gb_notice *notice)
 {
-    bool is_replaced = e->is_established;
+    bool is_replaced = e->join.is_established;
     gb_event event = event_make(e, is_replaced ? GB_EVENT_REPLACED : GB_EVENT_REJECTED);
     event.code = notice->code;
     event.text = notice->text;
-    event.host = gb_slice_from_str(link->dial_host);
-    event.port = link->dial_port;
+    event.host = gb_slice_from_str(link->dial.dial_host);
+    event.port = link->dial.dial_port;
     effect_notify(e, &event);
     e->is_stopping = true;
 }
@@ -457,8 +460,8 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
     switch (notice.code) {
     case GB_EREJECTED_SELF:
-        if (link->purpose == PURPOSE_SEED && link->seed_index < e->seed_count) {
-            gb_seed *seed = &e->seeds[link->seed_index];
+        if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
+            gb_seed *seed = &e->join.seeds[link->dial.seed_index];
             /* One address may stand for many nodes, and lead us to ourselves by chance. */
             seed->self_answers++;
             bool is_self = seed->is_own || seed->self_answers >= ENGINE_SELF_ANSWERS;
@@ -472,8 +475,8 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
             break; /* there is none that would do */
         }
         take_later_generation(e, notice.generation);
-        if (link->purpose == PURPOSE_SEED && link->seed_index < e->seed_count) {
-            e->seeds[link->seed_index].dial_at = e->now;
+        if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
+            e->join.seeds[link->dial.seed_index].dial_at = e->now;
         }
         return;
     case GB_EREPLACED:
@@ -487,7 +490,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
         if (link->purpose == PURPOSE_SEED) {
             join_seed_closed(e, link, (gb_err)notice.code, notice.text);
         }
-        if (!e->is_established && join_is_refused_everywhere(e)) {
+        if (!e->join.is_established && join_is_refused_everywhere(e)) {
             refused_for_good(e, link, &notice);
         }
         return;

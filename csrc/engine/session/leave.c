@@ -13,10 +13,11 @@ void join_leave_ping(gb_engine *e, gb_link *link)
 {
     /* Behind all that we have to say: it ends with us. */
     const gb_know *know = know_find(link, e->self->slot);
-    bool is_told = link->leave_told && (know == NULL || know->queued == 0);
-    if (is_told && link->leave_ping == 0 && !e->is_publish_due) {
-        link->leave_ping = engine_request_no(e);
-        (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, link->leave_ping));
+    bool is_told = link->leave.leave_told && (know == NULL || know->queued == 0);
+    if (is_told && link->leave.leave_ping == 0 && !e->own.is_publish_due) {
+        link->leave.leave_ping = engine_request_no(e);
+        (void)link_encoded(e, link,
+                           gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.leave_ping));
     }
 }
 
@@ -27,12 +28,12 @@ void join_leave_check(gb_engine *e)
     }
     uint32_t links = 0;
     uint32_t acknowledged = 0;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link)) {
             links++;
-            acknowledged += link->is_leave_acknowledged ? 1 : 0;
+            acknowledged += link->leave.is_leave_acknowledged ? 1 : 0;
         }
     }
     uint32_t enough = links < 2 ? links : 2;

@@ -32,7 +32,7 @@
 void engine_stop(gb_engine *e)
 {
     e->is_stopped = true;
-    e->is_joining = false;
+    e->join.is_joining = false;
     ENGINE_EACH_LINK(e, link)
     {
         if (link->state == LINK_OPEN) {
@@ -50,7 +50,7 @@ bool make_room(gb_engine *e, uint8_t role)
     uint32_t held_count = 0;
     gb_link *silent = NULL; /* links are in the order of their opening */
     gb_link *held = NULL;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link->role == role && link->state == LINK_HELLO_WAIT) {
@@ -64,7 +64,7 @@ bool make_room(gb_engine *e, uint8_t role)
     }
     uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
     uint32_t most = role == GB_ROLE_CLIENT ? GB_HANDSHAKES_MAX / 4 : GB_HANDSHAKES_MAX;
-    if (silent_count + held_count < most && e->link_count + reserve < e->link_count_max) {
+    if (silent_count + held_count < most && e->table.link_count + reserve < e->link_count_max) {
         return true;
     }
     bool is_held_next = held != NULL && silent_count < GB_HANDSHAKES_SILENT_MIN;
@@ -76,13 +76,13 @@ bool make_room(gb_engine *e, uint8_t role)
     if (victim->is_gone) {
         link_free(e, victim);
     }
-    return e->link_count + reserve < e->link_count_max;
+    return e->table.link_count + reserve < e->link_count_max;
 }
 
 /* Another open link to the same peer, if any. */
 static gb_link *link_sibling(const gb_engine *e, const gb_link *link)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *other = link_of(node);
         if (other != link && other->peer == link->peer && link_is_member(other)) {
@@ -129,7 +129,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     } else {
         ring_dial_failed(e, peer);
     }
-    e->dial_check_at = e->now;
+    e->rings.dial_check_at = e->now;
 }
 
 void link_close(gb_engine *e, gb_link *link, uint8_t cause)
@@ -159,8 +159,9 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
     } else if (link->is_dialled && link->purpose == PURPOSE_PROBE) {
         probe_dial_ended(e, link, NULL, cause);
     } else if (link->is_dialled && state != LINK_OPEN) {
-        gb_peer *expected =
-            link->expected_slot == UINT64_MAX ? NULL : peer_at(e, (uint32_t)link->expected_slot);
+        gb_peer *expected = link->dial.expected_slot == UINT64_MAX
+                                ? NULL
+                                : peer_at(e, (uint32_t)link->dial.expected_slot);
         if (expected != NULL && expected->dialling == link) {
             expected->dialling = NULL;
             ring_dial_failed(e, expected);
@@ -222,8 +223,8 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
             }
         }
     }
-    if (link->leave_ping != 0 && request_id == link->leave_ping) {
-        link->is_leave_acknowledged = true;
+    if (link->leave.leave_ping != 0 && request_id == link->leave.leave_ping) {
+        link->leave.is_leave_acknowledged = true;
     }
 }
 
@@ -238,8 +239,9 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->peer = peer;
     link->instance = hello->instance;
     link->features = hello->features & GB_FEATURES_OURS;
-    link->peer_hash = hello->map_hash;
-    e->has_met_cluster = e->has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
+    link->heartbeat.peer_hash = hello->map_hash;
+    e->join.has_met_cluster =
+        e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
     if (peer->dialling == link) {
         peer->dialling = NULL;
     }
@@ -276,32 +278,34 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
      * A link in place of another keeps its turn: the peer's detector counts the time between. */
     uint64_t interval = e->settings.heartbeat_interval_us;
     if (gb_slice_compare(engine_name(e), peer_name(e, peer)) > 0) {
-        link->heartbeat_at = e->now + 2 * interval; /* unless it asks */
+        link->heartbeat.heartbeat_at = e->now + 2 * interval; /* unless it asks */
     } else if (old != NULL) {
-        link->heartbeat_at = old->heartbeat_at;
+        link->heartbeat.heartbeat_at = old->heartbeat.heartbeat_at;
     } else {
-        link->heartbeat_at = engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);
+        link->heartbeat.heartbeat_at =
+            engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);
     }
-    gossip_look_at(link, earlier(link->heartbeat_at, e->now + e->settings.link_timeout_us));
+    gossip_look_at(link,
+                   earlier(link->heartbeat.heartbeat_at, e->now + e->settings.link_timeout_us));
     gossip_look_at(link, link->purpose == PURPOSE_VISIT ? e->now + ENGINE_S / 2 : GB_NO_TIME);
     if (peer->is_visit_due && link->purpose == PURPOSE_VISIT) {
         paper_begin(e, link);
-    } else if (link->peer_hash == gb_map_hash(e->map) ||
+    } else if (link->heartbeat.peer_hash == gb_map_hash(e->map) ||
                GB_PLANTED(GB_PLANTED_KNOWN_ON_CLOSED_LINK)) {
         know_agreed(e, link);
-        link->was_exchanged = true;
+        link->exchange.was_exchanged = true;
     } else if (link->is_dialled) {
         gossip_begin(e, link);
     }
     peer->is_visit_due = false;
-    if (link->purpose == PURPOSE_SEED && link->seed_index < e->seed_count) {
-        gb_seed *seed = &e->seeds[link->seed_index];
+    if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
+        gb_seed *seed = &e->join.seeds[link->dial.seed_index];
         seed->is_self = false;
         seed->self_answers = 0;
         seed->slot = peer->slot;
         seed->met_generation = peer->generation;
     }
     probe_helper_linked(e, link);
-    e->is_established = e->is_established || e->is_joining || e->is_joined;
-    e->dial_check_at = e->now; /* it may be outside the rings */
+    e->join.is_established = e->join.is_established || e->join.is_joining || e->join.is_joined;
+    e->rings.dial_check_at = e->now; /* it may be outside the rings */
 }

@@ -32,10 +32,11 @@ static gb_link *pick_wanting(gb_engine *e)
 {
     gb_link *picked = NULL;
     uint32_t seen = 0;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (link->wants_exchange && link_is_member(link) && link->exchange_no == 0) {
+        if (link->exchange.wants_exchange && link_is_member(link) &&
+            link->exchange.exchange_no == 0) {
             seen++;
             if (gb_rng_below(&e->rng, seen) == 0) {
                 picked = link;
@@ -55,8 +56,8 @@ static bool can_be_visited(const gb_engine *e, const gb_peer *peer)
  * does. NULL: none did. */
 static gb_peer *draw_unaccused(gb_engine *e)
 {
-    for (uint32_t i = 0; i < ENGINE_LOTS_MAX && e->peer_count > 0; i++) {
-        gb_peer *peer = e->peers[gb_rng_below(&e->rng, e->peer_count)];
+    for (uint32_t i = 0; i < ENGINE_LOTS_MAX && e->members.peer_count > 0; i++) {
+        gb_peer *peer = e->members.peers[gb_rng_below(&e->rng, e->members.peer_count)];
         if (can_be_visited(e, peer) && peer->accuser_count == 0) {
             return peer;
         }
@@ -70,8 +71,8 @@ static gb_peer *search_visited(gb_engine *e)
     gb_peer *picked = NULL;
     uint32_t seen = 0;
     bool is_picked_accused = true;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
         if (!can_be_visited(e, peer)) {
             continue;
         }
@@ -95,7 +96,7 @@ static gb_peer *search_visited(gb_engine *e)
  * it is likelier to answer, and after a split it is who knows the same part of the cluster. */
 static void visit_random(gb_engine *e)
 {
-    if (e->is_leaving || !e->is_joined) {
+    if (e->is_leaving || !e->join.is_joined) {
         return;
     }
     gb_peer *drawn = draw_unaccused(e);
@@ -135,16 +136,17 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     if (link->duplicate_ping != 0) {
         next = earlier(next, link->duplicate_at + ENGINE_DUPLICATE_BOUND);
     }
-    if (link->exchange_no != 0 && e->now >= link->exchange_at + ENGINE_EXCHANGE_BOUND) {
-        link->exchange_no = 0;
+    if (link->exchange.exchange_no != 0 &&
+        e->now >= link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND) {
+        link->exchange.exchange_no = 0;
         gossip_want(e, link);
     }
-    if (link->exchange_no != 0) {
-        next = earlier(next, link->exchange_at + ENGINE_EXCHANGE_BOUND);
+    if (link->exchange.exchange_no != 0) {
+        next = earlier(next, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
     }
     if (link->purpose == PURPOSE_VISIT && link->peer != NULL && !link->peer->is_wanted) {
-        bool is_done = link->was_exchanged && link->pull_count == 0 && feed_is_empty(link) &&
-                       link->queued == 0 && link->out.len == 0 &&
+        bool is_done = link->exchange.was_exchanged && link->pull.pull_count == 0 &&
+                       feed_is_empty(link) && link->queued == 0 && link->out.len == 0 &&
                        e->now >= link->opened_at + ENGINE_S;
         /* After a split a node that nobody can dial depends on whom it visits: until it has other
          * links the visit goes on. */
@@ -155,37 +157,38 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         }
         next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
     }
-    if (link->heartbeat_at != GB_NO_TIME) {
-        if (e->now >= link->heartbeat_at) {
+    if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
+        if (e->now >= link->heartbeat.heartbeat_at) {
             send_heartbeat(e, link);
         }
-        next = link->heartbeat_at < next ? link->heartbeat_at : next;
+        next = link->heartbeat.heartbeat_at < next ? link->heartbeat.heartbeat_at : next;
     }
     return next;
 }
 
 static void trim_links(gb_engine *e)
 {
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         link_trim(e, link);
         link_touch(link);
-        e->busy_at = feed_is_empty(link) ? e->busy_at : e->now;
+        e->rounds.busy_at = feed_is_empty(link) ? e->rounds.busy_at : e->now;
     }
 }
 
 void gossip_round(gb_engine *e)
 {
-    if (e->now < e->round_at) {
+    if (e->now < e->rounds.round_at) {
         return;
     }
-    e->round_at = engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
-    e->exchange_tokens = e->settings.exchanges_per_round;
+    e->rounds.round_at =
+        engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
+    e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
     engine_purge(e);
     effects_trim(e);
-    bool is_busy = e->now < e->busy_at + ENGINE_BUSY_ROUNDS * e->settings.gossip_interval_us;
+    bool is_busy = e->now < e->rounds.busy_at + ENGINE_BUSY_ROUNDS * e->settings.gossip_interval_us;
     if (is_busy) {
         trim_links(e);
     }
@@ -198,10 +201,10 @@ void gossip_round(gb_engine *e)
 gb_time_us gossip_due(gb_engine *e)
 {
     gossip_round(e);
-    if (e->now >= e->random_at) {
-        e->random_at =
+    if (e->now >= e->rounds.random_at) {
+        e->rounds.random_at =
             e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
-        if (!engine_is_paper(e) || e->alive_count == 0) {
+        if (!engine_is_paper(e) || e->rings.alive_count == 0) {
             visit_random(e);
         }
     }
@@ -209,8 +212,8 @@ gb_time_us gossip_due(gb_engine *e)
         e->links_look_at = GB_NO_TIME;
         /* They lie apart in memory, and where many nodes run, none is in the cache: asked for
          * together they come together. */
-        for (uint32_t i = 0; i < e->link_count; i++) {
-            GB_PREFETCH(e->link_index[i].link);
+        for (uint32_t i = 0; i < e->table.link_count; i++) {
+            GB_PREFETCH(e->table.link_index[i].link);
         }
         ENGINE_EACH_LINK(e, link)
         {
@@ -220,17 +223,17 @@ gb_time_us gossip_due(gb_engine *e)
             e->links_look_at = earlier(e->links_look_at, link->due_at);
         }
     }
-    while (e->exchange_tokens > 0 && e->wants_exchange) {
+    while (e->rounds.exchange_tokens > 0 && e->wants_exchange) {
         gb_link *link = pick_wanting(e);
         if (link == NULL) {
             e->wants_exchange = false;
             break;
         }
-        e->exchange_tokens--;
+        e->rounds.exchange_tokens--;
         gossip_begin(e, link);
-        if (link->exchange_no == 0) {
+        if (link->exchange.exchange_no == 0) {
             break; /* no memory: the next round tries again */
         }
     }
-    return earlier(e->links_look_at, earlier(e->round_at, e->random_at));
+    return earlier(e->links_look_at, earlier(e->rounds.round_at, e->rounds.random_at));
 }

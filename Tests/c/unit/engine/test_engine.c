@@ -407,8 +407,8 @@ static uint32_t pulls_from(const world *w, uint32_t node, uint32_t source)
 {
     const gb_engine *e = w->nodes[node].engine;
     uint32_t count = 0;
-    for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-        const gb_peer *peer = e->peers[slot];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
         for (uint32_t lane = 0; peer != NULL && peer->pulls != NULL && lane < GB_LANE_COUNT;
              lane++) {
             const gb_link *link = link_find(e, peer->pulls[lane].link);
@@ -499,7 +499,7 @@ GB_TEST(engine, many_seeds_that_lead_nowhere_are_each_dialled_once_and_leave_roo
     }
     expect_ok(gb_engine_set_seeds(e, w->now, seeds, GB_SEEDS_MAX));
     gb_engine_flush(e, w->now);
-    expect_uint(e->dial_count, GB_SEED_DIALS_MAX);
+    expect_uint(e->table.dial_count, GB_SEED_DIALS_MAX);
     world_flush(w, 0);
     world_run(w, 60 * WORLD_S);
     expect_uint(e->stats.dials, GB_SEEDS_MAX);
@@ -536,7 +536,7 @@ GB_TEST(engine, a_member_tries_its_seeds_in_turn)
         world_run(w, WORLD_S);
     }
     for (uint32_t i = 0; i < SEEDS; i++) {
-        expect_uint(e->seeds[i].failures, 10);
+        expect_uint(e->join.seeds[i].failures, 10);
     }
     world_close(w);
 }

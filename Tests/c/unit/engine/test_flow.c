@@ -288,7 +288,7 @@ GB_TEST(flow, membership_and_configuration_never_wait)
     const gb_participant *copy = world_participant(w, 1, 0);
     expect_uint(gb_map_version(copy, GB_LANE_CONFIG), 100);
     expect_uint(gb_map_version(copy, GB_LANE_USER), 0);
-    w->nodes[0].engine->refute_incarnation = 7;
+    w->nodes[0].engine->own.refute_incarnation = 7;
     engine_settle(w->nodes[0].engine);
     world_flush(w, 0);
     world_run(w, 2 * WORLD_MS);
@@ -333,14 +333,14 @@ GB_TEST(flow, facts_that_the_peer_lacks_pace_nobody)
 {
     world *w = start_pair(t);
     gb_engine *e = w->nodes[0].engine;
-    gb_link *link = link_of(e->links.head.next);
+    gb_link *link = link_of(e->table.links.head.next);
     gb_slice word = gb_slice_from_str("fact");
     expect_ok(gb_engine_set(e, w->now, GB_LANE_SYSTEM, word, word, GB_VALUE_STRING, word, 0));
     for (uint64_t i = 0; i < 3; i++) {
         expect_ok(set_value(w, 0, "k", i));
         world_flush(w, 0);
         world_run(w, 10 * WORLD_MS);
-        link->backed_up_since = 0; /* others keep the link busy */
+        link->sending.backed_up_since = 0; /* others keep the link busy */
         flow_round(e);
     }
     expect_uint(gb_map_version(world_participant(w, 1, 0), GB_LANE_SYSTEM), 0);
@@ -481,7 +481,7 @@ GB_TEST(flow, an_answer_that_comes_late_or_twice_moves_nothing)
     world *w = start_pair(t);
     gb_engine *e = w->nodes[0].engine;
     pace(w, 0, 100);
-    gb_link *link = link_of(e->links.head.next);
+    gb_link *link = link_of(e->table.links.head.next);
     gb_load load;
     expect_true(flow_ask(e, link, &load));
     expect_uint(load.tau, 100 * FLOW_ONE);
@@ -512,10 +512,10 @@ GB_TEST(flow, a_link_that_goes_takes_its_request_with_it)
     gb_engine *e = w->nodes[0].engine;
     pace(w, 0, 100);
     gb_load load;
-    expect_true(flow_ask(e, link_of(e->links.head.next), &load));
+    expect_true(flow_ask(e, link_of(e->table.links.head.next), &load));
     expect_true(world_cut_link(w, 0, 1));
     world_run(w, WORLD_S);
     expect_uint(world_links(w, 0), 1);
-    expect_true(flow_ask(e, link_of(e->links.head.next), &load));
+    expect_true(flow_ask(e, link_of(e->table.links.head.next), &load));
     world_close(w);
 }

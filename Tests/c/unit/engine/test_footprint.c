@@ -29,16 +29,17 @@ static bool is_at_rest(world *w, void *user)
     (void)user;
     for (uint32_t i = 0; i < w->options.node_count; i++) {
         gb_engine *e = w->nodes[i].engine;
-        GB_LIST_EACH(node, &e->links)
+        GB_LIST_EACH(node, &e->table.links)
         {
             const gb_link *link = link_of(node);
-            if (link_is_member(link) && (link->known_no != gb_map_change_no(e->map) ||
-                                         link->pages_used != 0 || link->loose_count != 0)) {
+            if (link_is_member(link) &&
+                (link->known_no != gb_map_change_no(e->map) || link->versions.pages_used != 0 ||
+                 link->names.loose_count != 0)) {
                 return false;
             }
         }
-        for (uint32_t slot = 0; slot < e->peer_count; slot++) {
-            const gb_peer *peer = e->peers[slot];
+        for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+            const gb_peer *peer = e->members.peers[slot];
             if (peer != NULL && (peer->pulls != NULL || peer->addresses != NULL)) {
                 return false;
             }
@@ -58,7 +59,7 @@ GB_TEST(footprint, links_and_peers_of_a_quiet_cluster_hold_nothing_beyond_an_agr
     expect_true(world_run_until(w, is_at_rest, NULL, 20 * WORLD_S));
     uint32_t lazy = 0;
     for (uint32_t i = 0; i < 24; i++) {
-        GB_LIST_EACH(node, &w->nodes[i].engine->links)
+        GB_LIST_EACH(node, &w->nodes[i].engine->table.links)
         {
             for (uint32_t slot = 0; slot < 24; slot++) {
                 lazy += know_is_lazy(link_of(node), slot) ? 1 : 0;
@@ -99,7 +100,7 @@ GB_TEST(footprint, versions_beyond_the_short_form_are_pushed_all_the_same)
     world_set(w, 0, "last", "1");
     world_run(w, 2 * WORLD_MS);
     uint64_t version;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         const gb_know *know = know_find(link_of(node), e->self->slot);
         expect_true(know != NULL && know->is_wide);
@@ -108,9 +109,9 @@ GB_TEST(footprint, versions_beyond_the_short_form_are_pushed_all_the_same)
     }
     expect_true(world_has(w, 1, 0, "last", "1") && world_has(w, 2, 0, "last", "1"));
     world_run(w, 5 * WORLD_S);
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
-        expect_uint(link_of(node)->pages_used, 0);
+        expect_uint(link_of(node)->versions.pages_used, 0);
     }
     world_set(w, 0, "last", "2");
     world_run(w, 2 * WORLD_MS);
@@ -128,7 +129,7 @@ GB_TEST(footprint, news_told_by_i_have_is_asked_for_also_after_an_agreement)
     world_run(w, 10 * WORLD_S);
     for (uint32_t i = 0; i < 2; i++) {
         gb_engine *e = w->nodes[i].engine;
-        GB_LIST_EACH(node, &e->links)
+        GB_LIST_EACH(node, &e->table.links)
         {
             gb_link *link = link_of(node);
             if (link_is_member(link) &&

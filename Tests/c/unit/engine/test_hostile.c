@@ -181,7 +181,7 @@ GB_TEST(hostile, i_haves_of_everything_are_remembered_once_each)
         expect_ok(gb_lane_list_encode(&f.out, GB_FRAME_I_HAVE, entries, 4000));
         say(&f);
     }
-    expect_true(f.engine->graft_count <= 4000);
+    expect_true(f.engine->tree.graft_count <= 4000);
     wait(&f, 50 * WORLD_MS);
     expect_true(f.frames[GB_FRAME_GRAFT] >= 1);
     foe_close(&f);
@@ -259,7 +259,7 @@ GB_TEST(hostile, generations_that_leave_no_room_for_a_later_one_are_refused)
     expect_false(f.is_closed);
     expect_null(gb_map_find(gb_engine_map(f.engine), gb_slice_from_str("other")));
     expect_uint(f.frames[GB_FRAME_PROBE], 0);
-    expect_uint(f.engine->renew_generation, 0);
+    expect_uint(f.engine->own.renew_generation, 0);
     foe_close(&f);
 }
 
@@ -318,11 +318,11 @@ GB_TEST(hostile, an_accusation_that_could_not_be_refuted_does_not_stand)
     tell_accusation(&f, 2, 3, gb_slice_from_str("victim"), 5, INT64_MAX - 1);
     say(&f);
     expect_uint(f.events[GB_EVENT_SELF_ACCUSED], 0);
-    expect_uint(f.engine->incarnation, 0);
+    expect_uint(f.engine->own.incarnation, 0);
     tell_accusation(&f, 3, 4, gb_slice_from_str("victim"), 5, 41);
     say(&f);
     expect_uint(f.events[GB_EVENT_SELF_ACCUSED], 1);
-    expect_uint(f.engine->incarnation, 42);
+    expect_uint(f.engine->own.incarnation, 42);
     foe_close(&f);
 }
 

@@ -45,7 +45,7 @@ static void configure(world *w, const gb_engine_settings *settings)
 static gb_link *link_to(world *w, uint32_t index, uint32_t other)
 {
     gb_engine *e = w->nodes[index].engine;
-    GB_LIST_EACH(node, &e->links)
+    GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link) &&

@@ -15,10 +15,10 @@ GB_TEST(strangers, who_says_nothing_gives_way_to_whoever_comes)
     for (uint32_t i = 0; i < 2000; i++) {
         accept_silent(&f);
     }
-    expect_uint(f.engine->link_count, GB_HANDSHAKES_MAX + 1);
+    expect_uint(f.engine->table.link_count, GB_HANDSHAKES_MAX + 1);
     drain(&f);
     expect_uint(f.closes, 2000 - GB_HANDSHAKES_MAX);
-    expect_uint(f.engine->link_count, GB_HANDSHAKES_MAX + 1);
+    expect_uint(f.engine->table.link_count, GB_HANDSHAKES_MAX + 1);
     greet(&f, "honest", 1);
     expect_uint(f.frames[GB_FRAME_WELCOME], 1);
     /* An open link is no stranger: it stays when more of them come. */
@@ -54,9 +54,9 @@ GB_TEST(strangers, they_leave_room_for_our_own_dials)
     foe_open(t, &f, &options);
     for (uint32_t i = 0; i < 100; i++) {
         accept_silent(&f);
-        expect_true(f.engine->link_count <= 30);
+        expect_true(f.engine->table.link_count <= 30);
     }
-    expect_uint(f.engine->link_count, 30);
+    expect_uint(f.engine->table.link_count, 30);
     foe_close(&f);
 }
 
