@@ -5,6 +5,8 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/base.h"
+
 /* What could not be done inside a callback of the map: refutations, conflicts, a new generation. */
 void engine_settle(gb_engine *e);
 

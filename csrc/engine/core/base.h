@@ -6,6 +6,7 @@
 #include <goferbroke/engine.h>
 
 #include "platform/limits.h"
+#include "platform/symbols.h"
 
 #define GB_NO_TIME UINT64_MAX
 #define GB_LANES_ALL ((uint8_t)((1u << GB_LANE_COUNT) - 1u))

@@ -5,6 +5,8 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/base.h"
+
 /* Flow control. Rates and tokens are in millionths of an update (per second). */
 #define FLOW_ONE UINT64_C(1000000)
 #define PPM UINT64_C(1000000)

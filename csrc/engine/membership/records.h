@@ -5,6 +5,7 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/base.h"
 #include "state/map.h"
 
 /* The map's on_change. */

@@ -5,6 +5,8 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/base.h"
+
 /* Publish our own node record anew (incarnation, flags, addresses). */
 gb_err engine_publish_self(gb_engine *e);
 /* Own records of a former generation. Errors of the first: GB_ENOMEM: some are still kept. */

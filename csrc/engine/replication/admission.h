@@ -5,6 +5,8 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/base.h"
+
 /* Set a key of self, whatever state the engine is in. */
 gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                 gb_slice value, uint32_t ttl_ms);

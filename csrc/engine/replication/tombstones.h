@@ -5,6 +5,8 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/base.h"
+
 /* Purge tombstones whose time is over: with each round, and soon again where there were many. */
 void engine_purge(gb_engine *e);
 
