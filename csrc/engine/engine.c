@@ -35,6 +35,7 @@
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/err_info.h"
+#include "platform/options.h"
 #include "platform/limits.h"
 #include "platform/list.h"
 #include "platform/planted.h"
@@ -84,9 +85,6 @@ void engine_settle(gb_engine *e)
 
 static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
 {
-    if (o->size != sizeof *o) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open engine: options of another version");
-    }
     if (gb_name_validate(o->cluster) != GB_OK) {
         return gb_err_info_set(info, GB_ENAME, 0,
                                "open engine: the cluster's name must have 1 to %d bytes of UTF-8 "
@@ -163,7 +161,15 @@ static gb_err engine_open_map(gb_engine *e, const gb_engine_options *o)
 gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engine **out,
                       gb_err_info *info)
 {
-    gb_err err = options_check(options, info);
+    gb_engine_options full;
+    gb_err err =
+        gb_options_copy(&full, sizeof full, options,
+                        GB_SIZE_THROUGH(gb_engine_options, reclaim_user), "open engine", info);
+    if (err != GB_OK) {
+        return err;
+    }
+    options = &full;
+    err = options_check(options, info);
     if (err != GB_OK) {
         return err;
     }

@@ -23,7 +23,9 @@ extern "C" {
 
 typedef struct gb_engine gb_engine;
 
-/* What may change while it runs. Zero in a field means its default. */
+/* What may change while it runs. Zero in a field means its default.
+ * Frozen, because it has no `size` and the options structs embed it. New settings get a new
+ * function or a new struct that begins with `size`. */
 typedef struct gb_engine_settings {
     uint64_t gossip_interval_us;    /* default 1 s: rounds */
     uint64_t heartbeat_interval_us; /* default 2 s */
@@ -83,6 +85,7 @@ enum {
     GB_ORDER_BREADTH = 1, /* scuttle-breadth: the oldest delta of each, then the second of each … */
 };
 
+/* May grow at the end; see goferbroke.h. */
 typedef struct gb_engine_options {
     size_t size; /* sizeof(gb_engine_options): begin with it, so that fields can be added */
     const gb_allocator *allocator; /* borrowed for the engine's life; NULL: malloc */
@@ -182,6 +185,7 @@ enum {
     GB_EFFECT_CLOSE = 3,  /* link: after the bytes queued before it were tried (bounded time) */
     GB_EFFECT_NOTIFY = 4, /* event: lent until the next call of any function here */
 };
+/* Frozen, because the caller allocates it. */
 typedef struct gb_effect {
     uint8_t kind;
     uint64_t link;
@@ -201,6 +205,8 @@ GB_EXTERN void gb_engine_recycle(gb_engine *engine, gb_out *buffer);
 
 /* ---- Looking (owner thread) ------------------------------------------------------------------ */
 
+/* Frozen, because the caller allocates it. New statistics get a new function that fills a new
+ * struct, which begins with `size`. */
 typedef struct gb_engine_stats {
     uint64_t rounds, exchanges_begun, exchanges_answered;
     uint64_t frames_received, frames_sent, bytes_received, bytes_sent;
@@ -245,7 +251,8 @@ GB_EXTERN struct gb_map *gb_engine_map(const gb_engine *engine);
 /* Verify all invariants; aborts with a sentence. For tests and simulators. */
 GB_EXTERN void gb_engine_check(const gb_engine *engine);
 
-/* What is held of one participant: for simulators and tests that compare it with the truth. */
+/* What is held of one participant: for simulators and tests that compare it with the truth.
+ * The library allocates it, so it may grow at the end. */
 typedef struct gb_known {
     gb_slice name; /* lent for the call of `visit` */
     uint64_t generation;

@@ -98,7 +98,7 @@ enum {
 
 typedef struct gb_record gb_record; /* one delta; see gb_record_view */
 
-/* Slices are lent as long as the event is. */
+/* Slices are lent as long as the event is. The library allocates it, so it may grow at the end. */
 typedef struct gb_event {
     uint32_t kind;
     gb_time_us time_us;
@@ -154,7 +154,7 @@ typedef struct gb_action {
                             GB_ACT_TICK: 1 ms to 60 s, what is beyond counts as the end of that */
 } gb_action;
 
-/* How a member stands. */
+/* How a member stands. Frozen, because callers of gb_engine_member allocate it. */
 typedef struct gb_member {
     gb_slice name; /* lent by the function that gives the member */
     uint64_t generation;

@@ -1,5 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The umbrella header: everything public, in layer order. */
+/* The umbrella header: everything public, in layer order.
+ *
+ * A program compiled against one release runs with every later library. For that, each public
+ * struct is one of three kinds:
+ *
+ *   - Options structs begin with `size` and may grow at the end. Zero the whole struct, set `size`
+ *     to its sizeof, then set the fields you need. The library accepts the size of every earlier
+ *     release and uses defaults for the missing fields. It accepts a larger size only if all the
+ *     bytes that it does not know are zero. Otherwise it returns GB_EINVAL.
+ *   - gb_event and gb_known are allocated by the library and may grow at the end. Do not pass a
+ *     copy of one back to the library.
+ *   - All other structs are frozen: their size and layout never change. New settings and statistics
+ *     come as new functions, or as new structs that begin with `size`. */
 #ifndef GOFERBROKE_GOFERBROKE_H
 #define GOFERBROKE_GOFERBROKE_H
 

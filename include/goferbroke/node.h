@@ -32,12 +32,14 @@ extern "C" {
 /* A thread with an event loop that carries any number of nodes. */
 typedef struct gb_loop gb_loop;
 
+/* May grow at the end; see goferbroke.h. */
 typedef struct gb_loop_options {
     size_t size;                   /* sizeof(gb_loop_options) */
     const gb_allocator *allocator; /* borrowed for the loop's life, thread-safe; NULL: malloc */
 } gb_loop_options;
 
-/* `options` may be NULL. Errors: GB_ENOMEM, GB_EIO (no thread, no descriptors). */
+/* `options` may be NULL. Errors: GB_EINVAL (`size`, or an unknown option), GB_ENOMEM, GB_EIO (no
+ * thread, no descriptors). */
 GB_EXTERN gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *info);
 /* Ends the thread. NULL is allowed. A name server that does not answer may hold the thread for many
  * seconds: then it ends by itself later, and until then the library must not be unloaded. Where the
@@ -56,7 +58,7 @@ typedef struct gb_endpoint {
     uint16_t port;
 } gb_endpoint;
 
-/* Strings are NUL-terminated and copied. */
+/* Strings are NUL-terminated and copied. May grow at the end; see goferbroke.h. */
 typedef struct gb_node_options {
     size_t size;         /* sizeof(gb_node_options) */
     const char *cluster; /* 1 … 255 bytes of UTF-8 without control characters */
@@ -169,7 +171,7 @@ GB_EXTERN void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb
                                void *user);
 /* Counters as of the loop's last turn (at most half a second old). */
 GB_EXTERN void gb_node_read_stats(gb_node *node, gb_engine_stats *out);
-/* Facts of this machine, as libuv knows them. */
+/* Facts of this machine, as libuv knows them. Frozen, because the caller allocates it. */
 typedef struct gb_host_facts {
     char host[256];
     char platform[64];   /* such as "Linux" */

@@ -14,7 +14,8 @@
 #define GB_VERSION_NUMBER ((GB_VERSION_MAJOR << 16) | (GB_VERSION_MINOR << 8) | GB_VERSION_PATCH)
 
 /* The version of the library that is running, "MAJOR.MINOR.PATCH": it differs from
- * GB_VERSION_STRING when a program runs with another library than it was compiled for.
+ * GB_VERSION_STRING when a program runs with another library than it was compiled for. That is
+ * no error: a later library always serves a program compiled for an earlier one.
  * Static storage, never NULL. */
 GB_EXTERN const char *gb_version_string(void);
 

@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "platform/options.h"
 #include "transport/net/dns.h"
 
 static void on_loop_deinit(gb_loop *loop)
@@ -26,10 +27,16 @@ static const gb_loop_hooks loop_hooks = {
 gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *info)
 {
     gb_err_info_clear(info);
-    if (options != NULL && options->size != sizeof *options) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open loop: options of another version");
+    gb_loop_options full = {.size = sizeof full};
+    if (options != NULL) {
+        gb_err err =
+            gb_options_copy(&full, sizeof full, options,
+                            GB_SIZE_THROUGH(gb_loop_options, allocator), "open loop", info);
+        if (err != GB_OK) {
+            return err;
+        }
     }
     const gb_allocator *allocator =
-        options != NULL && options->allocator != NULL ? options->allocator : gb_allocator_default();
+        full.allocator != NULL ? full.allocator : gb_allocator_default();
     return gb_loop_start(allocator, &loop_hooks, out, info);
 }

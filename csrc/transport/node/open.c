@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "platform/options.h"
 #include "platform/utf8.h"
 #include "state/map.h"
 #include "transport/net/address.h"
@@ -182,9 +183,6 @@ static gb_err node_deinit(gb_node *node)
 
 static gb_err options_check(const gb_node_options *options, gb_err_info *info)
 {
-    if (options == NULL || options->size != sizeof *options) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open node: options of another version");
-    }
     if (gb_name_validate(gb_slice_from_str(options->cluster)) != GB_OK) {
         return gb_err_info_set(info, GB_ENAME, 0, "open node: cluster: %s", gb_strerror(GB_ENAME));
     }
@@ -486,7 +484,14 @@ static void node_wait_gone(gb_node *node)
 gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out, gb_err_info *info)
 {
     gb_err_info_clear(info);
-    gb_err err = options_check(options, info);
+    gb_node_options full;
+    gb_err err = gb_options_copy(&full, sizeof full, options,
+                                 GB_SIZE_THROUGH(gb_node_options, settings), "open node", info);
+    if (err != GB_OK) {
+        return err;
+    }
+    options = &full;
+    err = options_check(options, info);
     if (err != GB_OK) {
         return err;
     }
