@@ -135,8 +135,8 @@ endforeach()
 
 add_library(goferbroke SHARED ${GB_OBJECTS})
 add_library(goferbroke_static STATIC ${GB_OBJECTS})
-set_target_properties(goferbroke PROPERTIES VERSION ${PROJECT_VERSION}
-    SOVERSION "${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}") # until 1.0 minor versions may differ
+# The soname never follows the version: programs linked against 0.1 load the library by this name.
+set_target_properties(goferbroke PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0.1)
 set_target_properties(goferbroke_static PROPERTIES OUTPUT_NAME goferbroke)
 foreach(target goferbroke goferbroke_static)
     set_target_properties(${target} PROPERTIES LINKER_LANGUAGE C)
@@ -153,6 +153,15 @@ if(GB_HAS_TRANSPORT)
     # the building machine must not get into the package.
     set(GB_INSTALLED_LIBRARIES uv)
     set(GB_PC_REQUIRES_PRIVATE libuv)
+    # Debian 12 names the archive libuv_a.a and describes it in libuv-static.pc. The -luv of libuv.pc
+    # finds only the shared library there, so a static link fails.
+    if(GB_UV_FOUND AND NOT EXISTS "${GB_UV_LIBDIR}/libuv.a")
+        find_package(PkgConfig QUIET)
+        pkg_check_modules(GB_UV_ARCHIVE QUIET libuv-static)
+        if(GB_UV_ARCHIVE_FOUND)
+            set(GB_PC_REQUIRES_PRIVATE libuv-static)
+        endif()
+    endif()
     set(GB_PC_LIBS_PRIVATE "-lpthread")
     if(TARGET OpenSSL::SSL)
         list(APPEND GB_INSTALLED_LIBRARIES ssl crypto)
@@ -182,7 +191,7 @@ install(DIRECTORY "${GB_ROOT}/include/goferbroke" DESTINATION "${CMAKE_INSTALL_I
 install(EXPORT GoferBrokeTargets NAMESPACE GoferBroke:: DESTINATION "${GB_PACKAGE_DIR}")
 configure_package_config_file(GoferBrokeConfig.cmake.in GoferBrokeConfig.cmake
     INSTALL_DESTINATION "${GB_PACKAGE_DIR}")
-write_basic_package_version_file(GoferBrokeConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+write_basic_package_version_file(GoferBrokeConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 install(FILES "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfig.cmake"
     "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfigVersion.cmake" DESTINATION "${GB_PACKAGE_DIR}")
 

@@ -24,6 +24,9 @@ run(${CMAKE_COMMAND} --install "${BUILD_DIR}" --config "${CONFIG}" --prefix "${W
 # What is installed must not know where it was installed.
 file(RENAME "${WORK_DIR}/first" "${WORK_DIR}/moved")
 set(prefix "${WORK_DIR}/moved")
+if(NOT EXISTS "${prefix}/${LIBDIR}/libgoferbroke.so.0.1")
+    message(FATAL_ERROR "libgoferbroke.so.0.1 is not installed; the soname must never change")
+endif()
 
 run(${CMAKE_COMMAND} -S "${CMAKE_CURRENT_LIST_DIR}" -B "${WORK_DIR}/consumer" -G "${GENERATOR}"
     "-DCMAKE_C_COMPILER=${COMPILER}" "-DCMAKE_PREFIX_PATH=${prefix}" -DCMAKE_BUILD_TYPE=Release)
@@ -44,6 +47,29 @@ if(PKG_CONFIG)
     run(${COMPILER} "${CMAKE_CURRENT_LIST_DIR}/consumer.c" -o "${WORK_DIR}/consumer_pc" ${flags}
         "-Wl,-rpath,${prefix}/${LIBDIR}")
     expect_version("${WORK_DIR}/consumer_pc")
+
+    # These programs get no rpath, so they run only if they contain the library.
+    run(${PKG_CONFIG} --static --cflags --libs goferbroke)
+    separate_arguments(flags UNIX_COMMAND "${output}")
+    set(archive_flags ${flags})
+    list(TRANSFORM archive_flags REPLACE "^-lgoferbroke$" "-l:libgoferbroke.a")
+    run(${COMPILER} "${CMAKE_CURRENT_LIST_DIR}/consumer.c" -o "${WORK_DIR}/consumer_pc_archive"
+        ${archive_flags})
+    expect_version("${WORK_DIR}/consumer_pc_archive")
+
+    # Some distributions ship no archive of libuv or of the C library.
+    foreach(name libuv.a libuv_a.a libc.a)
+        run(${COMPILER} -print-file-name=${name})
+        string(STRIP "${output}" path_of_${name})
+    endforeach()
+    if(IS_ABSOLUTE "${path_of_libc.a}"
+            AND (IS_ABSOLUTE "${path_of_libuv.a}" OR IS_ABSOLUTE "${path_of_libuv_a.a}"))
+        run(${COMPILER} -static "${CMAKE_CURRENT_LIST_DIR}/consumer.c"
+            -o "${WORK_DIR}/consumer_pc_static" ${flags})
+        expect_version("${WORK_DIR}/consumer_pc_static")
+    else()
+        message(STATUS "libuv or the C library has no archive here, so -static is not tested")
+    endif()
 else()
     message(STATUS "no pkg-config here: goferbroke.pc is not tried")
 endif()
