@@ -3,7 +3,7 @@
 
 public import GoferBrokeConfiguration
 
-/// What happened in the cluster, as this node learned of it. More cases may be added: handle what you don't know by ignoring it.
+/// What happened in the cluster, as this node learned of it. The set of cases is fixed, so a `switch` needs no `default`.
 public enum GossipEvent: Sendable {
     /// All members as they stand now, self included. The first element of every sequence, the one after ``lagged(_:)``,
     /// and once more where what was read then was too old.
