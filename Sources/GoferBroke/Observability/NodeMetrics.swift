@@ -11,7 +11,6 @@ final class NodeMetrics: Sendable {
         var last = NodeStatistics()
         var lastOfDetector = DetectorStatistics()
         var phi: [NodeName: Gauge] = [:]
-        var isStopped = false
     }
 
     private let prefix: String

@@ -58,7 +58,6 @@ struct SimulatedStream {
     /// The next piece that the receiver takes.
     var expected: UInt32 = 0
     var window = SimulatedStream.initialWindow
-    var windowCredit = 0
     /// How often the timer was doubled.
     var backoff: UInt64 = 0
     /// How often it has fired since anything was acknowledged.
