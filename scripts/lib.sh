@@ -22,6 +22,13 @@ find_toolchain() {
     export CC
 }
 
+# build_dependent_package FOLDER OPTION…: builds a package that depends on this one, in the shared build folder.
+# It gets this package's pins. Without them SwiftPM resolves again and deletes the checkouts that only `gofer` uses, so the next
+# build of `gofer` would fetch and compile those again.
+build_dependent_package() {
+    cp "$root/Package.resolved" "$1/" && swift build --package-path "$@" "${swift_options[@]}"
+}
+
 # A command as root: directly, or through sudo.
 as_root() {
     if [ "$(id -u)" = 0 ]; then
@@ -62,5 +69,5 @@ need_packages() {
 # What is built on: libuv, and for the executable mimalloc.
 demo_packages=(libuv1-dev libmimalloc-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
-# of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions.
-test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind)
+# of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check.
+test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools)

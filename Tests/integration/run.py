@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the integration tests: a line each with its seconds, then what failed, then a line that counts.
 
-usage: run.py [MODULE | MODULE.CLASS | MODULE.CLASS.TEST]...     without arguments: every test_*.py but the examples' and the hosts'
+usage: run.py [MODULE | MODULE.CLASS | MODULE.CLASS.TEST]...     without arguments: every test_*.py that has no stage of its own
 """
 
 import pathlib
@@ -47,7 +47,7 @@ def main():
     folder = pathlib.Path(__file__).parent
     sys.path.insert(0, str(folder))
     # Those are stages of their own.
-    apart = ("test_examples", "test_hosts")
+    apart = ("test_compatibility", "test_examples", "test_hosts")
     names = sys.argv[1:] or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart)
     suite = unittest.defaultTestLoader.loadTestsFromNames(names)
     result = Result()
