@@ -10,6 +10,7 @@ swift_scratch="$root/.build"
 # The package and the Swift example share it; a cached manifest would be that of whichever was built last.
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
 c_scratch="$root/.build-c"
+lint_scratch="$root/.build-lint"
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
@@ -66,8 +67,18 @@ need_packages() {
     install_packages "${missing[@]}" >>"$log" 2>&1 || die "apt-get install ${missing[*]} failed, see $log"
 }
 
+# Debian 12 has no ruff. The version is pinned so that a new release cannot fail the gate.
+need_ruff() {
+    local version=0.17.8 venv=$lint_scratch/venv
+    [ "$("$venv/bin/ruff" --version 2>/dev/null)" != "ruff $version" ] || return 0
+    say "installing ruff $version with pip into $venv"
+    python3 -m venv --clear "$venv" && "$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$version" ||
+        die "cannot install ruff $version; check that pip can reach its package index"
+}
+
 # What is built on: libuv, and for the executable mimalloc.
 demo_packages=(libuv1-dev libmimalloc-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
-# of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check.
-test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools)
+# of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters.
+test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
+    clang-tidy shellcheck mypy python3-venv)

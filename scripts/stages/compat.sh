@@ -36,20 +36,6 @@ build_release() {
         touch "$released/complete"
 }
 
-# check NAME COMMAND…: counts the command as one test.
-check() {
-    local name=$1
-    shift
-    if "$@"; then
-        say "ok   $name"
-        counted 1 0 0
-    else
-        say "FAIL $name"
-        counted 0 1 0
-        return 1
-    fi
-}
-
 # prints LINE COMMAND…: the command succeeds, and this is its last line.
 prints() {
     local line=$1 output status=0
