@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: Apache-2.0
+# Stages of scripts/test that build and test the C library.
+# shellcheck shell=bash
+
+# configure FOLDER OPTION…: of the C core
+configure() {
+    local folder=$1
+    shift
+    cmake -S cmake -B "$c_scratch/$folder" -G Ninja -DCMAKE_C_COMPILER="$CC" -DGB_WERROR=ON "$@"
+}
+
+# run_unit FOLDER PROGRAM…: runs test programs, each perhaps with names of tests behind it, and counts their tests
+run_unit() {
+    local folder=$1 program output status=0 words
+    shift
+    for program in "$@"; do
+        read -ra words <<<"$program"
+        output=$(timeout 600 "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
+        printf '%s: %s\n' "$program" "$output"
+        # "N passed, N failed" of the program itself; one that broke off has none and counts as failed.
+        if [[ $output =~ ([0-9]+)\ passed,\ ([0-9]+)\ failed ]]; then
+            counted "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}" 0
+        else
+            status=1
+            counted 0 1 0
+        fi
+    done
+    return $status
+}
+
+unit_programs() { (cd "$c_scratch/$1" && compgen -G 'test_*[a-z]' | grep -v '\.' | sort); }
+
+stage_c-asan() {
+    export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
+    configure asan -DGB_SANITIZE=address,undefined && cmake --build "$c_scratch/asan" || return 1
+    # shellcheck disable=SC2046
+    run_unit asan $(unit_programs asan)
+}
+
+stage_c-tsan() {
+    configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target test_transport || return 1
+    run_unit tsan test_transport
+}
+
+# The build that users make, with the system's compiler and generator, its own tests through ctest, and the installed package used
+# from outside.
+stage_c-install() {
+    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR=ON && cmake --build "$c_scratch/user" -j "$jobs" || return 1
+    ctest --test-dir "$c_scratch/user" --output-on-failure || return 1
+    cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
+}
+
+stage_c-quick() {
+    configure release -DCMAKE_BUILD_TYPE=RelWithDebInfo && cmake --build "$c_scratch/release" || return 1
+    # All but the suites of test_transport that move a hundred megabytes.
+    local programs suites
+    mapfile -t programs < <(unit_programs release | grep -v '^test_transport$')
+    suites=$("$c_scratch/release/test_transport" --list | sed 's/\..*/./' | sort -u | grep -v '^bulk\.' | tr '\n' ' ')
+    run_unit release "${programs[@]}" "test_transport $suites"
+}

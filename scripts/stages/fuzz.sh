@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: Apache-2.0
+# The fuzz stage of scripts/test.
+# shellcheck shell=bash
+
+# fuzz_one NAME: with a corpus of its own that is thrown away
+fuzz_one() {
+    timeout $((fuzz_seconds + 60)) "$c_scratch/fuzz/fuzz_$1" -max_total_time="$fuzz_seconds" -print_final_stats=1 -timeout=20 \
+        -rss_limit_mb=1024 -artifact_prefix="$logs/fuzz-$1-" "$corpora/$1" >"$logs/fuzz-$1.log" 2>&1
+}
+
+# The configuration language as one module: SwiftPM builds all targets for libFuzzer or none.
+build_fuzz_configuration() {
+    local sources
+    mapfile -t sources < <(find Sources/GoferBrokeConfiguration -name '*.swift' -not -path '*/Snapshot/*' | sort)
+    swiftc -O -swift-version 6 -parse-as-library -package-name goferbroke -module-name ConfigurationFuzzer \
+        -enable-upcoming-feature InternalImportsByDefault -sanitize=fuzzer -use-ld=lld \
+        -o "$c_scratch/fuzz/fuzz_configuration" "${sources[@]}" Tests/fuzz/ConfigurationFuzzer.swift
+}
+
+# The golden frames, and the documents that docs/CONFIGURATION.md shows; other programs begin with nothing.
+make_corpora() {
+    local name
+    for name in $1; do mkdir -p "$corpora/$name"; done
+    python3 Tests/c/fuzz/seed.py Tests/Vectors "$corpora/parser" "$corpora/messages"
+    awk -v folder="$corpora/configuration" '
+        /^```conf/ { number++; is_in = 1; next }
+        /^```/ { is_in = 0 }
+        is_in { print > (folder "/" number) }' docs/CONFIGURATION.md
+}
+
+# All programs, two at a time.
+stage_fuzz() {
+    local status=0 name names good=0 bad=0
+    configure fuzz -DGB_FUZZ=ON -DGB_SANITIZE=address,undefined -DBUILD_TESTING=OFF && cmake --build "$c_scratch/fuzz" || return 1
+    build_fuzz_configuration || return 1
+    names="configuration $(cd Tests/c/fuzz && printf '%s\n' fuzz_*.c | sed 's/^fuzz_//; s/\.c$//')"
+    corpora=$(mktemp -d)
+    make_corpora "$names" || return 1
+    # shellcheck disable=SC2086
+    printf '%s\n' $names |
+        xargs -P 2 -I NAME "$BASH" -c "$(declare -p fuzz_seconds c_scratch logs corpora)
+$(declare -f fuzz_one)
+fuzz_one NAME || echo failed >\"\$logs/fuzz-NAME.failed\""
+    for name in $names; do
+        if [ -e "$logs/fuzz-$name.failed" ]; then
+            rm "$logs/fuzz-$name.failed"
+            bad=$((bad + 1)) status=1
+            tail -n 40 "$logs/fuzz-$name.log"
+        else
+            good=$((good + 1))
+        fi
+        echo "fuzz_$name: $(awk '/stat::number_of_executed_units/ { print $2 }' "$logs/fuzz-$name.log") inputs"
+    done
+    rm -rf "$corpora"
+    counted $good $bad 0
+    return $status
+}

@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: Apache-2.0
+# Stages of scripts/test that run real node processes.
+# shellcheck shell=bash
+
+# Most that the tests with hosts may take; 80 are usual.
+readonly hosts_seconds=240
+
+stage_integration() {
+    GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout 1200 python3 Tests/integration/run.py
+}
+
+# hosts_lane NUMBER CLASS…: in a process of its own, so that what only waits waits at the same time
+hosts_lane() {
+    local number=$1
+    shift
+    # On SIGTERM it removes its namespaces; only then it may be killed.
+    GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout -k 15 "$hosts_seconds" \
+        python3 Tests/integration/run.py "${@/#/test_hosts.}" >"$logs/hosts-$number.log" 2>&1
+}
+
+# Each node on a host of its own: network namespaces, which need root; where they can't be made each test counts as skipped.
+stage_hosts() {
+    local class index process processes=() status=0
+    local lanes=("SilentHostTests RestartTests" "OneWayTests MeasureTests MoveTests" "PartitionTests StopTests LossTests")
+    for class in $(sed -n 's/^class \(.*Tests\)(.*/\1/p' Tests/integration/test_hosts.py); do
+        [[ " ${lanes[*]} " == *" $class "* ]] || { say "$class runs in no lane"; status=1; }
+    done
+    for index in "${!lanes[@]}"; do
+        # shellcheck disable=SC2086
+        hosts_lane "$index" ${lanes[index]} &
+        processes+=($!)
+    done
+    for process in "${processes[@]}"; do wait "$process" || status=1; done
+    cat "$logs"/hosts-[012].log
+    return $status
+}
+
+# Each as its README says: against the installed library; the Swift one as a package of its own.
+stage_examples() {
+    [ -d "$c_scratch/installed" ] || stage_c-install || return 1
+    [ -x "$(release_path gofer)" ] || stage_gofer || return 1
+    cmake -S Examples/c -B "$c_scratch/example" -G Ninja -DCMAKE_C_COMPILER="$CC" -DCMAKE_C_FLAGS=-Werror \
+        -DCMAKE_PREFIX_PATH="$c_scratch/installed" && cmake --build "$c_scratch/example" || return 1
+    swift build --package-path Examples/swift -c release --product TenLines -j "$jobs" "${swift_options[@]}" || return 1
+    local library
+    library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
+    GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" TEN_LINES=$(release_path TenLines) \
+        GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
+}
+
+stage_demo() { GOFER=$(release_path gofer) scripts/demo; }

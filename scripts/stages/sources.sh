@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: Apache-2.0
+# Stages of scripts/test that check the sources without building them.
+# shellcheck shell=bash
+
+stage_format() {
+    local status=0 files
+    # The released programs in Tests/Compatibility must stay unchanged.
+    mapfile -t files < <(find Sources Tests Examples Package.swift \( -name '.build*' -o -path Tests/Compatibility/swift \) -prune \
+        -o -name '*.swift' -print | sort)
+    swift format lint --strict --parallel "${files[@]}" || status=1
+    mapfile -t files < <(find csrc include Sources Tests/c Tests/Compatibility/name-clash Examples/c -name '*.[ch]' | sort)
+    clang-format --dry-run -Werror "${files[@]}" || status=1
+    return $status
+}
+
+stage_layers() { scripts/layers --self-test && scripts/layers; }
