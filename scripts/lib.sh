@@ -15,6 +15,11 @@ lint_scratch="$root/.build-lint"
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 
+# Prints the comment at the top of the script, below its licence line.
+print_help() { sed -n '1,2d; /^#/!q; s/^# \{0,1\}//p' "$root/scripts/${0##*/}"; }
+# refuse MESSAGE: for a wrong command line.
+refuse() { printf '%s: %s; see %s --help\n' "${0##*/}" "$*" "$0" >&2; exit 64; }
+
 # The clang beside swift has the sanitizers' runtimes and libFuzzer, and is there where no `cc` is.
 find_toolchain() {
     command -v swift >/dev/null || die "swift is not on the PATH: install the Swift toolchain, 6.2 or later (https://www.swift.org/install)"
@@ -24,8 +29,7 @@ find_toolchain() {
 }
 
 # build_dependent_package FOLDER OPTION…: builds a package that depends on this one, in the shared build folder.
-# It gets this package's pins. Without them SwiftPM resolves again and deletes the checkouts that only `gofer` uses, so the next
-# build of `gofer` would fetch and compile those again.
+# It gets this package's pins, because other versions of the dependencies would be compiled again on each switch.
 build_dependent_package() {
     cp "$root/Package.resolved" "$1/" && swift build --package-path "$@" "${swift_options[@]}"
 }

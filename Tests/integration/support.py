@@ -21,6 +21,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 GOFER = os.path.abspath(os.environ.get("GOFER", ROOT / ".build/release/gofer"))
 # Machines that run tests may be slow; what must be fast is asserted on its own.
 PATIENCE = float(os.environ.get("PATIENCE", "30"))
+# Seeds the random test data. Ports stay unseeded, so that concurrent runs choose different ones.
+SEED = int(os.environ.get("GB_TEST_SEED", "1"))
 
 
 def wait_until(condition, what, seconds=PATIENCE):

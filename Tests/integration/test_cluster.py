@@ -3,13 +3,14 @@
 
 import json
 import os
+import random
 import signal
 import socket
 import subprocess
 import unittest
 
 from client import Client
-from support import GOFER, PATIENCE, Place, alive, wait_until
+from support import GOFER, PATIENCE, SEED, Place, alive, wait_until
 
 LIMIT = 4 * 1024 * 1024
 TYPES = {
@@ -171,7 +172,7 @@ class ClusterOfFive(unittest.TestCase):
 
     def test_large_values_are_exact_on_each_node(self):
         for size in (1024 * 1024, LIMIT):
-            data = os.urandom(size)
+            data = random.Random(SEED + size).randbytes(size)
             path = self.place.folder / "large"
             path.write_bytes(data)
             self.assertEqual(self.first.ask("set", "large", "value", "--file", path, "--type", "bytes").code, 0)
@@ -238,7 +239,7 @@ class ClusterOfFive(unittest.TestCase):
             self.assertEqual(process.wait(PATIENCE), -signal.SIGPIPE)
 
     def test_streams_that_do_not_wait_are_read_and_written_whole(self):
-        data = b"a line\n" + os.urandom(1 << 20)
+        data = b"a line\n" + random.Random(SEED).randbytes(1 << 20)
         path = self.place.folder / "in"
         path.write_bytes(data)
         with open(path, "rb", buffering=0) as file:

@@ -16,7 +16,7 @@ import unittest
 
 import network
 from client import Client
-from support import ROOT, Case, wait_until
+from support import ROOT, SEED, Case, wait_until
 
 # The bounds that the cluster promises, in seconds.
 SILENT_MEDIAN, SILENT_MOST = 5.0, 8.0
@@ -225,7 +225,7 @@ class SilentHostTests(HostsCase):
         for victim, cut in ((3, self.network.unplug), (6, self.network.silence), (1, self.network.unplug)):
             others = [host for host in self.network.hosts if host != victim]
             # Each link has its own rhythm again, and it is cut anywhere between two heartbeats.
-            moment = time.monotonic() + random.uniform(2, 4)
+            moment = time.monotonic() + random.Random(SEED + victim).uniform(2, 4)
             wait_until(lambda: time.monotonic() > moment, "some heartbeats have come", 5)
             begin = cut(victim)
             dead += self.times("member_dead", others, [victim], begin)

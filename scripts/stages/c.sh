@@ -30,22 +30,31 @@ run_unit() {
 
 unit_programs() { (cd "$c_scratch/$1" && compgen -G 'test_*[a-z]' | grep -v '\.' | sort); }
 
+build_asan() { configure asan -DGB_SANITIZE=address,undefined && cmake --build "$c_scratch/asan"; }
+
+build_tsan() { configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target test_transport; }
+
+build_user() { env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR=ON && cmake --build "$c_scratch/user" -j "$jobs"; }
+
+# Builds ahead for the next three stages. Their tests depend on real time and run alone, but the builds can overlap with other work.
+stage_c-build() { build_asan && build_tsan && build_user; }
+
 stage_c-asan() {
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
-    configure asan -DGB_SANITIZE=address,undefined && cmake --build "$c_scratch/asan" || return 1
+    build_asan || return 1
     # shellcheck disable=SC2046
     run_unit asan $(unit_programs asan)
 }
 
 stage_c-tsan() {
-    configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target test_transport || return 1
+    build_tsan || return 1
     run_unit tsan test_transport
 }
 
 # The build that users make, with the system's compiler and generator, its own tests through ctest, and the installed package used
 # from outside.
 stage_c-install() {
-    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR=ON && cmake --build "$c_scratch/user" -j "$jobs" || return 1
+    build_user || return 1
     ctest --test-dir "$c_scratch/user" --output-on-failure || return 1
     cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
 }

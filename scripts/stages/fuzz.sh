@@ -2,10 +2,25 @@
 # The fuzz stage of scripts/test.
 # shellcheck shell=bash
 
+# fuzz_runs NAME: the number of inputs without FUZZ_SECONDS, about ten seconds of work. Unlike a time limit, it does not depend on
+# the machine's speed.
+fuzz_runs() {
+    case $1 in
+    messages) echo 500000 ;;
+    parser) echo 30000 ;;
+    *) echo 20000 ;;
+    esac
+}
+
 # fuzz_one NAME: with a corpus of its own that is thrown away
 fuzz_one() {
-    timeout $((fuzz_seconds + 60)) "$c_scratch/fuzz/fuzz_$1" -max_total_time="$fuzz_seconds" -print_final_stats=1 -timeout=20 \
-        -rss_limit_mb=1024 -artifact_prefix="$logs/fuzz-$1-" "$corpora/$1" >"$logs/fuzz-$1.log" 2>&1
+    local limit=(-max_total_time="$fuzz_seconds")
+    # -len_control=0: by default inputs grow so slowly that a short run would only try a few bytes.
+    # -use_cmp=0: traced comparisons include addresses, which differ from run to run.
+    [ -n "$fuzz_seconds" ] || limit=(-runs="$(fuzz_runs "$1")" -len_control=0 -use_cmp=0)
+    # -reload=0: rereading the corpus on a timer would make runs with the same seed differ.
+    timeout $((${fuzz_seconds:-0} + 300)) "$c_scratch/fuzz/fuzz_$1" "${limit[@]}" -seed="$GB_TEST_SEED" -reload=0 -print_final_stats=1 \
+        -timeout=20 -rss_limit_mb=1024 -artifact_prefix="$logs/fuzz-$1-" "$corpora/$1" >"$logs/fuzz-$1.log" 2>&1
 }
 
 # The configuration language as one module: SwiftPM builds all targets for libFuzzer or none.
@@ -31,7 +46,9 @@ make_corpora() {
 # All programs, two at a time.
 stage_fuzz() {
     local status=0 name names good=0 bad=0
-    configure fuzz -DGB_FUZZ=ON -DGB_SANITIZE=address,undefined -DBUILD_TESTING=OFF && cmake --build "$c_scratch/fuzz" || return 1
+    # The measured stack depth varies with the stack's random address, so it would make runs with the same seed differ.
+    configure fuzz -DGB_FUZZ=ON -DGB_SANITIZE=address,undefined -DBUILD_TESTING=OFF \
+        -DCMAKE_C_FLAGS=-fno-sanitize-coverage=stack-depth && cmake --build "$c_scratch/fuzz" || return 1
     build_fuzz_configuration || return 1
     names="configuration $(cd Tests/c/fuzz && printf '%s\n' fuzz_*.c | sed 's/^fuzz_//; s/\.c$//')"
     corpora=$(mktemp -d)
@@ -39,7 +56,7 @@ stage_fuzz() {
     # shellcheck disable=SC2086
     printf '%s\n' $names |
         xargs -P 2 -I NAME "$BASH" -c "$(declare -p fuzz_seconds c_scratch logs corpora)
-$(declare -f fuzz_one)
+$(declare -f fuzz_runs fuzz_one)
 fuzz_one NAME || echo failed >\"\$logs/fuzz-NAME.failed\""
     for name in $names; do
         if [ -e "$logs/fuzz-$name.failed" ]; then

@@ -41,7 +41,7 @@ stage_examples() {
     [ -x "$(release_path gofer)" ] || stage_gofer || return 1
     cmake -S Examples/c -B "$c_scratch/example" -G Ninja -DCMAKE_C_COMPILER="$CC" -DCMAKE_C_FLAGS=-Werror \
         -DCMAKE_PREFIX_PATH="$c_scratch/installed" && cmake --build "$c_scratch/example" || return 1
-    swift build --package-path Examples/swift -c release --product TenLines -j "$jobs" "${swift_options[@]}" || return 1
+    build_dependent_package Examples/swift -c release --product TenLines -j "$jobs" || return 1
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
     GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" TEN_LINES=$(release_path TenLines) \

@@ -23,9 +23,12 @@ stage_simulate() {
     # "N seeds, N failed" of each; one that broke off has none.
     counted_seeds "$output" || status=1
     # 64 nodes under load that lose a link each second: it fails where changes come late.
-    if timeout 300 "$gofer" simulate link-churn --duration 5s 2>&1; then counted 1 0 0; else counted 0 1 0 && status=1; fi
+    [ "$is_long" = no ] || check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s || status=1
     return $status
 }
+
+# Shows that the swarm finds each planted bug. It needs a release build of its own.
+stage_planted() { scripts/planted; }
 
 # Scenarios that went wrong once.
 replay_regressions() {

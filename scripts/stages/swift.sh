@@ -41,7 +41,11 @@ swift_tests() {
 
 stage_swift-build() { swift build --build-tests -j "$jobs" "${swift_options[@]}"; }
 
-stage_swift-test() { swift_tests "${swift_options[@]}" -j "$jobs"; }
+stage_swift-test() {
+    local large=(--skip sixtyFourNodes)
+    [ "$is_long" = no ] || large=()
+    swift_tests "${swift_options[@]}" -j "$jobs" "${large[@]}"
+}
 
 # The two pure modules.
 stage_swift-quick() {
