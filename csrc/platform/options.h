@@ -11,6 +11,7 @@
 #define GB_OPTIONS_SIZE_MAX 4096
 
 /* The size that `type` had when `field` was its last field. */
+/* NOLINTNEXTLINE(bugprone-sizeof-expression): the field may well be a pointer. */
 #define GB_SIZE_THROUGH(type, field) (offsetof(type, field) + sizeof(((type *)NULL)->field))
 
 /* Copies `given`, a struct whose first field is its own size as a size_t, to `out`. Fields that the

@@ -56,6 +56,7 @@ stage_c-tsan() {
 stage_c-install() {
     build_user || return 1
     ctest --test-dir "$c_scratch/user" --output-on-failure || return 1
+    scripts/symbols "$c_scratch/user/libgoferbroke.a" || return 1
     cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
 }
 
