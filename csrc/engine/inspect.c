@@ -318,3 +318,18 @@ gb_err gb_engine_value(const gb_engine *e, gb_slice name, gb_lane lane, gb_slice
     *out = record_delta(r);
     return GB_OK;
 }
+
+bool gb_engine_is_expired(const gb_engine *e, gb_time_us now, gb_slice name, gb_lane lane,
+                          gb_slice group, gb_slice key)
+{
+    if (lane >= GB_LANE_COUNT || gb_map_read_place(e->map, name, lane, group, key) != GB_KEY_SET) {
+        return false;
+    }
+    /* Ask the function that a node's readers use, so that the rule exists only once. */
+    gb_record *record = NULL;
+    if (gb_map_read_value(e->map, name, lane, group, key, now, &record, NULL) != GB_OK) {
+        return true;
+    }
+    gb_record_release(e->allocator, record);
+    return false;
+}

@@ -286,6 +286,11 @@ GB_EXTERN void gb_engine_visit_own(const gb_engine *engine, gb_lane lane,
  * Errors: GB_EUNKNOWN_NODE, GB_ENOTFOUND (also where it is deleted); `out` is unchanged then. */
 GB_EXTERN gb_err gb_engine_value(const gb_engine *engine, gb_slice name, gb_lane lane,
                                  gb_slice group, gb_slice key, gb_delta *out);
+/* Whether a value is still held but hidden from readers at `now`, because its owner is dead or has
+ * left and its time to live is over. gb_engine_value and gb_engine_visit_records still return such
+ * a value. False for an unknown participant, lane or key. */
+GB_EXTERN bool gb_engine_is_expired(const gb_engine *engine, gb_time_us now, gb_slice name,
+                                    gb_lane lane, gb_slice group, gb_slice key);
 
 /* ---- Rings ----------------------------------------------------------------------------------- */
 
