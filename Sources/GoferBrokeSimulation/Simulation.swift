@@ -80,8 +80,8 @@ final class Simulation {
     var onEvent: ((NodePlace, NodeEvent) -> Void)?
     /// Told of each message on a connection without engines: which, and at which end it arrived.
     var onRawArrival: ((Int32, Int) -> Void)?
-    /// Told of what happened to the cluster configuration as a node has it.
-    var onConfiguration: ((NodePlace, ConfigurationEvent) -> Void)?
+    /// Called with each command of a node's logic that is for the application.
+    var onCommand: ((NodePlace, NodeCommand) -> Void)?
     /// Shown all bytes of each stream: as an engine sends them, and as the other one gets them. Lent for the call.
     var onSend: ((StreamName, UnsafeRawBufferPointer) -> Void)?
     var onRead: ((StreamName, UnsafeRawBufferPointer) -> Void)?

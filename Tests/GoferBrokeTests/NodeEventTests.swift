@@ -55,7 +55,7 @@ import Testing
                     try await group.waitForAll()
                 }
                 let published = try #require(node.delta(group: ClusterState.group, key: DeltaLabel(key), lane: .config))
-                let inForce = node.clusterState.withLock { $0.replicated.entries[key] }
+                let inForce = node.logic.withLock { $0.cluster.replicated.entries[key] }
                 #expect(try StampedValue(decoding: published.bytes) == inForce, "round \(round)")
             }
         }

@@ -62,7 +62,7 @@ import Testing
         await node.leave()
         let value = StampedValue(stamp: ConfigurationStamp(number: 1, writer: "n1"), text: "9.0")
         let publication = ConfigurationPublication(key: "Cluster.PhiThreshold", value: value)
-        node.carryOut { _ in ClusterState.Outcome(publish: [publication]) }
+        node.carryOut { _ in [.publishEntry(publication)] }
         #expect(lines.with("can't publish configuration").map(\.level) == [.debug])
     }
 

@@ -426,7 +426,7 @@ final class NodeHandle: @unchecked Sendable {
     }
 
     /// Live deltas of a participant's lane, in no particular order; nil where the participant is not known.
-    func deltas(of participant: String, lane: DeltaLane, group: DeltaLabel? = nil) -> [Delta]? {
+    func deltas(of participant: String, lane: DeltaLane, group: DeltaLabel?) -> [Delta]? {
         let result = try? self.withNode("list") { node throws(GoferBrokeError) -> [Delta]? in
             try withSlice(participant.slice) { name throws(GoferBrokeError) -> [Delta]? in
                 var listing = Listing(participant: participant, lane: lane, group: group?.bytes)

@@ -120,7 +120,7 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientConfiguration() -> ConfigurationAnswer {
-        let (configuration, winners) = self.clusterState.withLock { ($0.configuration, $0.replicated.entries) }
+        let (configuration, winners) = self.logic.withLock { ($0.cluster.configuration, $0.cluster.replicated.entries) }
         let entries = configuration.entries.map { entry in
             ConfigurationAnswer.Entry(
                 key: entry.key.path,
@@ -148,7 +148,9 @@ extension GossipNode: ClientBackend {
             throw ClientFailure(error)
         }
         let path = ConfigurationKeys.key(key, in: .cluster)?.aliasOf ?? key
-        let (configuration, winner) = self.clusterState.withLock { ($0.configuration, $0.replicated.entries[path]?.stamp.writer) }
+        let (configuration, winner) = self.logic.withLock {
+            ($0.cluster.configuration, $0.cluster.replicated.entries[path]?.stamp.writer)
+        }
         let value = try? configuration.value(forKey: path)
         if let winner, !winner.utf8.elementsEqual(self.name.utf8) {
             let other =

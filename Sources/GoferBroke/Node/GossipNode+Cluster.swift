@@ -96,7 +96,7 @@ extension GossipNode {
         }
         let failure: GoferBrokeError?
         do throws(ConfigurationError) {
-            failure = try self.carryOut { state throws(ConfigurationError) in try state.change(key, to: text) }
+            failure = try self.carryOut { logic throws(ConfigurationError) in try logic.changeConfiguration(key, to: text) }
         } catch {
             throw GoferBrokeError(error, operation: operation)
         }

@@ -103,7 +103,6 @@ extension GossipNode {
             "seed failed, trying again",
             metadata: ["seed": "\(seed)", "error": "\(error.reason)"]
         )
-        self.hub.tell(.seedFailed(seed, error))
         if founds {
             // Nobody answers, so it begins a cluster. Without seeds joining is done at once; they are tried again after.
             try? self.handle.setSeeds([])

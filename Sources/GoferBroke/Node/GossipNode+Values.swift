@@ -146,9 +146,7 @@ extension GossipNode {
             return self.handle.deltas(of: participant, lane: filter.lane, group: filter.group) ?? []
         }
         if found.contains(where: { $0.timeToLive != nil }) {
-            self.state.withLock { state in
-                for delta in found { state.leases.note(delta) }
-            }
+            self.logic.withLock { $0.noteListed(found) }
         }
         return found
     }

@@ -7,7 +7,7 @@
 //
 // Locks: each `Mutex` here guards one value and is held for its own work alone. Nothing is called out to under a lock: not the
 // application, not the logger, metrics or a tracer. Of two locks one is taken inside another only so: `applying`, then
-// `state`, `clusterState`, `inForce`, the detector's or the hub's. So every function may be called from anywhere, event loops and handlers included.
+// `state`, `logic`, `inForce`, the detector's or the hub's. So every function may be called from anywhere, event loops and handlers included.
 
 public import Logging
 public import ServiceLifecycle
@@ -46,19 +46,14 @@ public final class GossipNode: Service {
         /// Seeds whose failure was logged, with the code: it is said once, not each second.
         var seedsComplainedAbout: [Endpoint: GoferBrokeError.Code] = [:]
         var joinSpan: JoinSpan?
-        /// By the core's clock.
-        var nextHousekeeping: UInt64 = 0
         /// When to read the members again, after events were lost.
         var catchUpAt: ContinuousClock.Instant?
         /// When it is said again that no seed answers, and how long after the last time.
         var complaintAt = ContinuousClock.now
         var complaintPause = Duration.seconds(60)
-        /// As they were told last.
-        var localHealth = 0
+        /// As it was last reported.
         var ownPauseTime = Duration.zero
         var facts = SystemFacts()
-        var leases = Leases()
-        var newLives = NewLives()
 
         /// Whether a node that may begin a cluster does so now that no seed answers; true once.
         mutating func beginsCluster(isSeed: Bool) -> Bool {
@@ -87,11 +82,11 @@ public final class GossipNode: Service {
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
-    /// The cluster configuration that core and detector have: what `clusterState` holds, once it was handed on.
+    /// The cluster configuration that core and detector have: what `logic` holds, once it was handed on.
     let inForce: Mutex<SettingsInForce>
     let seedProvider: (any SeedProvider)?
     let state: Mutex<State>
-    let clusterState: Mutex<ClusterState>
+    let logic: Mutex<NodeLogic>
     /// Held from a decision until the core has it, so that of two the later one is the one that stays: what the node publishes of the
     /// configuration, its settings, and what the detector answers.
     let applying = Mutex(())
@@ -129,7 +124,8 @@ public final class GossipNode: Service {
         self.seedProvider = configuration.seedProvider
         self.state = Mutex(State(leaveTimeout: configuration.node.leaveTimeout, seeds: options.seeds))
         let own = handle.deltas(of: handle.name, lane: .config) ?? []
-        self.clusterState = Mutex(ClusterState(name: handle.name, file: configuration.givenCluster, own: own))
+        let clusterState = ClusterState(name: handle.name, file: configuration.givenCluster, own: own)
+        self.logic = Mutex(NodeLogic(name: handle.name, cluster: clusterState))
         let settings = DetectorSettings(configuration.cluster.configuration)
         let seed = UInt64.random(in: .min ... .max)
         self.detector = DetectorBox(detector: configuration.detector(handle.name, handle.generation, settings, seed))

@@ -220,7 +220,7 @@ struct ChangeBuffer: MailboxContent {
 }
 
 extension DeltaNews {
-    init(_ delta: Delta) {
+    package init(_ delta: Delta) {
         self.init(
             participant: delta.participant,
             generation: delta.generation,

@@ -47,7 +47,6 @@ final class ClusterHost {
     struct HostedNode {
         var handlers: [HostedHandler] = []
         var makeHandlers: @Sendable () -> [any GossipHandler]
-        var newLives = NewLives()
         var events = NewestFew<SimulatedNode.Event>(capacity: SimulatedNode.eventCountMax)
         /// How the last life ended, where the node did not end it itself.
         var end = SimulatedNode.Status.killed
@@ -80,9 +79,8 @@ final class ClusterHost {
         self.simulation.deaths.isFatal = options.isFalseDeathFatal
         self.lines = NewestFew(capacity: options.traceLineCount)
         // The host owns the simulation, which calls these only while it is called by the host.
-        self.simulation.onMember = { [unowned self] place, member, news in self.onMember(member, news, at: place) }
         self.simulation.onEvent = { [unowned self] place, event in self.onEvent(event, at: place) }
-        self.simulation.onConfiguration = { [unowned self] place, event in self.note(GossipEvent(event), at: place) }
+        self.simulation.onCommand = { [unowned self] place, command in self.onCommand(command, at: place) }
         if options.traceLineCount > 0 {
             self.simulation.trace = { [unowned self] time, line in
                 self.lines.append("[\(Double((time - 1_000_000) / 1_000) / 1_000)] \(line)")
@@ -126,7 +124,6 @@ final class ClusterHost {
     func start(_ place: NodePlace, _ start: Simulation.Start, _ handlers: [any GossipHandler]) {
         // A new process: what waited for the handlers of the one before is gone with it.
         self.nodes[Int(place.slot)].handlers = handlers.map { HostedHandler(handler: $0, group: $0.keyGroup) }
-        self.nodes[Int(place.slot)].newLives = NewLives()
         place.watchedGroups = Set(handlers.map(\.keyGroup))
         self.simulation.start(place, start)
         if !handlers.isEmpty {
@@ -184,13 +181,20 @@ final class ClusterHost {
             switch step {
             case .members: self.nodes[Int(slot)].handlers[index].inbox.merge(engine.members)
             case .list(let mark):
-                let group = self.nodes[Int(slot)].handlers[index].group
-                let deltas = engine.members.flatMap { engine.deltas(of: $0.name, lane: .user) ?? [] }.filter { $0.group == group }
+                let deltas = self.list(self.nodes[Int(slot)].handlers[index].group, of: engine.members.map(\.name), at: place)
                 self.nodes[Int(slot)].handlers[index].inbox.merge(deltas, mark: mark)
             case .call(let call): return call
             }
         }
         return nil
+    }
+
+    /// The values of some members in a key group, for a handler.
+    private func list(_ group: DeltaLabel, of owners: [String], at place: NodePlace) -> [Delta] {
+        guard let reader = self.simulation.reader(at: place) else { return [] }
+        let deltas = owners.flatMap { reader.deltas(of: $0, lane: .user) ?? [] }.filter { $0.group == group }
+        place.logic.noteListed(deltas)
+        return deltas
     }
 
     /// Whether the process that a call belongs to is still there.
@@ -205,40 +209,42 @@ final class ClusterHost {
 
     // MARK: What engines tell
 
-    private func onMember(_ member: GoferBroke.Member, _ news: MemberNews, at place: NodePlace) {
-        guard let news = self.nodes[Int(place.slot)].newLives.take(news, of: member) else { return }
-        var member = member
-        member.phi = place.detector.phi(of: member.name, at: self.detectorTime(place))
-        self.offer(at: place) { handler in
-            if news == .forgotten {
-                handler.inbox.forget(member.name, lane: .user)
-            }
-            handler.inbox.offer(member)
-        }
-        self.note(GossipEvent(member, news), at: place)
-    }
-
-    private func onEvent(_ event: NodeEvent, at place: NodePlace) {
-        switch event {
-        case .delta(let news):
+    private func onCommand(_ command: NodeCommand, at place: NodePlace) {
+        switch command {
+        case .emit(let event): self.note(event, at: place)
+        case .configurationEvent(let event): self.note(GossipEvent(event), at: place)
+        case .memberChanged(let member, let news):
+            let member = member.withSuspicion(from: place.detector.member(member.name, at: self.detectorTime(place)))
+            self.offer(at: place) { $0.inbox.offer(member) }
+            self.note(GossipEvent(member, news), at: place)
+        case .deltaChanged(let news):
             guard news.lane == .user else { return }
             self.offer(at: place) { handler in
                 if handler.group == news.group {
                     handler.inbox.offer(news)
                 }
             }
+        case .offerValues(let owner):
+            self.offer(at: place) { handler in
+                for delta in self.list(handler.group, of: [owner], at: place) {
+                    handler.inbox.offer(DeltaNews(delta))
+                }
+            }
+        case .forgetValues(let owner): self.offer(at: place) { $0.inbox.forget(owner, lane: .user) }
+        case .relistValues: self.offer(at: place) { $0.inbox.lag() }
         case .lagged(let count):
-            self.nodes[Int(place.slot)].newLives = NewLives()
             self.offer(at: place) { $0.inbox.lag() }
             self.note(.lagged(count), at: place)
-        case .joined(let memberCount, _): self.note(.joined(memberCount: memberCount), at: place)
-        case .seedFailed(let seed, let error, _): self.note(.seedFailed(seed, error), at: place)
-        case .generation(let generation): self.note(.generationChanged(generation), at: place)
-        case .load(let load): self.note(.load(load), at: place)
-        case .limit(let error, let participant): self.note(.limitReached(error, participant: participant), at: place)
+        case .configurationDiffers, .configurationSettled: break  // A simulated node has no log, and no caller waits for it to settle.
+        case .detect, .resynchroniseDetector, .publishEntry, .withdrawEntry, .applySettings, .housekeeping: break
+        }
+    }
+
+    private func onEvent(_ event: NodeEvent, at place: NodePlace) {
+        switch event {
         case .stopped(let error): self.nodes[Int(place.slot)].end = .refused(error)
         case .left: self.nodes[Int(place.slot)].end = .left
-        case .member, .exchange, .fact, .client: break
+        default: break
         }
     }
 

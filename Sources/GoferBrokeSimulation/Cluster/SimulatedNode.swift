@@ -61,6 +61,7 @@ public final class SimulatedNode: ClusterNode {
     ///
     /// - Throws: ``GoferBrokeError``: `configuration` for an unknown key, a wrong value, and a key that counts only from the start;
     ///   `closed` where no process runs; `busy` while it is frozen or does not know the cluster's configuration yet.
+    ///   After any other error the change is in force on this node, which tries to publish it again each second.
     public func changeConfiguration(_ key: String, to text: String) async throws(GoferBrokeError) {
         let operation = "set \(key) of the cluster configuration"
         try self.core.withHost { host throws(GoferBrokeError) in
@@ -69,11 +70,13 @@ public final class SimulatedNode: ClusterNode {
                 let reason = "\(place.name) does not know the cluster's configuration yet"
                 throw GoferBrokeError(code: .busy, operation: operation, reason: reason)
             }
+            let failure: GoferBrokeError?
             do throws(ConfigurationError) {
-                try host.simulation.changeConfiguration(key, to: text, through: place)
+                failure = try host.simulation.changeConfiguration(key, to: text, through: place)
             } catch {
                 throw GoferBrokeError(code: .configuration, operation: operation, reason: error.description)
             }
+            if let failure { throw failure }
         }
     }
 
@@ -118,13 +121,13 @@ public final class SimulatedNode: ClusterNode {
         lane: DeltaLane = .user
     ) -> Delta? {
         self.core.withHost { host in
-            host.simulation.places[Int(self.slot)].engine?.delta(lane: lane, group: group, key: key, from: participant ?? self.name)
+            host.reader(of: self.slot)?.delta(lane: lane, group: group, key: key, from: participant ?? self.name)
         }
     }
 
     /// All deltas of a participant's lane, in no particular order; nil if the participant is not known.
     public func deltas(of participant: String, lane: DeltaLane = .user) -> [Delta]? {
-        self.core.withHost { $0.simulation.places[Int(self.slot)].engine?.deltas(of: participant, lane: lane) }
+        self.core.withHost { $0.reader(of: self.slot)?.deltas(of: participant, lane: lane) }
     }
 }
 
@@ -187,6 +190,10 @@ extension SimulatedNode {
 }
 
 extension ClusterHost {
+    fileprivate func reader(of slot: Int32) -> EngineReader? {
+        self.simulation.reader(at: self.simulation.places[Int(slot)])
+    }
+
     /// A node whose own code could run now.
     fileprivate func awake(_ slot: Int32, _ operation: @autoclosure () -> String) throws(GoferBrokeError) -> NodePlace {
         let place = self.simulation.places[Int(slot)]

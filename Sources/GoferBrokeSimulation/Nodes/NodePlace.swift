@@ -43,8 +43,8 @@ final class NodePlace {
     // The present life; nil where no process runs.
     var engine: EngineHandle?
     var detector: any FailureDetector
-    var configuration: ClusterState
-    /// Of the change that last gave each key of it another value.
+    var logic: NodeLogic
+    /// Of the change that last gave each key of the cluster configuration another value.
     var stamps: [String: ConfigurationStamp] = [:]
     var life: UInt32 = 0
     /// The last one on a host that lost its power and was left for another.
@@ -52,8 +52,6 @@ final class NodePlace {
     var generation: UInt64 = 0
     var links: [UInt64: LinkPlace] = [:]
     var startedAt: UInt64 = 0
-    /// By its own clock.
-    var nextHousekeeping: UInt64 = 0
     var hasDetector = true
     var isJoined = false
     var isLeaving = false
@@ -107,12 +105,16 @@ final class NodePlace {
         self.engine?.watch(self.watchedGroups.reduce(.configuration) { $0.union(.group($1, lane: .user)) })
     }
 
-    init(slot: Int32, name: String, detector: any FailureDetector, configuration: ClusterState) {
+    init(slot: Int32, name: String, detector: any FailureDetector, logic: NodeLogic) {
         self.slot = slot
         self.name = name
         self.host = name
         self.detector = detector
-        self.configuration = configuration
+        self.logic = logic
+    }
+
+    var configuration: ClusterState {
+        self.logic.cluster
     }
 
     var isRunning: Bool {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What engines want, and what their hosts answer: what GossipNode does for a real node.
+// Carries out the effects of simulated engines, passes their events to NodeLogic, and carries out its commands.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -43,33 +43,35 @@ extension Simulation: EngineDriver {
 extension Simulation {
     /// What a host does when its engine tells it something.
     func handle(_ event: NodeEvent, at place: NodePlace, _ engine: EngineHandle) {
+        self.observe(event, at: place)
+        let local = place.clock(self.now)
+        self.carryOut(place.logic.handle(event, reading: EngineReader(engine: engine, now: local), now: local), at: place, engine)
+        if case .member(let member, let news, _) = event, !member.isSelf {
+            // Who first hears of a member as dead repeats what another declared, who was looked at then: it joined after the death, or
+            // forgot the member and hears of it again.
+            if member.status == .dead, news == .status || (news == .joined && !self.isDeclaredDead(member)) {
+                self.noteDeath(of: member, by: place)
+            }
+            if let onMember = self.onMember {
+                onMember(place, member, news)
+            }
+        }
+        if let onEvent = self.onEvent {
+            onEvent(place, event)
+        }
+    }
+
+    /// The part of an event that only the simulator has: its trace, its checks and the state of the simulated process.
+    private func observe(_ event: NodeEvent, at place: NodePlace) {
         switch event {
-        case .fact(let input, let time):
-            self.judge(input, time: time, at: place, engine)
-            if case .tick = input {
-                self.onTick(time: time, at: place, engine)
-            }
-        case .member(let member, let news, let time):
-            self.onMember(member, news, time: time, at: place, engine)
-        case .delta(let news):
-            if news.lane == .config {
-                self.carryOut(place.configuration.handle(news), at: place, engine)
-            }
-        case .joined(let memberCount, let isNewCluster):
+        case .member(let member, let news, _): self.observe(member, news, at: place)
+        case .joined(let memberCount, _):
             place.isJoined = true
             self.tell { "\(place.name) joined \(memberCount) members" }
-            let outcome = place.configuration.joined(
-                memberCount: memberCount,
-                isNewCluster: isNewCluster,
-                members: self.options.hasConfiguration ? engine.members : [],
-                time: place.clock(self.now)
-            )
-            self.carryOut(outcome, at: place, engine)
         case .generation(let generation):
             place.generation = generation
             place.keptGeneration = max(place.keptGeneration, generation)
             self.tell { "\(place.name) goes on as generation \(generation)" }
-            self.judge(.selfUpdated(name: place.name, generation: generation), time: place.clock(self.now), at: place, engine)
         case .stopped(let error):
             place.stopReason = "\(error)"
             self.tell { "\(place.name) stopped: \(error)" }
@@ -78,11 +80,47 @@ extension Simulation {
         case .left:
             self.tell { "\(place.name) left" }
             self.end(place, as: .end)
-        case .lagged, .load, .limit, .exchange, .seedFailed, .client: break
+        case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .client: break
         }
-        if let onEvent = self.onEvent {
-            onEvent(place, event)
+    }
+
+    /// Carries out the commands of a node's logic.
+    ///
+    /// - Returns: Why a configuration entry could not be published.
+    @discardableResult
+    func carryOut(_ commands: [NodeCommand], at place: NodePlace, _ engine: EngineHandle) -> GoferBrokeError? {
+        let local = place.clock(self.now)
+        var firstFailure: GoferBrokeError?
+        for command in commands {
+            switch command {
+            case .detect(let input, let time): self.judge(input, time: time ?? local, at: place, engine)
+            case .resynchroniseDetector:
+                // There is no event queue here that could overflow, and a run that lost events could not be repeated.
+                self.violate(.stopped, at: place, "the engine dropped events because the simulator ran out of memory")
+            case .publishEntry(let publication):
+                let failure = self.publish(publication, at: place, engine)
+                firstFailure = firstFailure ?? failure
+            case .withdrawEntry(let key):
+                self.tell { "\(place.name) withdraws \(key)" }
+                // The entry is missing if this process never published it.
+                try? engine.delete(lane: .config, group: ClusterState.group, key: DeltaLabel(key), now: local)
+            case .applySettings:
+                let configuration = place.configuration.configuration
+                engine.configure(EngineSettings(configuration, leaveTimeout: Self.leaveTimeout), now: local)
+                self.judge(.settingsChanged(DetectorSettings(configuration)), time: local, at: place, engine)
+            case .configurationEvent(let event):
+                if case .changed(let change) = event {
+                    self.tell { "\(place.name) has \(change.key) = \(change.newText) instead of \(change.oldText)" }
+                }
+                self.checkStamps([event], at: place)
+                self.onCommand?(place, command)
+            case .housekeeping: self.carryOut(place.logic.handle(localHealth: place.detector.localHealth), at: place, engine)
+            case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .relistValues, .lagged, .configurationDiffers,
+                .configurationSettled:
+                self.onCommand?(place, command)
+            }
         }
+        return firstFailure
     }
 
     func judge(_ input: DetectorInput, time: UInt64, at place: NodePlace, _ engine: EngineHandle) {
@@ -111,7 +149,7 @@ extension Simulation {
         }
     }
 
-    private func onMember(_ member: GoferBroke.Member, _ news: MemberNews, time: UInt64, at place: NodePlace, _ engine: EngineHandle) {
+    private func observe(_ member: GoferBroke.Member, _ news: MemberNews, at place: NodePlace) {
         guard !member.isSelf else { return }
         switch news {
         case .forgotten:
@@ -126,90 +164,26 @@ extension Simulation {
             }
         case .restarted, .updated, .status: break
         }
-        let input: DetectorInput = news == .forgotten ? .memberForgotten(name: member.name) : .memberUpdated(.init(member))
-        self.judge(input, time: time, at: place, engine)
-        if self.options.hasConfiguration {
-            self.followConfiguration(of: member, news, at: place, engine)
-        }
-        // Who first hears of a member as dead repeats what another declared, who was looked at then: it joined after the death, or forgot
-        // the member and hears of it again.
-        if member.status == .dead, news == .status || (news == .joined && !self.isDeclaredDead(member)) {
-            self.noteDeath(of: member, by: place)
-        }
-        if let onMember = self.onMember {
-            onMember(place, member, news)
-        }
     }
 
-    private func followConfiguration(of member: GoferBroke.Member, _ news: MemberNews, at place: NodePlace, _ engine: EngineHandle) {
-        if news == .forgotten || news == .restarted || member.status >= .dead {
-            place.configuration.departed(member.name)
-        } else if news == .status {
-            // It may have been held for dead: what it publishes counts again.
-            let deltas = engine.deltas(of: member.name, lane: .config) ?? []
-            self.carryOut(place.configuration.handle(deltas, of: member.name), at: place, engine)
-        } else {
-            place.configuration.membersChanged()
-        }
-    }
-
-    private func onTick(time: UInt64, at place: NodePlace, _ engine: EngineHandle) {
-        guard self.options.hasConfiguration else { return }
-        if !place.configuration.isSettled {
-            self.carryOut(place.configuration.settleIfDue(time: time), at: place, engine)
-        }
-        guard time >= place.nextHousekeeping else { return }
-        place.nextHousekeeping = time + 1_000_000
-        let outcome = place.configuration.tick(time: time) { engine.members.filter { $0.status < .dead }.map(\.name) }
-        self.carryOut(outcome, at: place, engine)
-    }
-
-    private func traceConfiguration(_ outcome: ClusterState.Outcome, of place: NodePlace) {
-        for publication in outcome.publish {
-            let stamp = publication.value.stamp
-            self.tell { "\(place.name) publishes \(publication.key) = \(publication.value.text) (\(stamp.number), \(stamp.writer))" }
-        }
-        for key in outcome.withdraw {
-            self.tell { "\(place.name) withdraws \(key)" }
-        }
-        for case .changed(let change) in outcome.events {
-            self.tell { "\(place.name) has \(change.key) = \(change.newText) instead of \(change.oldText)" }
-        }
-    }
-
-    /// Publishes and applies what the configuration asks for.
-    func carryOut(_ outcome: ClusterState.Outcome, at place: NodePlace, _ engine: EngineHandle) {
-        let local = place.clock(self.now)
-        if self.trace != nil {
-            self.traceConfiguration(outcome, of: place)
-        }
-        for publication in outcome.publish {
-            guard let bytes = try? publication.value.encoded() else { continue }
-            // A node that leaves owes the cluster nothing: the next by name publishes it.
-            try? engine.set(
+    private func publish(_ publication: ConfigurationPublication, at place: NodePlace, _ engine: EngineHandle) -> GoferBrokeError? {
+        let stamp = publication.value.stamp
+        self.tell { "\(place.name) publishes \(publication.key) = \(publication.value.text) (\(stamp.number), \(stamp.writer))" }
+        var failure: GoferBrokeError?
+        do throws(GoferBrokeError) {
+            try engine.set(
                 lane: .config,
                 group: ClusterState.group,
                 key: DeltaLabel(publication.key),
                 type: .bytes,
-                bytes: bytes,
+                bytes: try publication.laneBytes(),
                 timeToLive: 0,
-                now: local
+                now: place.clock(self.now)
             )
+        } catch {
+            failure = error
         }
-        for key in outcome.withdraw {
-            // Not found: it was never published in this life.
-            try? engine.delete(lane: .config, group: ClusterState.group, key: DeltaLabel(key), now: local)
-        }
-        if !outcome.events.changedKeys.isEmpty {
-            self.checkStamps(outcome.events, at: place)
-            let configuration = place.configuration.configuration
-            engine.configure(EngineSettings(configuration, leaveTimeout: Self.leaveTimeout), now: local)
-            self.judge(.settingsChanged(DetectorSettings(configuration)), time: local, at: place, engine)
-        }
-        if let onConfiguration = self.onConfiguration {
-            for event in outcome.events {
-                onConfiguration(place, event)
-            }
-        }
+        place.logic.notePublication(of: publication.key, isStored: failure == nil)
+        return failure
     }
 }

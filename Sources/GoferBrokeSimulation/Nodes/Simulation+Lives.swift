@@ -20,7 +20,7 @@ extension Simulation {
             slot: slot,
             name: name,
             detector: self.options.makeDetector(name, 1, DetectorSettings(self.options.cluster), 0),
-            configuration: self.freshConfiguration(name, own: [])
+            logic: self.freshLogic(name, own: [])
         )
         // No two hosts were switched on at once.
         place.clockAhead = self.roll { $0.below(UInt64(1_000_000)) }
@@ -41,11 +41,12 @@ extension Simulation {
         self.placeByHost[place.host] = place.slot
     }
 
-    private func freshConfiguration(_ name: String, own: [Delta]) -> ClusterState {
+    private func freshLogic(_ name: String, own: [Delta]) -> NodeLogic {
         // As if a file gave what is not the default: the founder publishes that, and all others take it over.
         let cluster = self.options.cluster
         let given = cluster.differences(from: ClusterConfiguration()).map(\.key.path)
-        return ClusterState(name: name, file: ParsedConfiguration(cluster, givenKeys: given), own: own)
+        let state = ClusterState(name: name, file: ParsedConfiguration(cluster, givenKeys: given), own: own)
+        return NodeLogic(name: name, cluster: state, followsConfiguration: self.options.hasConfiguration)
     }
 
     // MARK: Lives
@@ -92,7 +93,6 @@ extension Simulation {
         place.seeds = start.seeds
         place.hasDetector = start.hasDetector
         place.startedAt = self.now
-        place.nextHousekeeping = 0
         place.isJoined = false
         place.isLeaving = false
         place.stopReason = nil
@@ -105,7 +105,7 @@ extension Simulation {
         place.forgotten = [:]
         let detectorSeed = self.roll { $0.next() }
         place.detector = self.options.makeDetector(place.name, generation, DetectorSettings(self.options.cluster), detectorSeed)
-        place.configuration = self.freshConfiguration(place.name, own: deltas.filter { $0.lane == .config })
+        place.logic = self.freshLogic(place.name, own: deltas.filter { $0.lane == .config })
         place.stamps = [:]
         self.open(place, start, deltas: deltas)
     }
@@ -273,12 +273,16 @@ extension Simulation {
     }
 
     /// Changes a key of the cluster configuration through a node.
-    func changeConfiguration(_ key: String, to text: String, through place: NodePlace) throws(ConfigurationError) {
-        guard let engine = place.engine, place.configuration.isSettled else { return }
-        let outcome = try place.configuration.change(key, to: text)
+    ///
+    /// - Returns: Why the entry could not be published. The node tries it again each second.
+    @discardableResult
+    func changeConfiguration(_ key: String, to text: String, through place: NodePlace) throws(ConfigurationError) -> GoferBrokeError? {
+        guard let engine = place.engine, place.configuration.isSettled else { return nil }
+        let commands = try place.logic.changeConfiguration(key, to: text)
         self.tell { "\(place.name) sets \(key) of the cluster configuration to \(text)" }
-        self.carryOut(outcome, at: place, engine)
+        let failure = self.carryOut(commands, at: place, engine)
         self.settle(place)
+        return failure
     }
 
     /// Closes one connection of a node, as a flaky middlebox does: both ends are reset.

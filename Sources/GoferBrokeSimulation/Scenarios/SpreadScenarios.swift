@@ -77,7 +77,7 @@ extension Scenario {
                 if key % 50 == 0 { simulation.run(for: .milliseconds(20)) }
             }
         }
-        try? simulation.changeConfiguration("Cluster.PhiThreshold", to: "9", through: simulation.places[0])
+        _ = try? simulation.changeConfiguration("Cluster.PhiThreshold", to: "9", through: simulation.places[0])
         _ = simulation.run(within: .seconds(120), step: .milliseconds(100)) { simulation.isConverged(run.nodeCount) }
         let joiner = simulation.addPlace("joiner")
         let begin = simulation.now

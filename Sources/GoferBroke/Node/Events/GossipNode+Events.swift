@@ -12,6 +12,17 @@ extension GossipNode: NodeEventSink {
     }
 
     func handle(_ event: NodeEvent) {
+        self.observe(event)
+        self.carryOut { $0.handle(event, reading: self.handle, now: self.detector.time) }
+        switch event {
+        case .joined: self.joined.update { $0.set(.success(())) }
+        case .fact(.tick, _): self.resynchroniseIfDue()
+        default: break
+        }
+    }
+
+    /// The part of an event that only a real process has: its log, metrics, seeds, clients and end. ``NodeLogic`` decides the rest.
+    private func observe(_ event: NodeEvent) {
         switch event {
         case .joined(let memberCount, let isNewCluster): self.onJoined(memberCount: memberCount, isNewCluster: isNewCluster)
         case .seedFailed(let seed, let error, let areOthersUntried):
@@ -24,17 +35,15 @@ extension GossipNode: NodeEventSink {
             self.finish(.left)
         case .generation(let generation):
             self.logger.notice("the node goes on under a greater generation", metadata: ["generation": "\(generation)"])
-            self.judge(.selfUpdated(name: self.name, generation: generation), time: nil)
-            self.hub.tell(.generationChanged(generation))
-        case .member(let member, let news, let time): self.onMember(member, news, time: time)
-        case .delta(let news): self.onDelta(news)
-        case .lagged(let count): self.onLagged(count)
+        case .lagged(let count):
+            if count > 0 {
+                self.logger.warning("events were dropped, reading anew", metadata: ["count": "\(count)"])
+            }
         case .load(let load):
             self.logger.debug(
                 "pacing of own changes",
                 metadata: ["on": "\(load.isPacing)", "admitted_per_s": "\(load.admittedRate)", "pending": "\(load.pendingCount)"]
             )
-            self.hub.tell(.load(load))
         case .limit(let error, let participant):
             var metadata: Logger.Metadata = ["error": "\(error)"]
             metadata["participant"] = participant.map { "\($0)" }
@@ -42,32 +51,13 @@ extension GossipNode: NodeEventSink {
                 error.code == .dataDirectory ? "something is amiss in the data directory" : "refused for a limit",
                 metadata: metadata
             )
-            self.hub.tell(.limitReached(error, participant: participant))
         case .exchange(let peer, let duration, let laneCount):
             self.metrics.exchanged(duration)
             ExchangeSpan.record(node: self.name, peer: peer, duration: duration, laneCount: laneCount)
-        case .fact(let input, let time):
-            self.judge(input, time: time)
-            switch input {
-            case .tick: self.onTick(time: time)
-            case .selfAccused(let accuser): self.onAccused(by: accuser)
-            default: break
-            }
+        case .fact(.selfAccused(let accuser), _): self.logger.notice("accused, and refuting it", metadata: ["by": "\(accuser)"])
         case .client(let input): self.clientDoor.handle(input)
+        case .member, .delta, .fact: break
         }
-    }
-
-    /// Tells the detector and does what it answers.
-    func judge(_ input: DetectorInput, time: UInt64?) {
-        // A node that is closing has nobody to act for it.
-        try? self.applying.withLock { _ throws(GoferBrokeError) in
-            try self.handle.act(self.detector.handle(input, time: time))
-        }
-    }
-
-    private func onAccused(by accuser: String) {
-        self.logger.notice("accused, and refuting it", metadata: ["by": "\(accuser)"])
-        self.hub.tell(.accused(by: accuser))
     }
 
     private func onJoined(memberCount: Int, isNewCluster: Bool) {
@@ -87,22 +77,11 @@ extension GossipNode: NodeEventSink {
             try? self.handle.setSeeds(seeds)
         }
         self.logger.info("joined", metadata: ["members": "\(memberCount)"])
-        let time = self.detector.time
-        let members = self.handle.members()
-        self.carryOut { $0.joined(memberCount: memberCount, isNewCluster: isNewCluster, members: members, time: time) }
-        self.hub.tell(.joined(memberCount: memberCount))
-        self.joined.update { $0.set(.success(())) }
     }
+}
 
-    // MARK: Deltas
-
-    private func onDelta(_ news: DeltaNews) {
-        if news.lane == .config {
-            self.carryOut { $0.handle(news) }
-        }
-        if let delta = news.delta, delta.timeToLive != nil {
-            self.state.withLock { $0.leases.note(delta) }
-        }
-        self.hub.tell(news)
+extension NodeHandle: NodeReader {
+    func deltas(of participant: String, lane: DeltaLane) -> [Delta]? {
+        self.deltas(of: participant, lane: lane, group: nil)
     }
 }

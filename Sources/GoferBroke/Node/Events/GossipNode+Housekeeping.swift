@@ -1,34 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Periodic work, driven by the detector's ticks: metrics, expired values, join warnings and system facts.
+// The work that a real node does once a second: metrics, join warnings and system facts.
 
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 internal import Logging
 
 extension GossipNode {
-    /// Housekeeping, with the detector's ticks; most of the work is done once a second.
-    func onTick(time: UInt64) {
-        self.carryOut { $0.settleIfDue(time: time) }
-        let isPictureNew = self.state.withLock { state in
-            guard let at = state.catchUpAt, ContinuousClock.now >= at else { return false }
-            state.catchUpAt = nil
-            return true
-        }
-        if isPictureNew {
-            self.catchUp(isAgain: true)
-        }
-        let isDue = self.state.withLock { state in
-            guard time >= state.nextHousekeeping else { return false }
-            state.nextHousekeeping = time + 1_000_000
-            return true
-        }
-        guard isDue else { return }
+    func doHousekeeping(time: UInt64) {
         let statistics = self.handle.statistics()
-        self.carryOut { state in
-            state.tick(time: time) { self.handle.members().filter { $0.status < .dead }.map(\.name) }
-        }
         self.metrics.record(statistics, phi: self.detector.linkedPhis())
-        self.tellExpired(time: time)
         self.tellWork()
         self.complainOfJoining()
         self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
@@ -37,9 +17,9 @@ extension GossipNode {
     private func tellWork() {
         let (statistics, localHealth) = self.detector.work()
         self.metrics.record(statistics, localHealth: localHealth)
-        let (isChanged, paused) = self.state.withLock { state in
-            defer { (state.localHealth, state.ownPauseTime) = (localHealth, statistics.ownPauseTime) }
-            return (state.localHealth != localHealth, statistics.ownPauseTime - state.ownPauseTime)
+        let paused = self.state.withLock { state in
+            defer { state.ownPauseTime = statistics.ownPauseTime }
+            return statistics.ownPauseTime - state.ownPauseTime
         }
         if paused >= .seconds(1) {
             self.logger.notice(
@@ -47,10 +27,7 @@ extension GossipNode {
                 metadata: ["ms": "\(Int(paused / .milliseconds(1)))"]
             )
         }
-        if isChanged {
-            self.logger.debug("local health", metadata: ["value": "\(localHealth)"])
-            self.hub.tell(.localHealthChanged(localHealth))
-        }
+        self.carryOut { $0.handle(localHealth: localHealth) }
     }
 
     /// A node that nobody lets in looks healthy from outside.
@@ -66,7 +43,7 @@ extension GossipNode {
     }
 
     private func tellFacts(time: UInt64, memberCount: Int) {
-        let (configuration, isSettled) = self.clusterState.withLock { ($0.configuration, $0.isSettled) }
+        let (configuration, isSettled) = self.logic.withLock { ($0.cluster.configuration, $0.cluster.isSettled) }
         guard isSettled else { return }
         let due = self.state.withLock { state in
             state.facts.due(

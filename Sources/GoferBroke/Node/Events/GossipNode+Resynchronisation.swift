@@ -1,34 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // Rebuilds the node's state from a snapshot of the members after events were dropped.
 
-internal import Logging
-
 extension GossipNode {
-    /// Events were lost between the core and here: everything that is built from them is built anew.
-    func onLagged(_ count: Int) {
-        if count > 0 {
-            self.logger.warning("events were dropped, reading anew", metadata: ["count": "\(count)"])
-        }
-        self.catchUp()
-        // The picture may be older than the last events that were lost.
-        self.state.withLock { state in
-            state.catchUpAt = ContinuousClock.now + Self.pictureAgeMax
-            state.newLives = NewLives()  // the news that one waits for may be among them
-        }
+    /// The caller holds `applying`.
+    func resynchroniseDetector(with members: [Member], isAgain: Bool) throws(GoferBrokeError) {
+        let accusations = members.flatMap { self.handle.accusations(by: $0.name) }
+        try self.handle.act(self.detector.catchUp(members: members, accusations: accusations, time: self.detector.time, isAgain: isAgain))
+    }
+
+    func reportLag(_ count: Int) {
+        // The snapshot may be older than the last dropped events, so the node reads it a second time.
+        self.state.withLock { $0.catchUpAt = ContinuousClock.now + Self.pictureAgeMax }
         self.hub.lag(count)
     }
 
-    func catchUp(isAgain: Bool = false) {
-        let time = self.detector.time
-        let members = self.handle.members().filter { !$0.isSelf }
-        let accusations = members.flatMap { self.handle.accusations(by: $0.name) }
-        // A node that is closing has nobody to act for it.
-        try? self.applying.withLock { _ throws(GoferBrokeError) in
-            try self.handle.act(self.detector.catchUp(members: members, accusations: accusations, time: time, isAgain: isAgain))
+    func resynchroniseIfDue() {
+        let isPictureNew = self.state.withLock { state in
+            guard let at = state.catchUpAt, ContinuousClock.now >= at else { return false }
+            state.catchUpAt = nil
+            return true
         }
-        for member in members {
-            let deltas = self.handle.deltas(of: member.name, lane: .config) ?? []
-            self.carryOut { $0.handle(deltas, of: member.name) }
+        if isPictureNew {
+            self.carryOut { $0.resynchroniseAgain(reading: self.handle) }
         }
     }
 }

@@ -5,13 +5,11 @@
 ///
 /// A later generation is heard of before its record, and until that comes the member still has the address of its former life.
 /// The detector has to know at once; everybody else is told of the restart when the record is there.
-package struct NewLives: Sendable {
+struct NewLives: Sendable {
     private var names: Set<NodeName> = []
 
-    package init() {}
-
     /// What others are to be told when the core tells `news` of `member`; nil: nothing yet.
-    package mutating func take(_ news: MemberNews, of member: Member) -> MemberNews? {
+    mutating func take(_ news: MemberNews, of member: Member) -> MemberNews? {
         let name = NodeName(member.name)
         guard member.status < .dead, news != .forgotten else {
             self.names.remove(name)

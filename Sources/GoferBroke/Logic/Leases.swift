@@ -60,18 +60,3 @@ struct Leases: Sendable {
         return before.count != times.count
     }
 }
-
-extension GossipNode {
-    /// Once a second: tells consumers of changes what has expired with its owner gone.
-    func tellExpired(time: UInt64) {
-        self.state.withLock { state in state.leases.catchUp(self.handle.members, time: time) }
-        var hasExpired = false
-        for owner in self.state.withLock({ $0.leases.due(time: time) }) {
-            let deltas = self.handle.deltas(of: owner, lane: .user) ?? []
-            hasExpired = self.state.withLock { $0.leases.looked(at: owner, deltas, time: time) } || hasExpired
-        }
-        if hasExpired {
-            self.hub.relist()
-        }
-    }
-}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// Carries out the commands of NodeLogic on a real node.
+
+internal import GoferBrokeConfiguration
+internal import GoferBrokeMembership
+internal import Logging
+
+extension GossipNode {
+    /// Lets the logic decide, and carries out its commands. The caller must hold no lock.
+    ///
+    /// Commands for the core run under `applying`, so that the core gets decisions in the order in which they were made. The other
+    /// commands run afterwards, because they call the logger and the metrics backend.
+    ///
+    /// - Returns: Why a configuration entry could not be published. The logic tries it again each second.
+    @discardableResult
+    func carryOut<Failure: Error>(_ decide: (inout NodeLogic) throws(Failure) -> [NodeCommand]) throws(Failure) -> GoferBrokeError? {
+        let (commands, refusals) = try self.applying.withLock { _ throws(Failure) -> ([NodeCommand], [Refusal]) in
+            let commands = try self.logic.withLock { logic throws(Failure) in try decide(&logic) }
+            var refusals: [Refusal] = []
+            for command in commands {
+                self.apply(command, refusals: &refusals)
+            }
+            return (commands, refusals)
+        }
+        for refusal in refusals {
+            self.log(refusal)
+        }
+        for command in commands {
+            self.report(command)
+        }
+        return refusals.first?.error
+    }
+
+    /// The caller holds `applying`. Errors of the core are ignored where they only mean that the node is closing.
+    private func apply(_ command: NodeCommand, refusals: inout [Refusal]) {
+        switch command {
+        case .detect(let input, let time): try? self.handle.act(self.detector.handle(input, time: time))
+        case .resynchroniseDetector(let members, let isAgain): try? self.resynchroniseDetector(with: members, isAgain: isAgain)
+        case .publishEntry(let publication):
+            if let refusal = self.publish(publication) {
+                refusals.append(refusal)
+            }
+        case .withdrawEntry(let key):
+            // The entry is missing if this process never published it.
+            try? self.handle.delete(lane: .config, group: ClusterState.group, key: DeltaLabel(key))
+        case .applySettings:
+            try? self.handOnSettings()
+            self.state.withLock { $0.facts.settingsChanged() }
+        case .configurationEvent(let event):
+            // Sent under the lock, so that consumers see changes from different threads in the order in which they took effect.
+            self.hub.tell(GossipEvent(event))
+        case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .relistValues, .lagged, .configurationDiffers,
+            .configurationSettled, .housekeeping:
+            break
+        }
+    }
+
+    private func report(_ command: NodeCommand) {
+        switch command {
+        case .emit(let event):
+            if case .localHealthChanged(let value) = event {
+                self.logger.debug("local health", metadata: ["value": "\(value)"])
+            }
+            self.hub.tell(event)
+        case .memberChanged(let member, let news): self.report(member, news)
+        case .deltaChanged(let news): self.hub.tell(news)
+        case .offerValues(let owner): self.hub.offer { [weak self] in self?.deltas(of: [owner], matching: $0) ?? [] }
+        case .forgetValues(let owner): self.hub.forget(owner)
+        case .relistValues: self.hub.relist()
+        case .lagged(let count): self.reportLag(count)
+        case .configurationEvent(let event): self.log(event)
+        case .configurationDiffers(let difference): self.log(difference)
+        case .configurationSettled:
+            self.warnOfNetwork()
+            self.settled.update { $0.set(()) }
+        case .housekeeping(let time): self.doHousekeeping(time: time)
+        case .detect, .resynchroniseDetector, .publishEntry, .withdrawEntry, .applySettings: break
+        }
+    }
+}
