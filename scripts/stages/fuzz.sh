@@ -18,6 +18,8 @@ fuzz_one() {
     # -len_control=0: by default inputs grow so slowly that a short run would only try a few bytes.
     # -use_cmp=0: traced comparisons include addresses, which differ from run to run.
     [ -n "$fuzz_seconds" ] || limit=(-runs="$(fuzz_runs "$1")" -len_control=0 -use_cmp=0)
+    # Swift seeds its hash tables at random, which changes the coverage that guides the configuration fuzzer.
+    local -x SWIFT_DETERMINISTIC_HASHING=1
     # -reload=0: rereading the corpus on a timer would make runs with the same seed differ.
     timeout $((${fuzz_seconds:-0} + 300)) "$c_scratch/fuzz/fuzz_$1" "${limit[@]}" -seed="$GB_TEST_SEED" -reload=0 -print_final_stats=1 \
         -timeout=20 -rss_limit_mb=1024 -artifact_prefix="$logs/fuzz-$1-" "$corpora/$1" >"$logs/fuzz-$1.log" 2>&1
