@@ -153,16 +153,17 @@ if(GB_HAS_TRANSPORT)
     # the building machine must not get into the package.
     set(GB_INSTALLED_LIBRARIES uv)
     set(GB_PC_REQUIRES_PRIVATE libuv)
-    # Debian 12 names the archive libuv_a.a and describes it in libuv-static.pc. The -luv of libuv.pc
-    # finds only the shared library there, so a static link fails.
-    if(GB_UV_FOUND AND NOT EXISTS "${GB_UV_LIBDIR}/libuv.a")
-        find_package(PkgConfig QUIET)
-        pkg_check_modules(GB_UV_ARCHIVE QUIET libuv-static)
-        if(GB_UV_ARCHIVE_FOUND)
-            set(GB_PC_REQUIRES_PRIVATE libuv-static)
-        endif()
-    endif()
     set(GB_PC_LIBS_PRIVATE "-lpthread")
+    # Debian 12 names libuv's archive libuv_a.a, so -luv fails in a static link. Naming that archive
+    # instead would break links into a shared library, because it is not position-independent. Two
+    # linker scripts make -luv resolve correctly in both kinds of link.
+    if(GB_UV_FOUND AND NOT EXISTS "${GB_UV_LIBDIR}/libuv.a" AND EXISTS "${GB_UV_LIBDIR}/libuv_a.a")
+        file(WRITE "${CMAKE_CURRENT_BINARY_DIR}/link/libuv.a" "INPUT(-luv_a)\n")
+        file(WRITE "${CMAKE_CURRENT_BINARY_DIR}/link/libuv.so" "INPUT(libuv.so.1)\n")
+        install(DIRECTORY "${CMAKE_CURRENT_BINARY_DIR}/link/"
+            DESTINATION "${CMAKE_INSTALL_LIBDIR}/goferbroke")
+        string(PREPEND GB_PC_LIBS_PRIVATE "-L\${libdir}/goferbroke ")
+    endif()
     if(TARGET OpenSSL::SSL)
         list(APPEND GB_INSTALLED_LIBRARIES ssl crypto)
         string(APPEND GB_PC_REQUIRES_PRIVATE " openssl")

@@ -56,6 +56,9 @@ if(PKG_CONFIG)
     run(${COMPILER} "${CMAKE_CURRENT_LIST_DIR}/consumer.c" -o "${WORK_DIR}/consumer_pc_archive"
         ${archive_flags})
     expect_version("${WORK_DIR}/consumer_pc_archive")
+    # A plugin that contains the library.
+    run(${COMPILER} -shared -fPIC -Wl,--no-undefined "${CMAKE_CURRENT_LIST_DIR}/consumer.c"
+        -o "${WORK_DIR}/consumer_pc_plugin.so" ${archive_flags})
 
     # Some distributions ship no archive of libuv or of the C library.
     foreach(name libuv.a libuv_a.a libc.a)
