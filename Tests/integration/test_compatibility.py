@@ -22,17 +22,18 @@ RELEASED_C_NODE = os.environ.get("RELEASED_C_NODE", "")
 class DataDirectoryTests(Case):
     def setUp(self):
         # The node dials a localhost address that the directory remembers. It must not reach a real service there.
-        reason = network.obstacle()
-        if reason:
-            self.skipTest(f"the released data directory is not tested: {reason}")
-        self.network = network.Network(1)
-        self.addCleanup(self.network.close)
+        self.network = None if network.obstacle() else network.Network(1)
+        if self.network:
+            self.addCleanup(self.network.close)
         super().setUp()
 
     def start_on_a_copy(self):
         data = self.place.folder / "data"
         shutil.copytree(FIXTURE / "data", data, copy_function=shutil.copyfile)
         data.chmod(0o700)
+        if not self.network:
+            (data / "addresses").unlink()
+            return self.place.found("keeper", "--data-directory", str(data), cluster="fixture")
         node = self.place.launch(
             "keeper", "--node-port", "8081", "--seed", "127.0.0.1:8081", "--data-directory", str(data),
             cluster="fixture", within=self.network.inside(1),

@@ -25,6 +25,9 @@ library_folder() { dirname "$(find "$1" -name libgoferbroke.a)"; }
 
 has_history() { git cat-file -e "$released_commit^{commit}" 2>/dev/null; }
 
+# A Git error, such as a checkout that belongs to another user, must not pass for missing history.
+git_works() { [ ! -e .git ] || git rev-parse HEAD >/dev/null; }
+
 build_release() {
     [ ! -e "$released/complete" ] || return 0
     rm -rf "$released" && mkdir -p "$released/source" &&
@@ -75,6 +78,24 @@ compare_abi() {
             -e '^  [0-9]+ data member insertions?:$' -e "^    '.*', at offset [0-9]+ \(in bits\)$"
 }
 
+# print_constants PREFIX: the values that PREFIX gives to the enumerators and flags of the release.
+print_constants() {
+    {
+        printf '#include <goferbroke/goferbroke.h>\n#include <stdio.h>\nint main(void) {\n'
+        sed -nE 's/^ +(GB_\w+) = .*/\1/p; s/^ +X\((GB_\w+),.*/\1/p; s/^#define (GB_\w+) .*0x.*/\1/p' \
+            "$released"/installed/include/goferbroke/*.h | sed 's/.*/printf("& %lld\\n", (long long)&);/'
+        printf '}\n'
+    } | gcc -x c -I "$1/include" -o "$compat_scratch/constants" - && "$compat_scratch/constants"
+}
+
+# abidiff does not see macros, or anonymous enums that are stored in integer fields.
+compare_constants() {
+    print_constants "$released/installed" >"$compat_scratch/constants-released" &&
+        grep -q '^GB_ACT_DEAD ' "$compat_scratch/constants-released" &&
+        print_constants "$today" >"$compat_scratch/constants-today" &&
+        diff "$compat_scratch"/constants-{released,today}
+}
+
 # run_swift_program PACKAGE PRODUCT LINE: a debug build, which reuses the modules of the swift-build stage.
 run_swift_program() {
     GOFERBROKE_PATH=$root build_dependent_package "$1" --product "$2" && prints "$3" "$swift_scratch/debug/$2"
@@ -86,14 +107,16 @@ stage_compat() {
     install_library "$root" "$c_scratch/user" "$today" || return 1
     swift build --product gofer "${swift_options[@]}" || return 1
 
+    git_works || return 1
     if has_history; then
         build_release || return 1
         released_node=$released/node
         check "C program built with the released headers" run_c_program "$released/installed" || status=1
         check "ABI of the shared library" compare_abi || status=1
+        check "values of the public constants" compare_constants || status=1
     else
         say "skipped: the released C binary and the ABI comparison need commit $released_commit, which this checkout lacks"
-        counted 0 0 2
+        counted 0 0 3
     fi
     check "C program built with today's headers" run_c_program "$today" || status=1
     check "C program that defines link_open" run_c_name_clash || status=1
