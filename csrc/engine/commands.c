@@ -13,6 +13,7 @@
 #include "engine/core/upcalls.h"
 #include "engine/engine.h"
 #include "engine/membership/detector_actions.h"
+#include "engine/membership/forget.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/probe.h"
 #include "engine/membership/retention.h"
@@ -128,6 +129,12 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
         (void)feed_enqueue(e, link, e->self, GB_LANE_USER, false, 0);
         link->leave.leave_told = true;
     }
+}
+
+gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
+{
+    engine_at(e, now);
+    return e->is_stopped || e->is_leaving ? GB_ECLOSED : forget_request(e, name);
 }
 
 void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)

@@ -76,6 +76,9 @@
 #define flow_share gb_internal_flow_share
 #define flow_switch gb_internal_flow_switch
 #define forget_eldest gb_internal_forget_eldest
+#define forget_forward gb_internal_forget_forward
+#define forget_request gb_internal_forget_request
+#define forget_send_entry gb_internal_forget_send_entry
 #define forget_unheard gb_internal_forget_unheard
 #define gossip_begin gb_internal_gossip_begin
 #define gossip_begun gb_internal_gossip_begun

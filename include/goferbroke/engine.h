@@ -171,6 +171,11 @@ GB_EXTERN gb_err gb_engine_set_seeds(gb_engine *engine, gb_time_us now, const gb
 /* Say good-bye: the leave is told, two neighbours' acknowledgement (or `leave_timeout_us`) awaited,
  * then GB_EVENT_LEFT and all links close. */
 GB_EXTERN void gb_engine_leave(gb_engine *engine, gb_time_us now);
+/* Removes a member that is dead or has left, and its values, from every node without waiting for
+ * `departed_retention_us`. Each node reports GB_CHANGE_FORGOTTEN, this one after the next tick. The
+ * member returns only if it is running or starts again.
+ * Errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect), GB_ECLOSED. */
+GB_EXTERN gb_err gb_engine_forget(gb_engine *engine, gb_time_us now, gb_slice name);
 /* Answer a client. frame_type: GB_FRAME_CLIENT_RESPONSE or _ITEM.
  * Errors: GB_ECLOSED (it has gone), GB_EFULL (its queue is over the limit, nothing was queued: try
  * again after a gb_engine_sent of that link), GB_ETOOBIG, GB_ENOMEM. */

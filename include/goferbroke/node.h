@@ -114,6 +114,9 @@ GB_EXTERN gb_err gb_node_close(gb_node *node);
 GB_EXTERN gb_err gb_node_join(gb_node *node);
 /* Asynchronous; GB_EVENT_LEFT tells the end of it. */
 GB_EXTERN gb_err gb_node_leave(gb_node *node);
+/* As gb_engine_forget, but asynchronous: GB_CHANGE_FORGOTTEN follows, unless the member comes back
+ * first. Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */
+GB_EXTERN gb_err gb_node_forget(gb_node *node, gb_slice name);
 GB_EXTERN gb_err gb_node_act(gb_node *node, const gb_action *action);
 GB_EXTERN gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings);
 GB_EXTERN gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count);

@@ -307,6 +307,15 @@ final class NodeHandle: @unchecked Sendable {
         }
     }
 
+    func forget(_ name: String) throws(GoferBrokeError) {
+        let operation = "forget \(name.debugDescription)"
+        try self.withNode(operation) { node throws(GoferBrokeError) in
+            let err = Array(name.utf8).withUnsafeBufferPointer { gb_node_forget(node, gb_slice(base: $0.baseAddress, len: $0.count)) }
+            guard err != GB_EBUSY else { throw GoferBrokeError.memberIsRunning(operation) }
+            try GoferBrokeError.check(err, operation)
+        }
+    }
+
     func configure(_ settings: EngineSettings) throws(GoferBrokeError) {
         try self.withNode("configure") { node throws(GoferBrokeError) in
             var c = settings.c

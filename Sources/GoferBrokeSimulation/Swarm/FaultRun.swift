@@ -55,6 +55,7 @@ extension FaultScenario {
                 }
             }
         }
+        simulation.forgetMembers(every: self.forgetInterval, for: self.calmAt)
         simulation.run(for: self.calmAt)
         var calm: Duration?
         if simulation.violations.isEmpty {

@@ -31,6 +31,8 @@ public struct FaultScenario: Sendable, Hashable {
     public var tombstoneGrace = Duration.seconds(3_600)
     /// How long the dead are remembered.
     public var retention = Duration.seconds(86_400)
+    /// Until the calm, a random node forgets a random departed member at this interval. Zero means never.
+    public var forgetInterval = Duration.zero
     /// Whether a data directory keeps the addresses of other members too.
     public var areAddressesKept = false
     /// Whether changes are pushed, or found by gossip alone.
@@ -63,6 +65,7 @@ extension FaultScenario: CustomStringConvertible {
             "tombstone-grace \(self.tombstoneGrace.text)", "retention \(self.retention.text)",
             "push \(self.isPushOn ? "on" : "off")",
         ]
+        if self.forgetInterval > .zero { lines.append("forget-every \(self.forgetInterval.text)") }
         if self.areAddressesKept { lines.append("addresses kept") }
         if self.isPaperMode { lines.append("mode paper") }
         if self.bandwidth != Self(seed: 0, nodes: 0).bandwidth { lines.append("bandwidth \(self.bandwidth)") }
@@ -129,6 +132,7 @@ extension FaultScenario: CustomStringConvertible {
         case "jitter": return assign(words.duration(), to: &self.jitter)
         case "tombstone-grace": return assign(words.duration(), to: &self.tombstoneGrace)
         case "retention": return assign(words.duration(), to: &self.retention)
+        case "forget-every": return assign(words.duration().flatMap { $0 >= .milliseconds(10) ? $0 : nil }, to: &self.forgetInterval)
         case "addresses": return assign(words.choice("kept", "lost"), to: &self.areAddressesKept)
         case "push": return assign(words.choice("on", "off"), to: &self.isPushOn)
         case "mode": return assign(words.choice("paper", "push"), to: &self.isPaperMode)

@@ -75,6 +75,9 @@ private struct ScenarioMaker {
             self.scenario.bandwidth = 200_000 << network.below(6)
         }
         self.scenario.areAddressesKept = network.chance(0.5)
+        if network.chance(0.25) {
+            self.scenario.forgetInterval = network.time(in: .milliseconds(200) ... .seconds(5))
+        }
     }
 
     private mutating func step(_ fault: Fault) {

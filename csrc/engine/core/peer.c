@@ -91,7 +91,7 @@ void peer_proved_diallable(gb_engine *e, gb_peer *peer)
 void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
 {
     e->members.member_counts[peer->status] -= peer->is_announced;
-    peer->status = status & 7u;
+    peer->status = status & 3u;
     e->members.member_counts[peer->status] += peer->is_announced;
 }
 

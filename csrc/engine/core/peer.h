@@ -45,7 +45,7 @@ typedef struct gb_peer {
     uint16_t news_ms;           /* when its parent link brought the last; tree.h's short clock */
     uint8_t dial_failures;      /* stays at its greatest value */
     uint8_t record_flags;       /* GB_NODE_RECORD_… */
-    uint32_t status : 3;        /* gb_status */
+    uint32_t status : 2;        /* gb_status */
     uint32_t address_count : 4; /* of `addresses`, or of its record */
     bool has_record : 1;
     bool is_announced : 1; /* the host was told that it joined */
@@ -57,11 +57,12 @@ typedef struct gb_peer {
     bool
         is_on_trunk : 1; /* next to us on a ring along which everybody's news are pushed at first */
     bool is_graft_pending : 1;
+    bool is_forget_requested : 1; /* reaping it must be forwarded; see membership/forget.c */
     bool is_visit_due : 1; /* in the paper's mode: an exchange as soon as the dialled link is there
                             */
 } gb_peer;
 _Static_assert(sizeof(gb_peer) <= 128, "a simulation holds millions of them");
-_Static_assert(GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 7, "they fit their bits");
+_Static_assert(GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 3, "they fit their bits");
 
 static inline gb_peer *peer_at(const gb_engine *e, uint32_t slot)
 {

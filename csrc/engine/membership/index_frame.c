@@ -7,7 +7,7 @@
 #include "engine/core/link.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
-#include "engine/core/peer_versions.h"
+#include "engine/membership/forget.h"
 #include "engine/membership/members.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/retention.h"
@@ -26,14 +26,12 @@ static void note_conflict(gb_engine *e, const gb_link *link, uint64_t generation
 }
 
 /* The peer holds a life that is over and forgotten here, or one before such a life. No lane tells
- * it of that end any more: this does. The number is one that no participant has, and means nothing
- * else; where all are taken it is our own, which is said anew when it is needed. */
+ * it of that end any more: this does. */
 static void tell_grave(gb_engine *e, gb_link *link, const gb_index_entry *held)
 {
     uint64_t generation;
     uint64_t incarnation;
     gb_index_entry grave = *held;
-    grave.index = gb_map_slot_end(e->map);
     grave.departed = 1 + e->settings.departed_retention_us / ENGINE_MS;
     if (!gb_map_grave(e->map, held->name, &generation, &incarnation) ||
         generation < held->generation) { /* a later life, for which there was no room here */
@@ -42,11 +40,7 @@ static void tell_grave(gb_engine *e, gb_link *link, const gb_index_entry *held)
     if (generation == held->generation) {
         grave.incarnation = incarnation;
     }
-    if (grave.index == GB_PARTICIPANTS_MAX) {
-        grave.index = e->self->slot;
-        know_redefine_on(link, e->self->slot);
-    }
-    (void)link_encoded(e, link, gb_index_encode(&link->out, &grave, 1));
+    forget_send_entry(e, link, grave);
     if (held->departed == 0 && generation == held->generation) {
         act_accuse_buried(e, held->name, generation, incarnation);
     }

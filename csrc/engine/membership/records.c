@@ -45,6 +45,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
         e->rings.is_ring_dirty = true;
     }
     if (is_later) {
+        peer->is_forget_requested = false;
         know_redefine(e, peer->slot);
     }
     if (is_later) {

@@ -11,6 +11,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/accusations.h"
+#include "engine/membership/forget.h"
 #include "engine/membership/members.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/status.h"
@@ -149,6 +150,9 @@ static bool forget(gb_engine *e, gb_peer *peer)
     if (peer->is_announced) {
         peer_notify(e, peer, GB_CHANGE_FORGOTTEN);
     }
+    if (peer->is_forget_requested) {
+        forget_forward(e, peer);
+    }
     ENGINE_EACH_LINK(e, link)
     {
         if (link->peer == peer) {
@@ -261,6 +265,9 @@ void peer_note_departed(gb_engine *e, gb_peer *peer, const gb_link *link,
 {
     if (entry->departed == 0 || peer_is_self(e, peer)) {
         return;
+    }
+    if (entry->departed == FORGET_DEPARTED && entry->incarnation >= peer->incarnation) {
+        peer->is_forget_requested = true;
     }
     uint64_t most = e->settings.departed_retention_us;
     bool is_over = entry->departed - 1 >= most / ENGINE_MS;

@@ -72,6 +72,41 @@ gb_err gb_node_leave(gb_node *node)
     return post_simple(node, GB_COMMAND_LEAVE);
 }
 
+typedef struct forget_check {
+    gb_slice name;
+    gb_err err;
+} forget_check;
+
+static bool check_forgettable(void *user, const gb_member *member)
+{
+    forget_check *check = user;
+    if (!gb_slice_equal(member->name, check->name)) {
+        return true;
+    }
+    bool is_gone = member->status == GB_STATUS_DEAD || member->status == GB_STATUS_LEFT;
+    check->err = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
+    return false;
+}
+
+gb_err gb_node_forget(gb_node *node, gb_slice name)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    forget_check check = {.name = name, .err = GB_EUNKNOWN_NODE};
+    gb_node_members(node, check_forgettable, &check);
+    if (check.err != GB_OK) {
+        return check.err;
+    }
+    gb_command *command = command_make(node, GB_COMMAND_FORGET, name.len);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = (uint8_t *)command->bytes;
+    command->as.name = copy_into(&at, name);
+    return command_post(node, command);
+}
+
 gb_err gb_node_act(gb_node *node, const gb_action *action)
 {
     if (atomic_load(&node->is_closed)) {

@@ -32,6 +32,7 @@ typedef enum gb_node_state {
 typedef enum gb_command_kind {
     GB_COMMAND_JOIN,
     GB_COMMAND_LEAVE,
+    GB_COMMAND_FORGET,
     GB_COMMAND_ACT,
     GB_COMMAND_CONFIGURE,
     GB_COMMAND_SET_SEEDS,
@@ -43,6 +44,7 @@ typedef struct gb_command {
     struct gb_command *next;
     gb_command_kind kind;
     union {
+        gb_slice name; /* GB_COMMAND_FORGET */
         gb_action act;
         gb_engine_settings settings;
         struct {

@@ -145,6 +145,10 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         }
         gb_engine_leave(node->engine, now);
         break;
+    case GB_COMMAND_FORGET:
+        /* It fails only if the member has changed since the call, and an event reports that. */
+        (void)gb_engine_forget(node->engine, now, command->as.name);
+        break;
     case GB_COMMAND_ACT:
         gb_engine_act(node->engine, now, &command->as.act);
         node->is_members_dirty = node->is_members_dirty || command->as.act.kind != GB_ACT_TICK;

@@ -185,6 +185,13 @@ package final class EngineHandle {
         gb_engine_leave(self.engine, now)
     }
 
+    package func forget(_ name: String, now: UInt64) throws(GoferBrokeError) {
+        let err = Array(name.utf8).withUnsafeBufferPointer {
+            gb_engine_forget(self.engine, now, gb_slice(base: $0.baseAddress, len: $0.count))
+        }
+        try GoferBrokeError.check(err, "forget \(name)")
+    }
+
     package func setSeeds(_ endpoints: [Endpoint], now: UInt64) throws(GoferBrokeError) {
         let operation = "set the seeds"
         let pool = CStringPool()

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Removing a dead or departed member on request.
+
+extension GossipNode {
+    /// Removes a member that is dead or has left, and its values, from every node without waiting for `Cluster.DeadMemberRetention`.
+    ///
+    /// Returns when this node has removed the member. Connected nodes follow within milliseconds, and partitioned nodes when they
+    /// reconnect. Each reports ``GossipEvent/memberForgotten(_:)``. The member returns only if it is running or starts again.
+    ///
+    /// - Throws: ``GoferBrokeError`` with the code `busy` if the member is alive or suspect, `unknownNode` if there is no such member,
+    ///   `closed` if this node has stopped, or `cancelled`.
+    public func forget(_ name: String) async throws(GoferBrokeError) {
+        let operation = "forget \(name.debugDescription)"
+        // Subscribing first ensures that the outcome is not missed.
+        var events = self.events.makeAsyncIterator()
+        try self.handle.forget(name)
+        while let event = await events.next() {
+            switch event {
+            case .memberForgotten(let member) where member.name == name:
+                return
+            case .memberAlive(let member) where member.name == name, .memberRestarted(let member) where member.name == name,
+                .memberSuspected(let member) where member.name == name:
+                throw GoferBrokeError.memberIsRunning(operation)
+            case .snapshot(let members):
+                guard let member = members.first(where: { $0.name == name }) else { return }
+                guard member.status >= .dead else { throw GoferBrokeError.memberIsRunning(operation) }
+            default:
+                break
+            }
+        }
+        if self.hasStopped { throw GoferBrokeError(code: .closed, operation: operation, reason: "the node has stopped") }
+        throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled")
+    }
+}
+
+extension GoferBrokeError {
+    static func memberIsRunning(_ operation: String) -> GoferBrokeError {
+        GoferBrokeError(code: .busy, operation: operation, reason: "the member is not dead and has not left; stop it first")
+    }
+}
