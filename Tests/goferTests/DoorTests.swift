@@ -30,6 +30,16 @@ struct SocketFolderTests {
         #expect(SocketFolder.all(environment: ["XDG_RUNTIME_DIR": "/x"], userID: 7).map(\.path) == ["/x/goferbroke"] + places)
     }
 
+    @Test func rootIgnoresTheRuntimeDirectoryOfAnotherUser() throws {
+        let parent = try TemporaryFolder()
+        let runtime = try parent.folder("runtime", mode: 0o700)
+        let owner = getuid() == 0 ? 7 : getuid()
+        try #require(chown(runtime, owner, getgid()) == 0)
+        #expect(SocketFolder(environment: ["XDG_RUNTIME_DIR": runtime], userID: 0).path == "/run/goferbroke")
+        #expect(SocketFolder(environment: ["XDG_RUNTIME_DIR": runtime], userID: owner).path == "\(runtime)/goferbroke")
+        #expect(SocketFolder(environment: ["XDG_RUNTIME_DIR": "/usr"], userID: 0).path == "/usr/goferbroke")
+    }
+
     @Test func nameIsPlainUpTo107BytesThenHashed() throws {
         let folder = SocketFolder(path: "/run/goferbroke", userID: 0)
         #expect(try folder.socketPath(cluster: "shop", node: "web-1") == "/run/goferbroke/shop.web-1.sock")

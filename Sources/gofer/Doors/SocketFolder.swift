@@ -24,10 +24,15 @@ struct SocketFolder: Sendable, Equatable {
     var userID: UInt32
 
     /// `$XDG_RUNTIME_DIR/goferbroke`, else `/run/goferbroke` for root, else `/tmp/goferbroke-UID`.
+    ///
+    /// Root ignores a runtime directory of another user, which `su` and `sudo -E` pass on. A folder that root made there would keep that
+    /// user's own nodes from starting.
     init(environment: [String: String] = Environment.all, userID: UInt32 = getuid()) {
         self.userID = userID
         let runtime = environment["XDG_RUNTIME_DIR"] ?? ""
-        if runtime.hasPrefix("/") {
+        var status = stat()
+        let isForeign = userID == 0 && stat(runtime, &status) == 0 && status.st_uid != 0
+        if runtime.hasPrefix("/"), !isForeign {
             self.path = (runtime.hasSuffix("/") ? String(runtime.dropLast()) : runtime) + "/goferbroke"
         } else {
             self.path = userID == 0 ? "/run/goferbroke" : "/tmp/goferbroke-\(userID)"
