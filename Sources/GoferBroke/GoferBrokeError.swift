@@ -106,6 +106,8 @@ extension GoferBrokeError.Code {
     public static let permissionDenied = Self("permission-denied")
     /// The data directory is damaged or can't be used.
     public static let dataDirectory = Self("data-directory")
+    /// A write to the data directory failed because the disk is full or the user's quota is used up.
+    public static let diskFull = Self("disk-full")
     /// TLS failed.
     public static let tls = Self("tls")
     /// There is no memory left.

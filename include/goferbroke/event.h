@@ -27,7 +27,7 @@ enum {
     GB_EVENT_REJECTED = 3, /* code, text, address of who says so: the cluster refuses this node; it
                               has stopped */
     GB_EVENT_REPLACED = 4, /* text: a later life of this name runs; it has stopped: don't restart */
-    GB_EVENT_LEFT = 5,     /* the leave is done; the node has stopped */
+    GB_EVENT_LEFT = 5,     /* flags: GB_LEFT_…: the leave is done; the node has stopped */
     GB_EVENT_GENERATION = 6, /* generation: the node goes on under this greater one */
     GB_EVENT_MEMBER = 7,     /* name, generation, incarnation, status, flags, change, address */
     GB_EVENT_DELTA = 8,   /* name, generation, lane, record (NULL: deleted), before (may be NULL) */
@@ -66,6 +66,11 @@ enum {
 
 /* gb_event.flags of GB_EVENT_SEED_FAILED */
 #define GB_SEED_OTHERS_UNTRIED 0x01u /* of another one it is not known yet whether it answers */
+
+/* gb_event.flags of GB_EVENT_LEFT. Other members were alive or suspect, but none confirmed within
+ * leave_timeout_us that it has all of this node's changes. One confirmation is enough, because that
+ * member passes the changes on. */
+#define GB_LEFT_UNDELIVERED 0x01u
 
 /* gb_event.change of GB_EVENT_MEMBER */
 enum {

@@ -77,7 +77,7 @@ typedef struct gb_node_options {
     const char *data_directory; /* NULL: none. Made if absent. Keeps generation, known
                                    addresses, own deltas of GB_LANE_USER. Deltas are written within
                                    some 100 ms, or as long as the disk takes: what was set right
-                                   before a crash is lost */
+                                   before a crash is lost, unless gb_node_sync has returned */
     uint64_t generation;        /* the least to take; never below stored + 1 or the milliseconds
                                    since the epoch. Others refuse what leaps: more than 2^44 above
                                    their own and the one they know of this name */
@@ -108,6 +108,8 @@ GB_EXTERN gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_
  *   GB_ESTORE  It is closed, but its last own deltas could not be written to the data directory, or
  *              that is no longer there. */
 GB_EXTERN gb_err gb_node_close(gb_node *node);
+/* As gb_node_close. On failure `info` (may be NULL) names the cause, as for gb_node_sync. */
+GB_EXTERN gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info);
 
 /* Errors of all commands: GB_ECLOSED (rejected, replaced or left), GB_EFULL (65,536 wait),
  * GB_ENOMEM; of gb_node_set_seeds also GB_EINVAL. */
@@ -149,6 +151,21 @@ GB_EXTERN gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_sli
                              uint8_t type, gb_slice value, uint64_t ttl_ms);
 /* Errors: as gb_node_set, and GB_ENOTFOUND. */
 GB_EXTERN gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
+
+/* Blocks until every change in GB_LANE_USER that was accepted before this call is on disk (fsync),
+ * including changes that flow control still holds back. It does not wait for other members.
+ * Concurrent calls share one write. `info` (may be NULL) names the cause of a failure.
+ * Errors:
+ *   GB_EINVAL  The node has no data directory.
+ *   GB_ESTORE  At least one change is not on disk. `system_code` is the negative errno, such as
+ *              -ENOSPC. The changes stay in memory, and the node retries every second.
+ *   GB_EBUSY   Called from the loop's thread.
+ *   GB_ECLOSED, GB_EKEYS, GB_ENOMEM  The node dropped a change after accepting it. */
+GB_EXTERN gb_err gb_node_sync(gb_node *node, gb_err_info *info);
+/* Reports the result of the latest write to the data directory, without blocking. Returns GB_ESTORE
+ * and fills `info` (may be NULL) as gb_node_sync does while writes fail. Returns GB_OK once a retry
+ * has written everything, and for a node without a data directory. */
+GB_EXTERN gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info);
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 

@@ -110,6 +110,7 @@ final class NodeHandle: @unchecked Sendable {
     let cluster: String
     let port: UInt16
     let clientPort: UInt16?
+    let syncQueue = SyncQueue()
     private let node: OpaquePointer
     /// Held so that the loop outlives the node.
     private let loop: LoopHandle
@@ -121,6 +122,7 @@ final class NodeHandle: @unchecked Sendable {
     private struct State {
         var isFinishing = false
         var isFinished = false
+        var isLeaveDelivered = false
         /// Of closing: what could not be kept.
         var failure: GoferBrokeError?
         var completions: [@Sendable (GoferBrokeError?) -> Void] = []
@@ -205,6 +207,10 @@ final class NodeHandle: @unchecked Sendable {
             var event: UnsafePointer<gb_event>?
             guard gb_node_event_next(self.node, &event) == GB_OK, let event else { return false }
             let copy = NodeEvent(event.pointee, watcher: sink)
+            if Int(event.pointee.kind) == GB_EVENT_LEFT {
+                let isDelivered = event.pointee.flags & GB_LEFT_UNDELIVERED == 0
+                self.state.withLock { $0.isLeaveDelivered = isDelivered }
+            }
             gb_event_release(self.node, event)
             if let copy {
                 sink.handle(copy)
@@ -214,6 +220,16 @@ final class NodeHandle: @unchecked Sendable {
     }
 
     // MARK: Closing
+
+    /// Whether the core has finished a leave without `GB_LEFT_UNDELIVERED`.
+    var isLeaveDelivered: Bool {
+        self.state.withLock { $0.isLeaveDelivered }
+    }
+
+    /// The error that ``close(_:)`` passed to its completion. Nil until the node is closed.
+    var closeFailure: GoferBrokeError? {
+        self.state.withLock { $0.failure }
+    }
 
     /// Stops the node at once, without a leave. `completion` is called when nothing is left of it, on a queue of the bridge, with an
     /// error where its last values could not be written to the data directory. May be called any number of times, from anywhere.
@@ -261,8 +277,9 @@ final class NodeHandle: @unchecked Sendable {
 
     /// The pump has stopped: nobody uses the node any more.
     private func finish() {
-        let err = gb_node_close(self.node)
-        let failure = err == GB_OK ? nil : GoferBrokeError(err, operation: "close node \(self.name)")
+        var info = gb_err_info()
+        let err = gb_node_close_with_info(self.node, &info)
+        let failure = GoferBrokeError.storage(err, info, operation: "close node \(self.name)")
         let completions = self.state.withLock { state in
             state.isFinished = true
             state.failure = failure

@@ -303,6 +303,9 @@ public final class GossipNode: Service {
         self.metrics.record(self.handle.statistics(), phi: nil)
         self.handle.close { failure in
             Self.tellLoss(failure, self.logger)
+            if case .left = end, !self.isEverythingDelivered {
+                self.logger.warning("left without confirmation; other members may lack this node's latest changes (see LeaveTimeout)")
+            }
             self.hub.finish()
             self.metrics.stop()
             let error = Self.error(of: end, operation: "use the node")

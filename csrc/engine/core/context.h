@@ -111,7 +111,8 @@ struct gb_engine {
 
     gb_participant *self; /* changes with the generation */
     bool is_leaving;
-    bool is_stopping; /* stop after the present event */
+    bool is_leave_delivered; /* a member acknowledged the leave; its link may have closed since */
+    bool is_stopping;        /* stop after the present event */
     bool is_stopped;
     gb_time_us leave_deadline;
     bool wants_exchange; /* a link may want one */

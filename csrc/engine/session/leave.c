@@ -42,6 +42,10 @@ void join_leave_check(gb_engine *e)
     }
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
+    const uint32_t *counts = e->members.member_counts;
+    if (!e->is_leave_delivered && counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0) {
+        event.flags = GB_LEFT_UNDELIVERED;
+    }
     effect_notify(e, &event);
     engine_stop(e);
 }

@@ -274,6 +274,7 @@ static bool pending_settle(gb_pending *pending)
     atomic_fetch_sub(&pending->count, count);
     (void)pthread_mutex_unlock(&pending->mutex);
 
+    pending->batch_count++;
     gb_hash_map_deinit(&table);
     for (gb_list_node *node; (node = gb_list_pop_front(&done)) != NULL;) {
         change_free(pending, GB_CONTAINER_OF(node, gb_pending_change, node));
@@ -342,4 +343,15 @@ void gb_pending_applied(gb_pending *pending)
     if (pending->next == NULL) {
         (void)pending_settle(pending);
     }
+}
+
+uint64_t gb_pending_mark(const gb_pending *pending)
+{
+    /* An earlier change is in the batch that is being applied, or in the next one. */
+    return pending->batch_count + 2;
+}
+
+bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark)
+{
+    return pending->batch_count >= mark || atomic_load(&pending->count) == 0;
 }

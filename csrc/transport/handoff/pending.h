@@ -45,6 +45,7 @@ typedef struct gb_pending {
     uint32_t key_count_seen[2]; /* the loop's: as of now */
     bool is_count_due;          /* the loop's: key_count is not yet in line with it */
     gb_list_node *next;         /* the loop's place in `applying` */
+    uint64_t batch_count;       /* the loop's: batches that are completely applied */
     _Atomic uint32_t count;     /* all that wait; 0 spares readers the lock */
 } gb_pending;
 
@@ -81,5 +82,9 @@ gb_pending_change *gb_pending_next(gb_pending *pending, bool *is_busy);
 void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t config_key_count);
 /* The loop: go on to the one after. */
 void gb_pending_applied(gb_pending *pending);
+/* The loop: returns a mark that gb_pending_has_passed accepts once every change that was put before
+ * this call is applied, however many changes follow. */
+uint64_t gb_pending_mark(const gb_pending *pending);
+bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark);
 
 #endif

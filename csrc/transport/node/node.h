@@ -9,6 +9,7 @@
  *   conn_owner.c  passes connection events to the engine
  *   admission.c   limits on incoming connections
  *   persist.c     what the node keeps in its data directory
+ *   sync.c        waiting until own changes are on disk
  *   addresses.c   the node's own addresses
  *   node.c        helpers that the files above share */
 #ifndef GB_TRANSPORT_NODE_NODE_H
@@ -77,6 +78,21 @@ typedef struct gb_client_slot {
     gb_command_list waiting; /* answers since its link was full */
 } gb_client_slot;
 
+/* Calls of gb_node_sync are numbered from 1. One round of writing serves all calls up to a number.
+ */
+typedef struct gb_sync_state {
+    _Atomic uint64_t requested; /* the latest call */
+    /* under loop->mutex */
+    uint64_t finished; /* calls up to this one may return */
+    uint64_t failed;   /* calls up to this one return `error` */
+    gb_err_info error;
+    /* the loop's thread */
+    enum { GB_SYNC_IDLE, GB_SYNC_APPLYING, GB_SYNC_WRITING } phase;
+    uint64_t serving; /* the latest call that a round was started for */
+    uint64_t mark;    /* gb_pending_mark at the start of that round */
+    gb_err dropped;   /* why an accepted change was dropped; the next round reports it */
+} gb_sync_state;
+
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
@@ -119,6 +135,7 @@ struct gb_node {
     pthread_mutex_t stats_mutex; /* `stats`; the loop only tries it */
     gb_engine_stats stats;
     gb_client_slot *clients; /* client_count_max of them */
+    gb_sync_state sync;
 
     /* ---- under loop->mutex ---- */
     bool is_attached;
@@ -168,6 +185,11 @@ void gb_node_publish_members(gb_node *node, gb_time_us now);
 /* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
  * referenced for the caller. NULL: none. */
 gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
+
+/* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
+void gb_node_advance_sync(gb_node *node);
+/* The store's `synced` hook. `user` is the node. */
+void gb_node_on_synced(void *user, int status);
 
 /* conn_owner.c. Initializes node->net so that its connections report to the node's engine. */
 void gb_node_init_conns(gb_node *node);

@@ -142,11 +142,11 @@ static void close_door(gb_listener *door)
 }
 
 /* Everything, once the loop does not know it (any more). Errors: those of gb_store_finish. */
-static gb_err node_deinit(gb_node *node)
+static gb_err node_deinit(gb_node *node, gb_err_info *info)
 {
     gb_err err = GB_OK;
     if (node->store != NULL) {
-        err = gb_store_finish(node->store);
+        err = gb_store_finish(node->store, info);
         gb_store_close(node->store);
     }
     gb_epoch_settle(&node->epoch);
@@ -517,7 +517,7 @@ gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out
         }
         node_wait_gone(node);
     }
-    (void)node_deinit(node);
+    (void)node_deinit(node, NULL);
     shell_release(node);
     if (info != NULL && info->code != err) {
         (void)gb_err_info_set(info, err, 0, "open node: %s", gb_strerror(err));
@@ -527,14 +527,20 @@ gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out
 
 gb_err gb_node_close(gb_node *node)
 {
+    return gb_node_close_with_info(node, NULL);
+}
+
+gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
+{
+    gb_err_info_clear(info);
     if (node == NULL) {
         return GB_OK;
     }
     if (pthread_equal(pthread_self(), node->loop->thread)) {
-        return GB_EBUSY;
+        return gb_err_info_set(info, GB_EBUSY, 0, "close node: called from the loop's thread");
     }
     node_wait_gone(node);
-    gb_err err = node_deinit(node);
+    gb_err err = node_deinit(node, info);
     shell_release(node);
     return err;
 }

@@ -24,8 +24,9 @@ static void on_store_problem(void *user, gb_err code, const char *text)
 gb_err gb_node_start_store(gb_node *node)
 {
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
-    return gb_store_start(node->store, node->loop, node->map, on_store_idle, on_store_problem,
-                          node);
+    static const gb_store_hooks hooks = {
+        .idle = on_store_idle, .problem = on_store_problem, .synced = gb_node_on_synced};
+    return gb_store_start(node->store, node->loop, node->map, &hooks, node);
 }
 
 void gb_node_store_generation(gb_node *node, uint64_t generation)

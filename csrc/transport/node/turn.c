@@ -222,6 +222,9 @@ static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_ti
     if (err == GB_EAGAIN || err == GB_EFULL) {
         return GB_EAGAIN;
     }
+    if (is_stored && err != GB_OK && err != GB_ENOTFOUND) {
+        node->sync.dropped = err;
+    }
     if (err == GB_OK && is_stored) {
         gb_store_changed(node->store, record);
     } else if (err != GB_OK && err != GB_ECLOSED && err != GB_ENOTFOUND) {
@@ -547,6 +550,7 @@ void gb_node_flush(gb_loop_task *task)
         gb_node_mark_dirty(node);
     }
     gb_node_count_keys(node);
+    gb_node_advance_sync(node);
     node_publish_stats(node, now);
     /* Before the events: who is told of a member finds it. */
     bool was_behind = node->is_members_dirty;

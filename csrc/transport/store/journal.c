@@ -89,6 +89,27 @@ void gb_journal_append_seal(gb_buf *out, uint64_t at)
     append_entry(out, ENTRY_SEAL, &nothing, at);
 }
 
+bool gb_journal_next_entry(gb_slice *entries, gb_journal_entry *out)
+{
+    if (entries->len == 0) {
+        return false;
+    }
+    size_t size = ENTRY_HEADER_SIZE + (size_t)gb_load_be32(entries->base);
+    gb_reader body;
+    gb_reader_init(&body,
+                   gb_slice_make(entries->base + ENTRY_HEADER_SIZE, size - ENTRY_HEADER_SIZE));
+    out->is_delete = gb_reader_u8(&body) == ENTRY_DELETE;
+    (void)gb_reader_bytes(&body, 1 + 8 + 4); /* value type, expiry and TTL */
+    size_t group_size = gb_reader_u8(&body);
+    size_t key_size = gb_reader_be16(&body);
+    (void)gb_reader_be32(&body); /* value size */
+    out->group = gb_reader_bytes(&body, group_size);
+    out->key = gb_reader_bytes(&body, key_size);
+    out->bytes = gb_slice_make(entries->base, size);
+    *entries = gb_slice_make(entries->base + size, entries->len - size);
+    return true;
+}
+
 /* ---- Reading -------------------------------------------------------------------------------- */
 
 typedef struct loaded_delta {

@@ -40,6 +40,18 @@ void gb_journal_append_delete(gb_buf *out, gb_slice group, gb_slice key);
 /* `at`: where it will stand in the file. */
 void gb_journal_append_seal(gb_buf *out, uint64_t at);
 
+/* An entry in memory. The slices point into it. */
+typedef struct gb_journal_entry {
+    gb_slice bytes; /* the whole entry */
+    gb_slice group;
+    gb_slice key;
+    bool is_delete;
+} gb_journal_entry;
+
+/* Takes the first entry off `entries`, which must hold only what the functions above appended.
+ * Returns false if it is empty. */
+bool gb_journal_next_entry(gb_slice *entries, gb_journal_entry *out);
+
 /* Read all of `file`, from its beginning. `now_ms`: since 1970. `content` is to be given to
  * gb_journal_content_deinit also on failure.
  * Errors: GB_ESTORE with "journal: damaged at byte N" or so, GB_EIO, GB_ENOMEM. */

@@ -8,9 +8,10 @@
  *               and written anew; damage of the others refuses to open
  *
  * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
- * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by a thread of libuv's. What could
- * not be written (a full disk) waits, and is tried again. The journal is written anew from the map
- * when it has grown to twice what it was then, or when more waited than GB_JOURNAL_BUFFER_MAX. */
+ * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by a thread of libuv's. On a full
+ * disk the changes that fit are written (backlog.h), and the rest is retried. The journal is
+ * written anew from the map when it has grown to twice what it was then, or when more waited than
+ * GB_JOURNAL_BUFFER_MAX. */
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
 
@@ -40,22 +41,36 @@ const char *gb_store_warning(const gb_store *store);
 /* Known addresses, lent; false: no more. */
 bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
 
-/* From now on the loop writes. `on_idle` is called when a write that gb_store_is_working told of
- * has ended; `on_problem` with a sentence when writing begins to fail. Errors: GB_ENOMEM. */
+/* Called on the loop's thread. */
+typedef struct gb_store_hooks {
+    /* A write has ended, so gb_store_is_working is false. */
+    void (*idle)(void *user);
+    /* Writes have begun to fail. `text` is valid only during the call. */
+    void (*problem)(void *user, gb_err code, const char *text);
+    /* The result of gb_store_sync: 0 or -errno. */
+    void (*synced)(void *user, int status);
+} gb_store_hooks;
+
+/* From now on the loop writes. Borrows `hooks`. Errors: GB_ENOMEM. */
 gb_err gb_store_start(gb_store *store, gb_loop *loop, struct gb_map *map,
-                      void (*on_idle)(void *user),
-                      void (*on_problem)(void *user, gb_err code, const char *text), void *user);
+                      const gb_store_hooks *hooks, void *user);
 /* No more writes are begun. */
 void gb_store_stop(gb_store *store);
 bool gb_store_is_working(const gb_store *store);
 /* An own user delta was set or deleted in the map. */
 void gb_store_changed(gb_store *store, const gb_record *record);
+/* Writes all changes so far without the usual pause, then calls the `synced` hook. */
+void gb_store_sync(gb_store *store);
+/* Any thread: the result of the latest write, 0 or -errno. */
+int gb_store_status(const gb_store *store);
+/* Any thread: describes such a result in `info`, and returns GB_OK or GB_ESTORE. */
+gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
 /* Remember these addresses (encoded with gb_store_encode_address). */
 void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
 
 /* After the loop has let go of it, before the map ends: write what is left. Blocks.
  * Errors: GB_ESTORE: not all of it is on the disk. */
-gb_err gb_store_finish(gb_store *store);
+gb_err gb_store_finish(gb_store *store, gb_err_info *info);
 
 #endif

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// The data directory of a core node: waiting for writes, and the current write error.
+
+internal import CGoferBroke
+internal import Dispatch
+
+#if canImport(Darwin)
+    internal import Darwin
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Glibc
+#endif
+
+/// Runs a node's blocking `gb_node_sync` outside the cooperative thread pool.
+///
+/// All tasks that arrive before a call starts share that call, so a node occupies at most one thread however many tasks wait.
+final class SyncQueue: Sendable {
+    typealias Round = Mailbox<Once<Result<Void, GoferBrokeError>>>
+
+    private let queue = DispatchQueue(label: "goferbroke.sync")
+    private let next = Mutex<Round?>(nil)
+
+    /// Returns the round that receives the result of a call of `body` that has not started yet.
+    func join(_ body: @escaping @Sendable () -> Result<Void, GoferBrokeError>) -> Round {
+        let (round, isNew) = self.next.withLock { next -> (Round, Bool) in
+            if let next { return (next, false) }
+            let round = Round(Once())
+            next = round
+            return (round, true)
+        }
+        if isNew {
+            self.queue.async {
+                self.next.withLock { $0 = nil }
+                let result = body()
+                round.update { $0.set(result) }
+            }
+        }
+        return round
+    }
+}
+
+extension NodeHandle {
+    /// Waits until all earlier changes of this node's values are on disk.
+    func sync() async throws(GoferBrokeError) {
+        let operation = "sync"
+        let round = self.syncQueue.join {
+            let result = self.withCore { node -> Result<Void, GoferBrokeError> in
+                var info = gb_err_info()
+                let err = gb_node_sync(node, &info)
+                guard let error = GoferBrokeError.storage(err, info, operation: operation) else { return .success(()) }
+                return .failure(error)
+            }
+            return result ?? .failure(.closed(operation))
+        }
+        guard let result = await round.next() else {
+            throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled")
+        }
+        try result.get()
+    }
+
+    /// Why the latest write to the data directory failed: the code is `diskFull` or `dataDirectory`. Nil if that write succeeded, or
+    /// if the node has no data directory or is closed. Does not block.
+    func storageError() -> GoferBrokeError? {
+        let result = self.withCore { node -> GoferBrokeError? in
+            var info = gb_err_info()
+            let err = gb_node_storage_error(node, &info)
+            return GoferBrokeError.storage(err, info, operation: "")
+        }
+        return result ?? nil
+    }
+}
+
+extension GoferBrokeError {
+    /// Converts the result of a C function that reports on the data directory. Nil for success.
+    static func storage(_ err: gb_err, _ info: gb_err_info, operation: String) -> GoferBrokeError? {
+        do throws(GoferBrokeError) {
+            try self.check(err, info, operation)
+            return nil
+        } catch {
+            var error = error
+            if info.system_code == -ENOSPC || info.system_code == -EDQUOT {
+                error.code = .diskFull
+            }
+            return error
+        }
+    }
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finding out whether a node's own changes have reached its disk and the other members.
+
+/// What happened to a node's own changes when it left the cluster.
+public struct LeaveReport: Sendable, Hashable {
+    /// Whether another member confirmed that it has all of this node's changes, which it then passes on to the rest.
+    ///
+    /// It is also true if there was no other live member. It is false if no confirmation arrived within `LeaveTimeout`, or if the node
+    /// stopped for another reason. Other members may then lack the latest changes, and may mark the node dead instead of left.
+    public var isDelivered: Bool
+    /// The node's ``GossipNode/storageFailure``.
+    public var storageFailure: GoferBrokeError?
+
+    /// Makes a report, for example for a test.
+    public init(isDelivered: Bool, storageFailure: GoferBrokeError? = nil) {
+        self.isDelivered = isDelivered
+        self.storageFailure = storageFailure
+    }
+}
+
+extension GossipNode {
+    /// Waits until every earlier `set` and `delete` on this node is on disk, so that it survives a crash or a power failure.
+    ///
+    /// This includes changes that flow control has not sent yet. It does not wait for other members. Concurrent calls share one write.
+    /// After a failed write the changes stay in memory and are still gossiped, and the node retries the write every second.
+    ///
+    /// - Throws: ``GoferBrokeError``: `diskFull`, `dataDirectory` for any other write error, `invalidArgument` if the node has no data
+    ///   directory, `closed` and `cancelled`.
+    public func sync() async throws(GoferBrokeError) {
+        try await self.handle.sync()
+    }
+
+    /// Sets an own value and, if `sync` is true, waits until it is on disk.
+    ///
+    /// - Throws: As ``set(_:to:)`` and ``sync()``. If only the second step fails, the value stays set in memory.
+    public func set<Value: DeltaValue>(_ key: DeltaKey<Value>, to value: Value, sync: Bool) async throws(GoferBrokeError) {
+        try await self.set(key, to: value)
+        if sync { try await self.sync() }
+    }
+
+    /// Deletes an own value and, if `sync` is true, waits until the deletion is on disk.
+    ///
+    /// - Throws: As ``delete(_:)`` and ``sync()``. If only the second step fails, the value stays deleted in memory.
+    public func delete<Value: DeltaValue>(_ key: DeltaKey<Value>, sync: Bool) async throws(GoferBrokeError) {
+        try await self.delete(key)
+        if sync { try await self.sync() }
+    }
+
+    /// Set if the node has stopped with changes that it could not write to its data directory. They will be missing after a restart.
+    ///
+    /// The value is final once ``run()``, ``leave()`` or ``shutdown()`` has returned, and nil while the node runs. Its code is `diskFull`
+    /// or `dataDirectory`.
+    public var storageFailure: GoferBrokeError? {
+        self.handle.closeFailure
+    }
+
+    /// Leaves the cluster like ``leave()``, and reports whether the node's changes were delivered and stored.
+    ///
+    /// If the node has stopped already, this returns the report at once.
+    public func leaveAndReport() async -> LeaveReport {
+        await self.leave()
+        return LeaveReport(isDelivered: self.isEverythingDelivered, storageFailure: self.storageFailure)
+    }
+
+    /// A node that never started has no members to deliver to.
+    var isEverythingDelivered: Bool {
+        self.handle.isLeaveDelivered || !self.state.withLock { $0.isStarted }
+    }
+}

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* job.h: the state of a store, and the job that writes its waiting changes to disk. */
+#ifndef GB_TRANSPORT_STORE_JOB_H
+#define GB_TRANSPORT_STORE_JOB_H
+
+#include "state/map.h"
+#include "transport/store/files.h"
+#include "transport/store/store.h"
+
+#include <time.h>
+
+#define SMALL_FILE_SIZE_MAX (64 * GB_KIB)
+
+/* What a thread of libuv's is given to write; nobody else touches it until it is done. */
+typedef struct store_job {
+    uv_work_t work;
+    gb_buf bytes; /* to append; where the journal can be written anew they are part of that */
+    bool is_rewrite;
+    bool is_sync;             /* gb_store_sync waits for the result */
+    bool is_retry;            /* the previous job failed, so room is probably short */
+    bool was_behind;          /* the journal was, before this */
+    gb_journal_delta *deltas; /* rewrite: all there is */
+    size_t delta_count;
+    uint64_t delta_size;
+    gb_buf addresses; /* the whole file; empty: leave it */
+    /* out */
+    int status; /* of the journal */
+    int addresses_status;
+    bool needs_rewrite; /* the journal was removed, and no new one was attempted */
+    int new_fd;         /* the journal written anew; -1: there is none */
+    uint64_t journal_size;
+} store_job;
+
+struct gb_store {
+    const gb_allocator *allocator;
+    char *path;
+    uint8_t *cluster;
+    size_t cluster_size;
+    uint8_t *name;
+    size_t name_size;
+    gb_directory directory;
+    uint64_t generation;
+    int journal_fd;
+    uint64_t journal_size;
+    uint64_t compact_at; /* size from which the journal is written anew */
+    gb_journal_content loaded;
+    gb_buf addresses; /* the file as it stands */
+    uint32_t address_count;
+    gb_slice address_list;
+    char warning[GB_ERROR_TEXT_MAX + 1]; /* of the loading; empty: none */
+    /* loop */
+    gb_map *map;
+    const gb_store_hooks *hooks;
+    void *user;
+    gb_timer timer;
+    gb_buf buffer;
+    gb_buf new_addresses;
+    bool is_behind; /* the journal lacks what no longer waits: only writing it anew helps */
+    bool is_working;
+    bool is_stopped;
+    bool is_sync_due;
+    _Atomic int status; /* of the latest job: 0 or -errno; any thread may read it */
+    gb_time_us synced_at;
+    store_job job;
+};
+
+/* The journal was just written anew, or read: of this size, all of it live. */
+static inline void store_plan_compaction(gb_store *store, uint64_t live_size)
+{
+    store->compact_at =
+        2 * live_size > GB_JOURNAL_COMPACT_MIN ? 2 * live_size : GB_JOURNAL_COMPACT_MIN;
+}
+
+static inline uint64_t wall_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+bool gb_store_journal_is_gone(const gb_store *store);
+bool gb_store_has_work(const gb_store *store);
+/* Moves everything that waits into store->job. */
+void gb_store_job_prepare(gb_store *store);
+/* Does the blocking I/O. `work` is store->job.work. */
+void gb_store_job_run(uv_work_t *work);
+/* Releases the job's memory, and queues what it could not write for the next job. */
+void gb_store_job_finish(gb_store *store);
+
+#endif
