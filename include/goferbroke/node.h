@@ -15,9 +15,8 @@
  * loop, and the loop never waits for readers.
  *
  * Threads do not survive fork: a process that forks opens its nodes afterwards. A child that goes
- * on without exec holds the port, the links and the data directory of its parent's nodes, must not
- * call anything here for them, and ends by _exit: exit() would wait for threads of libuv that the
- * child does not have. */
+ * on without exec holds the port, the links and the data directory of its parent's nodes, and must
+ * not call anything here for them. It may call exit(). */
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 
@@ -38,7 +37,9 @@ typedef struct gb_loop_options {
     const gb_allocator *allocator; /* borrowed for the loop's life, thread-safe; NULL: malloc */
 } gb_loop_options;
 
-/* `options` may be NULL. Errors: GB_EINVAL (`size`, or an unknown option), GB_ENOMEM, GB_EIO (no
+/* If stdin, stdout or stderr is closed, the library puts a placeholder there, so that none of its
+ * own descriptors gets that number. The placeholder fails with EBADF and is closed on exec.
+ * `options` may be NULL. Errors: GB_EINVAL (`size`, or an unknown option), GB_ENOMEM, GB_EIO (no
  * thread, no descriptors). */
 GB_EXTERN gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *info);
 /* Ends the thread. NULL is allowed. A name server that does not answer may hold the thread for many
@@ -87,7 +88,7 @@ typedef struct gb_node_options {
     bool no_delta_events; /* as gb_node_watch(node, 0) from the start */
     uint32_t participant_count_max;
     uint32_t link_count_max;
-    uint32_t client_count_max;   /* 0: 256 */
+    uint32_t client_count_max;   /* 0: 256; never more than a quarter of RLIMIT_NOFILE */
     uint32_t event_count_max;    /* queued events; 0: 65,536 */
     gb_poller *poller;           /* tells of events instead of gb_node_event_fd; NULL: none */
     gb_engine_settings settings; /* zeros: defaults */
@@ -142,6 +143,7 @@ GB_EXTERN gb_slice gb_node_cluster(const gb_node *node);
  * lane: GB_LANE_USER; hosts that publish facts or configuration use GB_LANE_SYSTEM, GB_LANE_CONFIG.
  * type, value: GB_VALUE_… but GB_VALUE_TOMBSTONE, and its bytes as gb_value_check has them: numbers
  * are big-endian. ttl_ms: how long the value lasts, at most UINT32_MAX; 0: until it is deleted.
+ * Time in suspend counts.
  *
  * Errors: GB_EINVAL (lane, ttl_ms), GB_EGROUP (empty, too long, or GB_GROUP_SYSTEM in
  * GB_LANE_USER), GB_EKEY_SIZE, GB_EVALUE_SIZE, GB_ETYPE, GB_EKEYS (this would be one key too many),
@@ -191,7 +193,9 @@ GB_EXTERN void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb
                                void *user);
 /* Counters as of the loop's last turn (at most half a second old). */
 GB_EXTERN void gb_node_read_stats(gb_node *node, gb_engine_stats *out);
-/* Facts of this machine, as libuv knows them. Frozen, because the caller allocates it. */
+/* Facts of this machine. The core count and the memory figures (bytes) are what this process may
+ * use: they respect cgroup limits and CPU affinity, and a CPU quota is rounded up to whole cores.
+ * Frozen, because the caller allocates it. */
 typedef struct gb_host_facts {
     char host[256];
     char platform[64];   /* such as "Linux" */

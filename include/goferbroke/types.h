@@ -45,7 +45,8 @@ static inline int gb_slice_compare(gb_slice a, gb_slice b)
     return a.len < b.len ? -1 : (a.len > b.len ? 1 : 0);
 }
 
-/* Monotonic time in microseconds from an arbitrary start. Never a calendar time. */
+/* Monotonic time in microseconds from an arbitrary start. Never a calendar time.
+ * A node reads it from CLOCK_BOOTTIME, which includes time in suspend. */
 typedef uint64_t gb_time_us;
 
 /* The type of a delta's value, as on the wire but for GB_VALUE_TOMBSTONE, which is 63 there. A type

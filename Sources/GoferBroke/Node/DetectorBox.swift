@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The failure detector between the pump, which feeds it, and readers.
 
-internal import Dispatch
 package import GoferBrokeMembership
 
 /// The failure detector and its clock. The pump feeds it; anybody reads. The lock is held for the detector's own work alone.
@@ -18,7 +17,7 @@ final class DetectorBox: Sendable {
 
         func now() -> DetectorTime {
             // Before the first fact the two clocks are taken for one, which they are on Linux.
-            let elapsed = DispatchTime.now().uptimeNanoseconds &- self.uptime
+            let elapsed = CoreClock.nanoseconds &- self.uptime
             return DetectorTime(microseconds: self.time &+ elapsed / 1_000)
         }
     }
@@ -53,7 +52,7 @@ final class DetectorBox: Sendable {
 
     /// Takes a fact and returns what has to be done. `time` is the core's; nil: the fact is none of the core's, and of now.
     func handle(_ input: DetectorInput, time: UInt64?) -> [DetectorAction] {
-        let uptime = DispatchTime.now().uptimeNanoseconds
+        let uptime = CoreClock.nanoseconds
         return self.state.withLock { state in
             if let time, time > state.time {
                 state.time = time

@@ -7,6 +7,7 @@
 #include "platform/err_info.h"
 #include "platform/limits.h"
 #include "transport/net/address.h"
+#include "transport/loop/descriptors.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -379,6 +380,7 @@ gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client **out, gb
         return gb_err_info_set(info, GB_EINVAL, 0, "connect: no door was named");
     }
     uint64_t deadline = deadline_after(timeout_us);
+    gb_fd_guard_standard();
     const gb_allocator *allocator = gb_allocator_default();
     gb_client *client = gb_alloc(allocator, sizeof *client);
     if (client == NULL) {

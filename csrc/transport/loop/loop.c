@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "transport/loop/descriptors.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -12,9 +13,8 @@
 #include <unistd.h>
 
 #define TIMER_SLACK_MS 64
-/* Of a loop, and of what libuv has once in a process: its signal pipe, its threads. */
+/* Of a loop, and of what libuv has once in a process: its signal pipe. */
 #define DESCRIPTORS_NEEDED 12
-#define THREADS_NEEDED 5
 
 /* ---- Timers --------------------------------------------------------------------------------- */
 
@@ -62,7 +62,12 @@ static void loop_arm(gb_loop *loop)
     if (!gb_list_is_empty(&loop->dirty) || !gb_list_is_empty(&loop->resuming)) {
         wanted = 0;
     }
-    uint64_t now_ms = uv_now(&loop->uv);
+    /* libuv's clock stops during a suspend, so its timer only gets a delay, never a deadline. After
+     * a resume, the first turn finds the deadline overdue and sets the timer again. */
+    uint64_t now_ms = gb_now() / 1000;
+    if (wanted <= now_ms) {
+        wanted = 0;
+    }
     if (wanted != 0 && wanted != UINT64_MAX) {
         wanted = loop_join(wanted, now_ms);
     }
@@ -74,6 +79,7 @@ static void loop_arm(gb_loop *loop)
         (void)uv_timer_stop(&loop->timer);
         return;
     }
+    uv_update_time(&loop->uv);
     (void)uv_timer_start(&loop->timer, on_timer, wanted > now_ms ? wanted - now_ms : 0, 0);
 }
 
@@ -178,17 +184,6 @@ static void *loop_run(void *argument)
 
 /* ---- Life ----------------------------------------------------------------------------------- */
 
-static void on_pool_work(uv_work_t *work)
-{
-    (void)work;
-}
-
-static void on_pool_started(uv_work_t *work, int status)
-{
-    (void)work;
-    (void)status;
-}
-
 static int loop_open_handles(gb_loop *loop)
 {
     int status = uv_async_init(&loop->uv, &loop->async, on_async);
@@ -210,7 +205,7 @@ static int loop_open_handles(gb_loop *loop)
 
 /* With all signals blocked: they are the host's, and a write to a closed socket must not raise
  * SIGPIPE. But for those that a thread causes itself: a host's handler may tell where. Threads that
- * libuv starts from here inherit it. */
+ * the loop starts inherit the mask. */
 static int loop_start_threads(gb_loop *loop)
 {
     static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT};
@@ -221,38 +216,12 @@ static int loop_start_threads(gb_loop *loop)
         (void)sigdelset(&all, own[i]);
     }
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int status = uv_queue_work(&loop->uv, &loop->pool_start, on_pool_work, on_pool_started);
-    status = status != 0 ? -status : pthread_create(&loop->thread, NULL, loop_run, loop);
+    int status = pthread_create(&loop->thread, NULL, loop_run, loop);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     return status;
 }
 
-static void *thread_pass(void *gate)
-{
-    (void)pthread_mutex_lock(gate);
-    (void)pthread_mutex_unlock(gate);
-    return NULL;
-}
-
-/* Can that many threads be there at once? */
-static bool has_threads(void)
-{
-    pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
-    pthread_t threads[THREADS_NEEDED];
-    int count = 0;
-    (void)pthread_mutex_lock(&gate);
-    while (count < THREADS_NEEDED &&
-           pthread_create(&threads[count], NULL, thread_pass, &gate) == 0) {
-        count++;
-    }
-    (void)pthread_mutex_unlock(&gate);
-    for (int i = 0; i < count; i++) {
-        (void)pthread_join(threads[i], NULL);
-    }
-    return count == THREADS_NEEDED;
-}
-
-/* Where libuv has no descriptor or thread for what all loops share it ends the process. 0, or an
+/* Where libuv has no descriptor for what all loops share it ends the process. 0, or an
  * errno. */
 static int check_resources(void)
 {
@@ -265,7 +234,7 @@ static int check_resources(void)
     for (int i = 0; i < count; i++) {
         (void)close(descriptors[i]);
     }
-    return code == 0 && !has_threads() ? EAGAIN : code;
+    return code;
 }
 
 static void loop_free(gb_loop *loop)
@@ -280,11 +249,10 @@ static void loop_free(gb_loop *loop)
 gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
                      gb_err_info *info)
 {
+    gb_fd_guard_standard();
     int code = check_resources();
     if (code != 0) {
-        return gb_err_info_set(info, GB_EIO, -code, "open loop: %s",
-                               code == EAGAIN ? "no more threads may be started"
-                                              : uv_strerror(-code));
+        return gb_err_info_set(info, GB_EIO, -code, "open loop: %s", uv_strerror(-code));
     }
     gb_loop *loop = gb_alloc_zeroed(allocator, sizeof *loop);
     if (loop == NULL) {
@@ -319,7 +287,10 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     }
     (void)uv_loop_close(&loop->uv);
     loop_free(loop);
-    return gb_err_info_set(info, GB_EIO, status, "open loop: %s", uv_strerror(status));
+    return gb_err_info_set(info, GB_EIO, status, "open loop: %s",
+                           status == UV_EAGAIN
+                               ? "cannot start a thread: the limit on threads is reached"
+                               : uv_strerror(status));
 }
 
 gb_err gb_loop_close(gb_loop *loop)

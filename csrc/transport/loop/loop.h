@@ -15,6 +15,7 @@
 #include "transport/loop/timer.h"
 
 #include <stdatomic.h>
+#include <time.h>
 #include <uv.h>
 
 /* Work that the loop runs on its thread. Each node embeds one. */
@@ -46,7 +47,6 @@ struct gb_loop {
     uv_prepare_t prepare;
     uv_check_t check;
     uv_timer_t timer;
-    uv_work_t pool_start; /* nothing to do, but for libuv's threads to be there */
     pthread_t thread;
     /* the loop's thread alone */
     gb_heap timers;
@@ -77,9 +77,13 @@ struct gb_loop {
 /* Loop-only functions begin with it. */
 #define GB_ASSERT_ON_LOOP(loop) GB_ASSERT(pthread_equal(pthread_self(), (loop)->thread))
 
+/* This clock keeps running while the machine is suspended, so that TTLs expire on time. To the
+ * engine and the failure detector, a suspend looks like any other pause of the process. */
 static inline gb_time_us gb_now(void)
 {
-    return uv_hrtime() / 1000;
+    struct timespec now;
+    (void)clock_gettime(CLOCK_BOOTTIME, &now);
+    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
 /* Creates a loop and starts its thread. Borrows `allocator` and `hooks` until the loop is freed.

@@ -10,7 +10,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #define CONN_NOTSENT_LOWAT (128 * 1024)
@@ -36,18 +35,6 @@ uint8_t gb_conn_cause(int status)
         /* No route, host unknown, no descriptors: nothing that the peer did. */
         return GB_CLOSE_UNREACHABLE;
     }
-}
-
-/* The lowest free number is given to each: a high one says how few are left. */
-bool gb_fd_is_reserved(int fd)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) {
-        return false;
-    }
-    rlim_t reserved =
-        limit.rlim_cur / 8 < GB_FILES_RESERVED ? limit.rlim_cur / 8 : GB_FILES_RESERVED;
-    return (rlim_t)fd + reserved >= limit.rlim_cur;
 }
 
 /* ---- Life ----------------------------------------------------------------------------------- */
@@ -482,6 +469,7 @@ void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const char *host, 
         return;
     }
     conn->state = GB_CONN_OPEN;
+    conn->is_accepted = true;
     int status = conn_adopt(conn, host[0] != '\0', fd);
     if (status != 0) {
         (void)close(fd);

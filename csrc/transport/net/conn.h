@@ -67,6 +67,7 @@ typedef struct gb_conn {
     uint64_t link;
     gb_conn_state state;
     uint8_t role;
+    bool is_accepted;  /* the other side dialled */
     bool has_handle;   /* libuv holds it */
     bool is_in_flight; /* `write` is */
     bool is_shut;      /* the shutdown was asked for */
@@ -114,9 +115,6 @@ void gb_conn_lost(gb_conn *conn, uint8_t cause, int status);
 
 /* Connections that were stopped for having read enough in their turn. */
 void gb_conn_resume_all(gb_loop *loop);
-
-/* Is this one of the last descriptors, GB_FILES_RESERVED, which are the host's? */
-bool gb_fd_is_reserved(int fd);
 
 /* The GB_CLOSE_… of a libuv error. */
 uint8_t gb_conn_cause(int status);

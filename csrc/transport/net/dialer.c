@@ -5,6 +5,7 @@
 #include "platform/alloc.h"
 #include "transport/net/address.h"
 #include "transport/net/dns.h"
+#include "transport/loop/descriptors.h"
 
 #include <string.h>
 
@@ -120,7 +121,7 @@ static void on_connected(uv_connect_t *request, int status)
 static bool conn_is_reserved(const gb_conn *conn)
 {
     uv_os_fd_t fd;
-    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_fd_is_reserved(fd);
+    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_fd_is_reserved(fd, GB_FD_MEMBER);
 }
 
 void gb_dial_next(gb_conn *conn)
@@ -131,6 +132,7 @@ void gb_dial_next(gb_conn *conn)
         const struct sockaddr_storage *address = &dial->addresses[dial->next];
         uint32_t left = dial->count - dial->next;
         dial->next++;
+        gb_fd_guard_standard();
         int status = uv_tcp_init(&conn->loop->uv, &conn->uv.tcp);
         if (status != 0) {
             dial_note_failure(dial, status);

@@ -2,8 +2,8 @@
 /* dns.c: each name is looked up in a thread of its own.
  *
  * A name server that says nothing holds a lookup for many seconds. libuv's threads would resolve
- * two names at a time, and are needed for the journal: members whose names are never answered would
- * keep the others from being dialled, and values from the disk. One lookup of a name is under way,
+ * two names at a time: members whose names are never answered would
+ * keep the others from being dialled. One lookup of a name is under way,
  * however many wait for it. It keeps its turn when the dial that asked for it is over: what names
  * meant last is remembered.
  */

@@ -8,6 +8,7 @@
 
 #include "transport/net/address.h"
 #include "transport/net/conn.h"
+#include "transport/loop/descriptors.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -39,6 +40,14 @@ static void listener_pause(gb_listener *listener, int code)
     listener->policy->problem(listener->set->user, GB_EIO, text);
 }
 
+static gb_fd_use listener_use(const gb_listener *listener)
+{
+    if (listener->role != GB_ROLE_CLIENT) {
+        return GB_FD_MEMBER;
+    }
+    return listener->is_local ? GB_FD_LOCAL_CLIENT : GB_FD_REMOTE_CLIENT;
+}
+
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
     (void)events;
@@ -47,6 +56,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         listener_pause(listener, -status);
         return;
     }
+    gb_fd_guard_standard();
     for (int i = 0; i < GB_ACCEPTS_PER_TURN_MAX; i++) {
         struct sockaddr_storage address;
         socklen_t size = sizeof address;
@@ -61,7 +71,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             }
             return;
         }
-        if (gb_fd_is_reserved(fd)) {
+        if (gb_fd_is_reserved(fd, listener_use(listener))) {
             (void)close(fd);
             listener_pause(listener, EMFILE);
             return;

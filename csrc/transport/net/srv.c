@@ -3,6 +3,7 @@
 #include "transport/net/srv.h"
 
 #include "transport/net/address.h"
+#include "transport/loop/descriptors.h"
 
 #include <arpa/nameser.h>
 #include <errno.h>
@@ -110,6 +111,7 @@ static int resolve(const char *host, const char *service, const struct addrinfo 
             return UV_EAI_NONAME;
         }
     }
+    gb_fd_guard_standard();
     uv_loop_t loop;
     int status = uv_loop_init(&loop);
     if (status != 0) {

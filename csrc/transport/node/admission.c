@@ -2,6 +2,24 @@
 /* admission.c: decides whether a node has room for another incoming connection. */
 #include "transport/node/node.h"
 
+#include "transport/loop/descriptors.h"
+
+#include <stdio.h>
+
+/* Clients may hold a quarter of the process's descriptors, and unauthenticated connections another
+ * quarter. The limit is read each time, because an operator can raise it while the node runs. */
+static uint32_t descriptor_share(void)
+{
+    uint32_t share = gb_fd_limit() / 4;
+    return share > 2 ? share : 2;
+}
+
+static uint32_t client_limit(const gb_node *node)
+{
+    uint32_t share = descriptor_share();
+    return share < node->client_count_max ? share : node->client_count_max;
+}
+
 /* Whoever is turned away sees a reset: the host is told why, once until somebody is let in. */
 static void listener_say_crowded(gb_node *node, gb_listener *listener)
 {
@@ -9,10 +27,16 @@ static void listener_say_crowded(gb_node *node, gb_listener *listener)
         return;
     }
     listener->is_crowded = true;
-    gb_node_notify_limit(node, GB_EFULL,
-                         listener->role == GB_ROLE_CLIENT
-                             ? "client door: as many clients as there are places"
-                             : "member door: as many connections as there are places");
+    bool is_client = listener->role == GB_ROLE_CLIENT;
+    uint32_t limit = is_client ? client_limit(node) : 2 * GB_LINKS_MAX;
+    char text[160];
+    (void)snprintf(text, sizeof text, "%s connection limit reached (%u); refusing new %s%s",
+                   is_client ? "client" : "member", (unsigned)limit,
+                   is_client ? "clients" : "connections",
+                   is_client && limit < node->client_count_max
+                       ? "; raise the file descriptor limit (ulimit -n) to allow more"
+                       : "");
+    gb_node_notify_limit(node, GB_EFULL, text);
 }
 
 /* Nobody keeps a client's place by saying nothing: of those that have connected and were never
@@ -32,28 +56,57 @@ static bool listener_oust_silent(const gb_node *node, const gb_listener *listene
     return false;
 }
 
-/* Places that remote clients leave to those on the machine itself: one where there are few. */
-static uint32_t listener_reserved(const gb_node *node, const gb_listener *listener)
+/* Places that remote clients leave to those on the machine itself. */
+static uint32_t listener_reserved(const gb_node *node, const gb_listener *listener, uint32_t limit)
 {
     if (listener->is_local) {
         return 0;
     }
-    if (node->client_count_max > 2 * GB_CLIENTS_LOCAL_MIN) {
+    if (limit > 2 * GB_CLIENTS_LOCAL_MIN) {
         return GB_CLIENTS_LOCAL_MIN;
     }
-    return node->socket_path != NULL && node->client_count_max > 1 ? 1 : 0;
+    if (node->socket_path == NULL || limit <= 1) {
+        return 0;
+    }
+    return limit < node->client_count_max ? (limit + 3) / 4 : 1;
+}
+
+/* The engine bounds handshakes too, but it knows nothing about descriptors. If they are short, this
+ * closes the oldest incoming connection that was never answered or is only waiting to be closed. */
+static void limit_unauthenticated(const gb_node *node)
+{
+    uint32_t share = descriptor_share();
+    if (share >= GB_HANDSHAKES_MAX) {
+        return;
+    }
+    gb_conn *oldest = NULL;
+    uint32_t count = 0;
+    GB_LIST_EACH(at, &node->net.conns)
+    {
+        gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
+        bool is_unanswered = conn->state == GB_CONN_OPEN && !conn->has_output;
+        if (conn->is_accepted && conn->role != GB_ROLE_CLIENT &&
+            (is_unanswered || conn->state == GB_CONN_DRAINING)) {
+            oldest = oldest == NULL ? conn : oldest;
+            count++;
+        }
+    }
+    if (count >= share) {
+        gb_conn_lost(oldest, GB_CLOSE_BY_US, 0);
+    }
 }
 
 static bool listener_has_room(const gb_node *node, const gb_listener *listener)
 {
     if (listener->role != GB_ROLE_CLIENT) {
+        limit_unauthenticated(node);
         return node->net.conn_count < 2 * GB_LINKS_MAX;
     }
     if (gb_event_queue_is_crowded(&node->events)) {
         return false;
     }
-    return node->net.client_conn_count + listener_reserved(node, listener) <
-               node->client_count_max ||
+    uint32_t limit = client_limit(node);
+    return node->net.client_conn_count + listener_reserved(node, listener, limit) < limit ||
            listener_oust_silent(node, listener);
 }
 

@@ -10,6 +10,7 @@
  *   admission.c   limits on incoming connections
  *   persist.c     what the node keeps in its data directory
  *   sync.c        waiting until own changes are on disk
+ *   socket_folder.c  the folder of the client socket
  *   addresses.c   the node's own addresses
  *   node.c        helpers that the files above share */
 #ifndef GB_TRANSPORT_NODE_NODE_H
@@ -113,7 +114,8 @@ struct gb_node {
                       */
     uint64_t socket_device;
     uint64_t socket_inode;
-    char bound_host[64]; /* numeric: what `listen_host` meant */
+    mode_t socket_folder_mode; /* 0: the folder belongs to another user, and is not restored */
+    char bound_host[64];       /* numeric: what `listen_host` meant */
     uint16_t port;
     uint16_t client_port;
     uint32_t client_count_max;
@@ -190,6 +192,12 @@ gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_
 void gb_node_advance_sync(gb_node *node);
 /* The store's `synced` hook. `user` is the node. */
 void gb_node_on_synced(void *user, int status);
+
+/* socket_folder.c. Remembers the folder of the client socket, while the node is being opened. */
+void gb_node_note_socket_folder(gb_node *node);
+/* Creates that folder again if it is missing and was this user's. Its parents are not created.
+ * Returns false if the socket must not be put there. */
+bool gb_node_restore_socket_folder(const gb_node *node);
 
 /* conn_owner.c. Initializes node->net so that its connections report to the node's engine. */
 void gb_node_init_conns(gb_node *node);

@@ -9,6 +9,7 @@
 #include "state/map.h"
 #include "transport/net/address.h"
 #include "transport/net/conn.h"
+#include "transport/loop/descriptors.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -262,6 +263,7 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
         gb_sockaddr_host(&bound, host, sizeof host, &node->client_port);
     }
     if (node->socket_path != NULL) {
+        gb_node_note_socket_folder(node);
         bool is_short = strlen(node->socket_path) < sizeof((struct sockaddr_un *)NULL)->sun_path;
         err =
             gb_listen_unix(is_short ? node->socket_path : options->client_socket,
@@ -498,6 +500,7 @@ gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out
     if (pthread_equal(pthread_self(), loop->thread)) {
         return gb_err_info_set(info, GB_EBUSY, 0, "open node: called from the loop's thread");
     }
+    gb_fd_guard_standard();
     gb_node *node;
     err = shell_acquire(loop, &node);
     if (err != GB_OK) {

@@ -11,7 +11,7 @@
 /* How soon it is looked for somebody to remember, as long as nobody is. */
 #define ADDRESSES_FIRST_US ((gb_time_us)1000000)
 
-static void on_store_idle(void *user)
+static void on_store_stopped(void *user)
 {
     gb_node_check_gone(user);
 }
@@ -25,7 +25,7 @@ gb_err gb_node_start_store(gb_node *node)
 {
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
     static const gb_store_hooks hooks = {
-        .idle = on_store_idle, .problem = on_store_problem, .synced = gb_node_on_synced};
+        .stopped = on_store_stopped, .problem = on_store_problem, .synced = gb_node_on_synced};
     return gb_store_start(node->store, node->loop, node->map, &hooks, node);
 }
 

@@ -71,10 +71,12 @@ gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_
     return record;
 }
 
-/* A delete, or a set whose time was over before it had a version. */
-static bool waiting_is_gone(const gb_record *record)
+/* An own value is gone when it expires, even if the loop has not deleted it yet, as right after a
+ * resume from suspend. */
+static bool own_is_gone(const gb_record *record)
 {
-    return gb_record_is_tombstone(record) || gb_record_expires_us(record) <= gb_now();
+    uint64_t expires_us = gb_record_expires_us(record);
+    return gb_record_is_tombstone(record) || (expires_us != UINT64_MAX && expires_us <= gb_now());
 }
 
 gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, gb_slice key,
@@ -85,7 +87,7 @@ gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, g
     }
     if (name_is_own(node, name)) {
         gb_record *record = gb_node_find_waiting(node, lane, group, key);
-        if (record != NULL && waiting_is_gone(record)) {
+        if (record != NULL && own_is_gone(record)) {
             gb_record_release(node->allocator, record);
             return GB_ENOTFOUND;
         }
@@ -104,6 +106,10 @@ gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, g
         /* Few have an end, and the clock costs as much as the rest of this. */
         gb_record_release(node->allocator, record);
         err = gb_map_read_value(node->map, name, lane, group, key, gb_now(), &record, generation);
+        if (err == GB_OK && name_is_own(node, name) && own_is_gone(record)) {
+            gb_record_release(node->allocator, record);
+            err = GB_ENOTFOUND;
+        }
     }
     gb_epoch_exit(section);
     if (err == GB_OK) {
@@ -207,8 +213,8 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
     }
     record_list list = {.allocator = node->allocator};
     gb_hash_map_init(&list.overlay, node->allocator, record_is, NULL);
-    gb_err err = name_is_own(node, name) ? collect_waiting(node, lane, &list) : GB_OK;
-    size_t waiting_count = list.count;
+    bool is_own = name_is_own(node, name);
+    gb_err err = is_own ? collect_waiting(node, lane, &list) : GB_OK;
     if (err == GB_OK) {
         _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
         err = gb_map_read_lane(node->map, name, lane, gb_now(), collect, &list, generation);
@@ -217,7 +223,7 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
     err = err == GB_OK ? list.err : err;
     bool goes_on = err == GB_OK;
     for (size_t i = 0; i < list.count; i++) {
-        bool is_gone = i < waiting_count && waiting_is_gone(list.records[i]);
+        bool is_gone = is_own && own_is_gone(list.records[i]);
         if (goes_on && !is_gone) {
             goes_on = visit(user, list.records[i]);
         }

@@ -282,6 +282,7 @@ static void node_keep_socket(gb_node *node, gb_time_us now)
     if (node->socket_next < 0) {
         gb_err_info info;
         if (access(node->socket_path, F_OK) == 0 || errno != ENOENT ||
+            !gb_node_restore_socket_folder(node) ||
             gb_listen_unix(node->socket_path, &node->socket_next, &node->socket_device,
                            &node->socket_inode, &info) != GB_OK) {
             return; /* the door stays as it is: others may still see it, as outside of a chroot */

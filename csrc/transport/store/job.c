@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* job.c: one write of the data directory, on a thread of libuv or when the node closes. */
+/* job.c: one write of the data directory, on the worker's thread or when the node closes. */
 #include "transport/store/job.h"
 
 #include "platform/alloc.h"
@@ -157,9 +157,9 @@ static int job_rewrite(gb_store *store, store_job *job)
     return fsync(dir) == 0 ? 0 : -errno;
 }
 
-void gb_store_job_run(uv_work_t *work)
+void gb_store_job_run(void *user)
 {
-    gb_store *store = work->data;
+    gb_store *store = user;
     store_job *job = &store->job;
     job->status = job->is_rewrite ? job_rewrite(store, job) : -ENOMEM;
     if (job->new_fd < 0) {
@@ -235,7 +235,6 @@ void gb_store_job_prepare(gb_store *store)
 {
     store_job *job = &store->job;
     memset(job, 0, sizeof *job);
-    job->work.data = store;
     job->new_fd = -1;
     job->journal_size = store->journal_size;
     job->is_rewrite = store_wants_rewrite(store) && store_snapshot(store, job) == GB_OK;
@@ -274,9 +273,7 @@ void gb_store_job_finish(gb_store *store)
     } else if (job->status != 0) {
         store->is_behind = store->is_behind || job->was_behind;
         store_take_back(store, job);
-        if (job->status != UV_ECANCELED) {
-            store->compact_at = 0; /* written anew it may take less */
-        }
+        store->compact_at = 0; /* written anew it may take less */
     } else if (job->is_rewrite) {
         store->compact_at = store->journal_size + store->journal_size / 2; /* no room for it now */
     }

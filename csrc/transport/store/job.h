@@ -4,6 +4,7 @@
 #define GB_TRANSPORT_STORE_JOB_H
 
 #include "state/map.h"
+#include "transport/loop/worker.h"
 #include "transport/store/files.h"
 #include "transport/store/store.h"
 
@@ -11,9 +12,8 @@
 
 #define SMALL_FILE_SIZE_MAX (64 * GB_KIB)
 
-/* What a thread of libuv's is given to write; nobody else touches it until it is done. */
+/* What the worker is given to write; nobody else touches it until it is done. */
 typedef struct store_job {
-    uv_work_t work;
     gb_buf bytes; /* to append; where the journal can be written anew they are part of that */
     bool is_rewrite;
     bool is_sync;             /* gb_store_sync waits for the result */
@@ -53,10 +53,10 @@ struct gb_store {
     const gb_store_hooks *hooks;
     void *user;
     gb_timer timer;
+    gb_worker worker;
     gb_buf buffer;
     gb_buf new_addresses;
     bool is_behind; /* the journal lacks what no longer waits: only writing it anew helps */
-    bool is_working;
     bool is_stopped;
     bool is_sync_due;
     _Atomic int status; /* of the latest job: 0 or -errno; any thread may read it */
@@ -82,8 +82,8 @@ bool gb_store_journal_is_gone(const gb_store *store);
 bool gb_store_has_work(const gb_store *store);
 /* Moves everything that waits into store->job. */
 void gb_store_job_prepare(gb_store *store);
-/* Does the blocking I/O. `work` is store->job.work. */
-void gb_store_job_run(uv_work_t *work);
+/* Does the blocking I/O. `user` is the store. */
+void gb_store_job_run(void *user);
 /* Releases the job's memory, and queues what it could not write for the next job. */
 void gb_store_job_finish(gb_store *store);
 

@@ -163,7 +163,7 @@ void gb_store_close(gb_store *store)
     if (store == NULL) {
         return;
     }
-    GB_ASSERT(!store->is_working);
+    GB_ASSERT(!store->worker.is_running);
     gb_store_forget_loaded(store);
     gb_buf_deinit(&store->addresses);
     gb_buf_deinit(&store->new_addresses);
@@ -233,7 +233,8 @@ bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, 
 
 static void store_schedule(gb_store *store, uint64_t pause_ms)
 {
-    if (store->is_stopped || store->is_working || !gb_store_has_work(store) ||
+    if (!store->worker.is_running || store->is_stopped || store->worker.is_busy ||
+        !gb_store_has_work(store) ||
         (gb_heap_node_is_linked(&store->timer.node) && !store->is_sync_due)) {
         return;
     }
@@ -257,21 +258,15 @@ int gb_store_status(const gb_store *store)
     return atomic_load(&store->status);
 }
 
-static void on_job_done(uv_work_t *work, int status)
+static void on_job_done(void *user)
 {
-    gb_store *store = work->data;
+    gb_store *store = user;
     store_job *job = &store->job;
-    if (status != 0) {
-        job->status = status; /* it was never begun */
-        job->addresses_status = status;
-    }
     int result = job->status != 0 ? job->status : job->addresses_status;
     gb_store_job_finish(store);
-    store->is_working = false;
     if (job->needs_rewrite && job->is_sync) {
         /* The rewrite follows at once and will probably succeed, so its result counts. */
         gb_store_sync(store);
-        store->hooks->idle(store->user);
         return;
     }
     /* Else the pause counts from the job's begin: a slow disk is not made slower. */
@@ -287,21 +282,23 @@ static void on_job_done(uv_work_t *work, int status)
     if (job->is_sync) {
         store->hooks->synced(store->user, job->status);
     }
-    store->hooks->idle(store->user);
+}
+
+static void on_worker_stopped(void *user)
+{
+    gb_store *store = user;
+    store->hooks->stopped(store->user);
 }
 
 static void on_store_timer(gb_timer *timer, gb_time_us now)
 {
     gb_store *store = GB_CONTAINER_OF(timer, gb_store, timer);
     store->synced_at = now;
-    if (store->is_working || store->is_stopped) {
+    if (store->worker.is_busy || store->is_stopped) {
         return;
     }
     gb_store_job_prepare(store);
-    store->is_working = true;
-    if (uv_queue_work(&timer->loop->uv, &store->job.work, gb_store_job_run, on_job_done) != 0) {
-        on_job_done(&store->job.work, -EIO);
-    }
+    gb_worker_submit(&store->worker);
 }
 
 gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_map *map, const gb_store_hooks *hooks,
@@ -311,26 +308,29 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_map *map, const gb_stor
     store->map = map;
     store->hooks = hooks;
     store->user = user;
+    static const gb_worker_hooks worker_hooks = {
+        .run = gb_store_job_run, .done = on_job_done, .stopped = on_worker_stopped};
     gb_err err = gb_timer_open(&store->timer, loop, on_store_timer);
-    if (err == GB_OK) {
-        store_schedule(store, GB_JOURNAL_SYNC_MS);
+    if (err != GB_OK) {
+        return err;
     }
-    return err;
+    if (gb_worker_start(&store->worker, loop, &worker_hooks, store) != 0) {
+        return GB_EIO;
+    }
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+    return GB_OK;
 }
 
 void gb_store_stop(gb_store *store)
 {
     store->is_stopped = true;
     gb_timer_close(&store->timer);
-    if (store->is_working) {
-        /* Only one that still waits for a thread: gb_store_finish writes that. */
-        (void)uv_cancel((uv_req_t *)&store->job.work);
-    }
+    gb_worker_stop(&store->worker);
 }
 
-bool gb_store_is_working(const gb_store *store)
+bool gb_store_is_running(const gb_store *store)
 {
-    return store->is_working;
+    return store->worker.is_running;
 }
 
 void gb_store_changed(gb_store *store, const gb_record *record)
@@ -376,13 +376,13 @@ void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t cou
 
 gb_err gb_store_finish(gb_store *store, gb_err_info *info)
 {
-    GB_ASSERT(!store->is_working);
+    GB_ASSERT(!store->worker.is_running);
     int status = 0;
     store->is_behind = store->is_behind || gb_store_journal_is_gone(store);
     /* A second time where the first found that the journal must be written anew. */
     for (int i = 0; i < 2 && gb_store_has_work(store); i++) {
         gb_store_job_prepare(store);
-        gb_store_job_run(&store->job.work);
+        gb_store_job_run(store);
         status = store->job.status;
         gb_store_job_finish(store);
     }

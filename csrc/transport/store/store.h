@@ -8,8 +8,8 @@
  *               and written anew; damage of the others refuses to open
  *
  * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
- * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by a thread of libuv's. On a full
- * disk the changes that fit are written (backlog.h), and the rest is retried. The journal is
+ * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
+ * full disk the changes that fit are written (backlog.h), and the rest is retried. The journal is
  * written anew from the map when it has grown to twice what it was then, or when more waited than
  * GB_JOURNAL_BUFFER_MAX. */
 #ifndef GB_TRANSPORT_STORE_STORE_H
@@ -43,20 +43,20 @@ bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, 
 
 /* Called on the loop's thread. */
 typedef struct gb_store_hooks {
-    /* A write has ended, so gb_store_is_working is false. */
-    void (*idle)(void *user);
+    /* The store has stopped, so gb_store_is_running is false. */
+    void (*stopped)(void *user);
     /* Writes have begun to fail. `text` is valid only during the call. */
     void (*problem)(void *user, gb_err code, const char *text);
     /* The result of gb_store_sync: 0 or -errno. */
     void (*synced)(void *user, int status);
 } gb_store_hooks;
 
-/* From now on the loop writes. Borrows `hooks`. Errors: GB_ENOMEM. */
+/* From now on the loop writes. Borrows `hooks`. Errors: GB_ENOMEM, GB_EIO (no thread). */
 gb_err gb_store_start(gb_store *store, gb_loop *loop, struct gb_map *map,
                       const gb_store_hooks *hooks, void *user);
 /* No more writes are begun. */
 void gb_store_stop(gb_store *store);
-bool gb_store_is_working(const gb_store *store);
+bool gb_store_is_running(const gb_store *store);
 /* An own user delta was set or deleted in the map. */
 void gb_store_changed(gb_store *store, const gb_record *record);
 /* Writes all changes so far without the usual pause, then calls the `synced` hook. */

@@ -140,6 +140,26 @@ GB_TEST(client_door, a_socket_that_was_removed_comes_back)
     kit_close(&k);
 }
 
+GB_TEST(client_door, the_socket_comes_back_after_its_folder_was_removed)
+{
+    kit k;
+    kit_open(&k, t);
+    char folder[96];
+    char path[128];
+    (void)snprintf(folder, sizeof folder, "%s/sockets", kit_directory(&k));
+    (void)snprintf(path, sizeof path, "%s/a.sock", folder);
+    expect_int(mkdir(folder, 0700), 0);
+    gb_node *node = open_node(&k, path);
+    expect_int(unlink(path), 0);
+    expect_int(rmdir(folder), 0);
+    kit_wait(&k, "the socket is back", has_door, path);
+    struct stat restored;
+    expect_int(stat(folder, &restored), 0);
+    expect_uint(restored.st_mode & 0777, 0700);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
 GB_TEST(client_door, a_live_node_keeps_its_socket)
 {
     kit k;
