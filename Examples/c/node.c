@@ -105,7 +105,7 @@ static bool parse_arguments(int argc, char **argv, arguments *out)
             is_fine = false;
         }
         if (!is_fine) {
-            fprintf(stderr, "node: %s %s is not understood\n", argv[i], value == NULL ? "" : value);
+            fprintf(stderr, "node: invalid option: %s %s\n", argv[i], value == NULL ? "" : value);
             return false;
         }
     }
@@ -286,7 +286,7 @@ static void run_command(program *p, char *line)
     } else if (strcmp(words[0], "leave") == 0 && count == 1) {
         err = gb_node_leave(p->node);
     } else {
-        puts("error the command is not understood");
+        puts("error unknown command or wrong number of arguments");
         return;
     }
     if (err == GB_OK) {

@@ -135,7 +135,7 @@ def _load():
     try:
         library = ctypes.CDLL(os.environ.get("GOFERBROKE_LIBRARY", "libgoferbroke.so.0.1"))
     except OSError as error:
-        sys.exit(f"{error}; GOFERBROKE_LIBRARY names the file of the library")
+        sys.exit(f"{error}; set GOFERBROKE_LIBRARY to the path of libgoferbroke.so")
     pointer = POINTER(c_void_p)
     for name, result, arguments in (
         ("gb_strerror", c_char_p, (c_int,)),

@@ -12,7 +12,7 @@ It reads commands from standard input, a line each:
     members
     leave                   also SIGTERM and SIGINT
 
-and prints what happens, a line each. Exit: 0 left, 1 failed, 3 replaced by a later life of this name, 64 wrong command line.
+and prints what happens, a line each. Exit: 0 left, 1 failed, 3 replaced by a newer process with the same name, 64 wrong command line.
 """
 
 import argparse
@@ -75,7 +75,7 @@ class Program:
                 case ["leave"]:
                     self.node.leave()
                 case _:
-                    self.say("error the command is not understood")
+                    self.say("error unknown command or wrong number of arguments")
                     return
         except gb.Error as error:
             self.say(f"error {words[0]}: {error}")

@@ -147,7 +147,7 @@ class LineNodes:
         first, _ = self.place.cluster(2)
         node = self.launch_example("n2", first.address)
         self.assertEqual(node.end(), 1)
-        self.assertIn("rejected: a node of this name is part of the cluster", node.text)
+        self.assertIn("rejected: a node with this name is already in the cluster", node.text)
 
     def test_wrong_command_lines(self):
         for words in (["--cluster", "test"], ["--seed", "nowhere"], ["--colour", "red"]):

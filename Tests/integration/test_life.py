@@ -90,7 +90,7 @@ class NameTests(Case):
         twin = self.place.launch("n2", "--node-port", "0", "--seed", first.address, "--client-socket", "off", socket="off")
         self.assertEqual(twin.end(), 1)
         self.assertLess(time.monotonic() - begun, 5)
-        self.assertIn("a node of this name is part of the cluster", twin.text)
+        self.assertIn("a node with this name is already in the cluster", twin.text)
         self.assertTrue(second.is_running)
         self.assertEqual(alive(first), 2)
 
@@ -345,7 +345,7 @@ class DoorTests(Case):
         # Another node that wants the same socket: its name is free, the socket is not.
         other = self.place.launch("n2", "--node-port", "0", "--seed", "127.0.0.1:1", socket=f"{self.place.folder}/run/goferbroke/test.n1.sock")
         self.assertEqual(other.end(), 1)
-        self.assertIn("test.n1.sock: a live node answers there", other.text)
+        self.assertIn("test.n1.sock: another running node uses this socket", other.text)
 
     def test_a_client_port_serves_too(self):
         node = self.place.found("n1", "--client-port", "0")

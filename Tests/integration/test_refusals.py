@@ -36,7 +36,7 @@ class StartTests(Case):
         first = self.place.found("n1")
         self.place.join("n2", first)
         other = self.place.launch("n2", "--node-port", "0", "--seed", first.address, socket="off")
-        self.refused(other, 1, "a node of this name is part of the cluster")
+        self.refused(other, 1, "a node with this name is already in the cluster")
 
     def test_the_configuration_can_not_be_set_before_there_is_a_cluster(self):
         node = self.place.launch("n1", "--node-port", "0", "--seed", "127.0.0.1:1")

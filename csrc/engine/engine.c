@@ -87,23 +87,24 @@ static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
 {
     if (gb_name_validate(o->cluster) != GB_OK) {
         return gb_err_info_set(info, GB_ENAME, 0,
-                               "open engine: the cluster's name must have 1 to %d bytes of UTF-8 "
+                               "open engine: the cluster name must have 1 to %d bytes of UTF-8 "
                                "without control characters",
                                GB_NAME_SIZE_MAX);
     }
     if (gb_name_validate(o->name) != GB_OK) {
         return gb_err_info_set(info, GB_ENAME, 0,
-                               "open engine: the node's name must have 1 to %d bytes of UTF-8 "
+                               "open engine: the node name must have 1 to %d bytes of UTF-8 "
                                "without control characters",
                                GB_NAME_SIZE_MAX);
     }
     if (o->generation == 0 || o->generation > ENGINE_LIFE_MAX || o->instance == 0) {
-        return gb_err_info_set(info, GB_EINVAL, 0,
-                               "open engine: the generation must be 1 to 2^63 - 1, the instance "
-                               "not 0");
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "open engine: the generation must be 1 to 2^63 - 1, and the instance must not be 0");
     }
     if (o->address_count > GB_HELLO_ADDRESSES_MAX || o->seed_count > GB_SEEDS_MAX) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open engine: at most %d addresses and %d seeds",
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "open engine: too many addresses or seeds (limits: %d and %d)",
                                GB_HELLO_ADDRESSES_MAX, GB_SEEDS_MAX);
     }
     for (uint32_t i = 0; i < o->address_count; i++) {
@@ -116,9 +117,10 @@ static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
         }
     }
     if (o->participant_count_max > GB_PARTICIPANTS_MAX || o->link_count_max > GB_LINKS_MAX) {
-        return gb_err_info_set(info, GB_EINVAL, 0,
-                               "open engine: at most %d participants and %d links",
-                               GB_PARTICIPANTS_MAX, GB_LINKS_MAX);
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "open engine: participant_count_max may be at most %d, and link_count_max at most %d",
+            GB_PARTICIPANTS_MAX, GB_LINKS_MAX);
     }
     return GB_OK;
 }

@@ -19,40 +19,40 @@
 #define GB_ERR_MAP(X)                                                                              \
     X(GB_OK, 0, "success")                                                                         \
     X(GB_EINVAL, -1, "invalid argument")                                                           \
-    X(GB_EBUSY, -2, "the object is in use")                                                        \
+    X(GB_EBUSY, -2, "the resource is in use")                                                      \
     X(GB_ECLOSED, -3, "the object is closed")                                                      \
-    X(GB_EAGAIN, -4, "more is needed before this can go on")                                       \
+    X(GB_EAGAIN, -4, "not ready yet; try again later or provide more input")                       \
     X(GB_ENAME, -5, "a name must be 1 to 255 bytes of UTF-8 without control characters")           \
     X(GB_EGROUP, -6, "the key group is empty, too long or reserved")                               \
     X(GB_EKEY_SIZE, -7, "the key exceeds its size limit")                                          \
     X(GB_EVALUE_SIZE, -8, "the value exceeds its size limit")                                      \
     X(GB_EKEYS, -9,                                                                                \
-      "the participant has as many keys as MaxKeysPerParticipant allows; deleted ones count "      \
-      "until TombstoneGrace is over")                                                              \
-    X(GB_EPARTICIPANTS, -10, "the cluster map has too many participants")                          \
-    X(GB_ETYPE, -11, "the value does not fit its type")                                            \
+      "key limit reached (MaxKeysPerParticipant); deleted keys count "                             \
+      "until TombstoneGrace has passed")                                                           \
+    X(GB_EPARTICIPANTS, -10, "member table is full (MaxNumberOfNodes)")                            \
+    X(GB_ETYPE, -11, "the value is not valid for its type")                                        \
     X(GB_ENOTFOUND, -12, "not found")                                                              \
-    X(GB_EFULL, -13, "a bounded queue is full")                                                    \
-    X(GB_EMAGIC, -100, "the peer does not speak this protocol")                                    \
-    X(GB_EVERSION, -101, "the peer speaks another protocol version")                               \
-    X(GB_ETYPE_UNKNOWN, -102, "unknown frame type that is not optional")                           \
-    X(GB_ETOOBIG, -103, "a size from the peer exceeds its limit")                                  \
+    X(GB_EFULL, -13, "the queue is full")                                                          \
+    X(GB_EMAGIC, -100, "the peer does not use the GoferBroke protocol")                            \
+    X(GB_EVERSION, -101, "the peer uses a different protocol version")                             \
+    X(GB_ETYPE_UNKNOWN, -102, "unknown mandatory frame type")                                      \
+    X(GB_ETOOBIG, -103, "a message or one of its fields exceeds its size limit")                   \
     X(GB_ECHECKSUM, -104, "checksum mismatch")                                                     \
     X(GB_EMALFORMED, -105, "malformed message")                                                    \
     X(GB_EUNEXPECTED, -106, "message not allowed in this state")                                   \
     X(GB_ETIMEDOUT, -107, "the peer did not answer in time")                                       \
-    X(GB_ESTALE, -200, "older than what is known")                                                 \
-    X(GB_EGAP, -201, "versions are missing in between")                                            \
-    X(GB_EDUPLICATE, -202, "already known")                                                        \
+    X(GB_ESTALE, -200, "the update is older than the known version")                               \
+    X(GB_EGAP, -201, "earlier versions of the update are missing")                                 \
+    X(GB_EDUPLICATE, -202, "the update is already known")                                          \
     X(GB_EUNKNOWN_NODE, -203, "unknown node")                                                      \
-    X(GB_EREJECTED_CLUSTER, -210, "rejected: another cluster name")                                \
+    X(GB_EREJECTED_CLUSTER, -210, "rejected: the cluster names differ")                            \
     X(GB_EREJECTED_NAME_IN_USE, -211, "rejected: the node name is in use")                         \
-    X(GB_EREJECTED_GENERATION, -212, "rejected: the generation is not newer than one known")       \
+    X(GB_EREJECTED_GENERATION, -212, "rejected: stale generation")                                 \
     X(GB_EREJECTED_VERSION, -213, "rejected: no common protocol version")                          \
-    X(GB_EREJECTED_FULL, -214, "rejected: a limit of the answering node is reached")               \
-    X(GB_EREJECTED_ROLE, -215, "rejected: this role is not served here")                           \
-    X(GB_EREJECTED_SELF, -216, "rejected: this is the dialling node itself")                       \
-    X(GB_EREPLACED, -217, "a newer life of this node has taken over")                              \
+    X(GB_EREJECTED_FULL, -214, "rejected: the peer has reached a limit")                           \
+    X(GB_EREJECTED_ROLE, -215, "rejected: wrong port for this kind of connection")                 \
+    X(GB_EREJECTED_SELF, -216, "rejected: the node connected to itself")                           \
+    X(GB_EREPLACED, -217, "a newer process with the same name took over")                          \
     X(GB_EIO, -300, "input/output error")                                                          \
     X(GB_EADDRINUSE, -301, "address already in use")                                               \
     X(GB_ECONNREFUSED, -302, "connection refused")                                                 \
@@ -65,7 +65,7 @@
     X(GB_ESTORE, -309, "the data directory cannot be used")                                        \
     X(GB_ETLS, -400, "TLS error")                                                                  \
     X(GB_ENOMEM, -900, "out of memory")                                                            \
-    X(GB_EBROKEN, -901, "an invariant is broken; the object may only be closed")
+    X(GB_EBROKEN, -901, "internal error; the object can only be closed")
 
 #define GB_ERR_ENUMERATOR(name, value, text) name = value,
 

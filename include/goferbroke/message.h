@@ -114,9 +114,9 @@ typedef struct gb_load {
     int64_t moved; /* -GB_RATE_MAX … GB_RATE_MAX */
 } gb_load;
 
-/* PING and PONG have no payload. HEARTBEAT and its acknowledgement carry the sender's map hash, and
- * its load where GB_FEATURE_LOAD allows it. An acknowledgement of the same hash without a load, as
- * nearly all are in a quiet cluster, is empty. */
+/* PING and PONG must not have a payload. HEARTBEAT and its acknowledgement carry the sender's map
+ * hash, and its load where GB_FEATURE_LOAD allows it. An acknowledgement of the same hash without a
+ * load, as nearly all are in a quiet cluster, is empty. */
 GB_EXTERN gb_err gb_empty_encode(gb_out *out, uint8_t frame_type, uint32_t request_id);
 typedef struct gb_heartbeat {
     uint64_t map_hash;

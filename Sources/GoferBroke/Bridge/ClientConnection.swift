@@ -41,7 +41,7 @@ package final class ClientConnection {
     ///   - timeout: How long that may take.
     package init(door: String, timeout: Duration) throws(GoferBrokeError) {
         guard !door.utf8.contains(0) else {
-            throw GoferBrokeError(code: .invalidArgument, operation: "connect", reason: "a door has no NUL byte")
+            throw GoferBrokeError(code: .invalidArgument, operation: "connect", reason: "the address contains a NUL byte")
         }
         var client: OpaquePointer?
         var info = gb_err_info()
@@ -82,7 +82,7 @@ package final class ClientConnection {
         let client = self.client
         try withSlice(payload) { payload throws(GoferBrokeError) in
             let err = gb_client_send(client, UInt8(truncatingIfNeeded: type), requestID, payload, timeout.clampedMicroseconds)
-            try GoferBrokeError.check(err, "ask \(self.door)")
+            try GoferBrokeError.check(err, "send a request to \(self.door)")
         }
     }
 
@@ -98,7 +98,7 @@ package final class ClientConnection {
                 guard let deadline, clock.now >= deadline else { continue }
                 return nil
             }
-            try GoferBrokeError.check(err, "hear from \(self.door)")
+            try GoferBrokeError.check(err, "read the response from \(self.door)")
             switch Int(frame.type) {
             case Int(GB_FRAME_CLIENT_RESPONSE):
                 return Answer(requestID: frame.request_id, payload: frame.payload.bytes, isLast: true)

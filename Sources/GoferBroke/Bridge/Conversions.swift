@@ -64,7 +64,7 @@ final class CStringPool {
     /// Lent as long as the pool lives. Throws where the text holds a NUL, which C would take for its end.
     func copy(_ text: String, of what: String) throws(GoferBrokeError) -> UnsafePointer<CChar> {
         guard !text.utf8.contains(0) else {
-            throw GoferBrokeError(code: .invalidArgument, operation: what, reason: "the text holds a NUL byte")
+            throw GoferBrokeError(code: .invalidArgument, operation: what, reason: "the text contains a NUL byte")
         }
         let bytes = text.utf8CString
         let copy = UnsafeMutablePointer<CChar>.allocate(capacity: bytes.count)

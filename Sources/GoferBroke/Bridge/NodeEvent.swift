@@ -83,7 +83,7 @@ extension NodeEvent {
             self = .seedFailed(seed, error, areOthersUntried: event.flags & UInt32(GB_SEED_OTHERS_UNTRIED) != 0)
         case GB_EVENT_REJECTED:
             let seed = Endpoint(host: event.host.text, port: event.port)
-            let advice = event.code == GB_EREJECTED_NAME_IN_USE.rawValue ? "; give this one another name, or stop that one" : ""
+            let advice = event.code == GB_EREJECTED_NAME_IN_USE.rawValue ? "; choose another name, or stop the other node" : ""
             self = .stopped(GoferBrokeError(code: event.code, operation: "join through \(seed)", reason: event.text.text + advice))
         case GB_EVENT_REPLACED:
             self = .stopped(GoferBrokeError(GB_EREPLACED, operation: "this node was replaced and has stopped", reason: event.text.text))
@@ -116,7 +116,11 @@ extension NodeEvent {
                 )
             )
         case GB_EVENT_LIMIT:
-            let error = GoferBrokeError(code: event.code, operation: name.isEmpty ? "" : "take over \(name)", reason: event.text.text)
+            let error = GoferBrokeError(
+                code: event.code,
+                operation: name.isEmpty ? "" : "store the state of member \(name)",
+                reason: event.text.text
+            )
             self = .limit(error, participant: name.isEmpty ? nil : name)
         case GB_EVENT_EXCHANGE:
             self = .exchange(

@@ -76,7 +76,7 @@ static gb_peer *peer_add_unknown(gb_engine *e, gb_slice name, uint64_t generatio
         gb_event event = event_make(e, GB_EVENT_LIMIT);
         event.code = err;
         event.name = name;
-        event.text = gb_slice_from_str("no room for another participant in the cluster map");
+        event.text = gb_slice_from_str("member table is full (MaxNumberOfNodes)");
         effect_notify(e, &event);
     }
     if (err != GB_OK) {
@@ -111,7 +111,7 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
         {
             if (link->peer == peer) {
                 link_bye(e, link, GB_CLOSE_REPLACED, GB_EREPLACED,
-                         "a later life of this name is known");
+                         "a newer process with the same name is known");
             }
         }
     }

@@ -155,7 +155,7 @@ static void self_result(gb_engine *e, uint64_t generation, uint8_t outcome, bool
     }
     if (outcome == GB_PROBE_ANSWERED || outcome == GB_PROBE_NEWER_GENERATION) {
         gb_event event = event_make(e, GB_EVENT_REPLACED);
-        event.text = gb_slice_from_str("a later life of this name is part of the cluster");
+        event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
         effect_notify(e, &event);
         e->is_stopping = true;
         return;

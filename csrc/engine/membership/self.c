@@ -175,7 +175,8 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
     ENGINE_EACH_LINK(e, link)
     {
         if (link->role == GB_ROLE_MEMBER) {
-            link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "goes on under a greater generation");
+            link_bye(e, link, GB_CLOSE_BY_US, GB_OK,
+                     "the node is switching to a higher generation");
         }
     }
     (void)engine_publish_self(e);

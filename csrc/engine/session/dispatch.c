@@ -105,7 +105,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     bool is_ping = frame->type == GB_FRAME_PING || frame->type == GB_FRAME_PONG;
     if (is_ping && frame->payload.len != 0) {
-        link_fail(e, link, GB_EMALFORMED, "PING and PONG have no payload");
+        link_fail(e, link, GB_EMALFORMED, "PING and PONG must not have a payload");
         return;
     }
     switch (frame->type) {
@@ -170,7 +170,7 @@ static void receive_client(gb_engine *e, gb_link *link, const gb_frame *frame)
     case GB_FRAME_CLIENT_CANCEL: {
         link->requests_open += frame->type == GB_FRAME_CLIENT_REQUEST ? 1 : 0;
         if (link->requests_open > GB_CLIENT_REQUESTS_MAX) {
-            link_fail(e, link, GB_EFULL, "too many requests wait for an answer");
+            link_fail(e, link, GB_EFULL, "too many unanswered requests");
             return;
         }
         gb_event event =
@@ -210,7 +210,7 @@ static void receive_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
     switch (link->state) {
     case LINK_OPEN:
         if (link->queued + link->out.len > GB_LINK_OWED_MAX) {
-            link_fail(e, link, GB_EFULL, "the peer asks for more than it reads");
+            link_fail(e, link, GB_EFULL, "the peer sends requests but does not read the responses");
             return;
         }
         if (link->role == GB_ROLE_CLIENT) {
@@ -236,7 +236,7 @@ static void receive_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
         }
         return;
     case LINK_HELD:
-        link_fail(e, link, GB_EUNEXPECTED, "the answer to HELLO must be awaited");
+        link_fail(e, link, GB_EUNEXPECTED, "received a message before HELLO was answered");
         return;
     case LINK_DIALLING:
     case LINK_WELCOMED:

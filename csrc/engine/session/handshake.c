@@ -23,11 +23,15 @@
 #include "platform/utf8.h"
 #include "state/map.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 /* An address that is not ours is taken for ourselves after so many such answers. */
 #define ENGINE_SELF_ANSWERS 4u
+
+#define GENERATION_LEAP_TEXT                                                                       \
+    "the generation is more than 2^44 above the known generations; check the system clock"
 
 void engine_fill_hello(const gb_engine *e, gb_hello *hello)
 {
@@ -112,9 +116,10 @@ static void goodbye(gb_engine *e, gb_link *link, const char *text)
  * to tell it so. */
 static void goodbye_older_life(gb_engine *e, gb_link *link, const gb_peer *known)
 {
-    gb_notice notice = {.code = GB_EREJECTED_GENERATION,
-                        .generation = later_generation(known->generation),
-                        .text = gb_slice_from_str("a later life of this name is remembered")};
+    gb_notice notice = {
+        .code = GB_EREJECTED_GENERATION,
+        .generation = later_generation(known->generation),
+        .text = gb_slice_from_str("stale generation: a newer process with the same name is known")};
     send_bye(e, link, &notice);
 }
 
@@ -122,7 +127,7 @@ static void accept_client(gb_engine *e, gb_link *link, const gb_hello *hello)
 {
     uint32_t places = e->link_count_max / 4;
     if (e->table.client_count >= (places < GB_CLIENTS_MAX ? places : GB_CLIENTS_MAX)) {
-        reject(e, link, GB_EREJECTED_FULL, 0, "too many clients");
+        reject(e, link, GB_EREJECTED_FULL, 0, "client connection limit reached");
         return;
     }
     if (send_welcome(e, link, hello)) {
@@ -141,8 +146,9 @@ static void accept_probe(gb_engine *e, gb_link *link, const gb_hello *hello)
 
 static void reject_generation(gb_engine *e, gb_link *link, uint64_t known)
 {
-    reject(e, link, GB_EREJECTED_GENERATION, later_generation(known),
-           "a life of this name with a greater or equal generation is known");
+    char text[96];
+    (void)snprintf(text, sizeof text, "stale generation: it must be higher than %" PRIu64, known);
+    reject(e, link, GB_EREJECTED_GENERATION, later_generation(known), text);
 }
 
 /* Whoever had the name has gone: another may take it. */
@@ -155,7 +161,7 @@ static void accept_member(gb_engine *e, gb_link *link, const gb_hello *hello)
 {
     gb_peer *peer = peer_learn(e, hello->name, hello->generation, 0, true);
     if (peer == NULL) {
-        reject(e, link, GB_EREJECTED_FULL, 0, "no room for another participant");
+        reject(e, link, GB_EREJECTED_FULL, 0, "member table is full (MaxNumberOfNodes)");
         return;
     }
     if (!send_welcome(e, link, hello)) {
@@ -169,23 +175,24 @@ static void accept_member(gb_engine *e, gb_link *link, const gb_hello *hello)
 static void meet_namesake(gb_engine *e, gb_link *link, const gb_hello *hello)
 {
     if (hello->instance == e->instance) {
-        reject(e, link, GB_EREJECTED_SELF, 0, "this is the dialling node itself");
+        reject(e, link, GB_EREJECTED_SELF, 0, "the node connected to itself");
         return;
     }
     bool is_theirs_later =
         hello->generation > e->self->generation ||
         (hello->generation == e->self->generation && hello->instance > e->instance);
     if ((hello->flags & GB_HELLO_IS_ESTABLISHED) == 0) {
-        reject(e, link, GB_EREJECTED_NAME_IN_USE, 0, "a node of this name runs here");
+        reject(e, link, GB_EREJECTED_NAME_IN_USE, 0, "the node at this address has the same name");
         return;
     }
     if (!is_theirs_later) {
-        reject(e, link, GB_EREPLACED, 0, "a later life of this name runs here");
+        reject(e, link, GB_EREPLACED, 0, "a newer process with the same name runs at this address");
         return;
     }
-    reject(e, link, GB_EREJECTED_NAME_IN_USE, 0, "this is the older life; it stops");
+    reject(e, link, GB_EREJECTED_NAME_IN_USE, 0,
+           "an older process with the same name ran at this address and is stopping");
     gb_event event = event_make(e, GB_EVENT_REPLACED);
-    event.text = gb_slice_from_str("a later life of this name is part of the cluster");
+    event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
     effect_notify(e, &event);
     e->is_stopping = true;
 }
@@ -280,13 +287,15 @@ void handshake_resume(gb_engine *e, gb_link *link, bool is_incumbent_there)
         return;
     }
     if ((hello->flags & GB_HELLO_IS_ESTABLISHED) == 0) {
-        reject(e, link, GB_EREJECTED_NAME_IN_USE, 0, "a node of this name is part of the cluster");
+        reject(e, link, GB_EREJECTED_NAME_IN_USE, 0,
+               "a node with this name is already in the cluster");
     } else if (is_later) {
         welcome_held(e, link); /* two established lives: the incumbent is told to go */
     } else if (hello->generation == peer->generation && hello->instance > peer->instance) {
         reject_generation(e, link, peer->generation); /* the later one, once it is lifted */
     } else {
-        reject(e, link, GB_EREPLACED, 0, "a later life of this name is part of the cluster");
+        reject(e, link, GB_EREPLACED, 0,
+               "a newer process with the same name has joined the cluster");
     }
 }
 
@@ -300,7 +309,7 @@ void handshake_answered(gb_engine *e, gb_link *link)
     }
     gb_peer *peer = peer_learn(e, hello->name, hello->generation, 0, true);
     if (peer == NULL) {
-        link_fail(e, link, GB_EFULL, "no room for another participant");
+        link_fail(e, link, GB_EFULL, "member table is full (MaxNumberOfNodes)");
         return;
     }
     peer_hello(e, peer, hello);
@@ -322,8 +331,8 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
     bool is_client = hello.role == GB_ROLE_CLIENT;
     if (is_client != (link->role == GB_ROLE_CLIENT)) {
         reject(e, link, GB_EREJECTED_ROLE, 0,
-               is_client ? "clients are served on the client door, not on the node's port"
-                         : "this is a client door; nodes are served on the node's port");
+               is_client ? "this is the gossip port; use the node's client socket or client port"
+                         : "this is the client port; join through the node's gossip port");
         return;
     }
     if (is_client) {
@@ -347,8 +356,7 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (!life_is_credible(e, hello.name, hello.generation, true)) {
-        reject(e, link, GB_EREJECTED_GENERATION, 0,
-               "a generation may lie at most 2^44 above those that are known");
+        reject(e, link, GB_EREJECTED_GENERATION, 0, GENERATION_LEAP_TEXT);
         return;
     }
     if (gb_slice_equal(hello.name, engine_name(e))) {
@@ -376,6 +384,22 @@ void handshake_bye(gb_engine *e, const gb_notice *notice)
     }
 }
 
+/* Closes a link whose peer peer_learn refused, and names the cause. */
+static void fail_unlearned(gb_engine *e, gb_link *link, const gb_hello *hello)
+{
+    const gb_peer *known = namesake_of(e, hello);
+    char stale[96];
+    const char *text = known == NULL ? gb_strerror(GB_EPARTICIPANTS) : gb_strerror(GB_ENOMEM);
+    if (known != NULL && hello->generation < known->generation) {
+        (void)snprintf(stale, sizeof stale, "stale generation %" PRIu64 " (known: %" PRIu64 ")",
+                       hello->generation, known->generation);
+        text = stale;
+    } else if (!life_is_credible(e, hello->name, hello->generation, true)) {
+        text = GENERATION_LEAP_TEXT;
+    }
+    link_fail(e, link, GB_EREJECTED_GENERATION, text);
+}
+
 void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_hello hello;
@@ -385,7 +409,7 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (hello.role == GB_ROLE_CLIENT) {
-        link_fail(e, link, GB_EMALFORMED, "WELCOME granted a role that was not asked for");
+        link_fail(e, link, GB_EMALFORMED, "WELCOME granted a role that was not requested");
         return;
     }
     if (hello.protocol_min < GB_PROTOCOL_MIN || hello.protocol_min > GB_PROTOCOL_MAX) {
@@ -399,24 +423,27 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (!gb_slice_equal(hello.cluster, gb_slice_make(e->cluster, e->cluster_size))) {
-        link_fail(e, link, GB_EREJECTED_CLUSTER, "another cluster answers");
+        link_fail(e, link, GB_EREJECTED_CLUSTER, "the peer belongs to a different cluster");
         return;
     }
     if (hello.instance == e->instance || gb_slice_equal(hello.name, engine_name(e))) {
-        link_fail(e, link, GB_EREJECTED_SELF, "this is the dialling node itself");
+        link_fail(e, link, GB_EREJECTED_SELF, "the node connected to itself");
         return;
     }
     if (link->dial.expected_slot != UINT64_MAX) {
         gb_peer *expected = peer_at(e, (uint32_t)link->dial.expected_slot);
         if (expected == NULL || !gb_slice_equal(peer_name(e, expected), hello.name)) {
-            goodbye(e, link, "somebody else was expected"); /* its next address is tried */
+            goodbye(e, link,
+                    "expected a different node at this address"); /* its next address is tried */
             return;
         }
     }
     gb_peer *namesake = namesake_of(e, &hello);
     if (e->is_leaving || (namesake != NULL && namesake->generation == hello.generation &&
                           namesake->instance != 0 && namesake->instance != hello.instance)) {
-        goodbye(e, link, "another life with this generation is known, or the dialler leaves");
+        goodbye(e, link,
+                e->is_leaving ? "this node is leaving"
+                              : "another process with the same name and generation is known");
         return;
     }
     if (namesake != NULL && hello.generation < namesake->generation && name_is_free(namesake)) {
@@ -425,7 +452,7 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
     gb_peer *peer = peer_learn(e, hello.name, hello.generation, 0, true);
     if (peer == NULL) {
-        link_fail(e, link, GB_EREJECTED_GENERATION, "an older life than known, or no room");
+        fail_unlearned(e, link, &hello);
         return;
     }
     peer_hello(e, peer, &hello);

@@ -219,7 +219,7 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
         ENGINE_EACH_LINK(e, other)
         {
             if (other != link && other->peer == link->peer && link_is_member(other)) {
-                link_bye(e, other, GB_CLOSE_REPLACED, GB_OK, "another link stays");
+                link_bye(e, other, GB_CLOSE_REPLACED, GB_OK, "duplicate link");
             }
         }
     }

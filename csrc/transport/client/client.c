@@ -137,7 +137,7 @@ static gb_err connect_unix(const char *path, uint64_t deadline, int *fd, gb_err_
     address.sun_family = AF_UNIX;
     if (strlen(path) >= sizeof address.sun_path) {
         return gb_err_info_set(info, GB_EINVAL, 0,
-                               "connect to %.100s…: a socket's path has at most %zu bytes", path,
+                               "connect to %.100s…: the socket path is longer than %zu bytes", path,
                                sizeof address.sun_path - 1);
     }
     memcpy(address.sun_path, path, strlen(path));
@@ -338,7 +338,7 @@ static gb_err client_refused(const gb_frame *frame, gb_err_info *info)
     gb_notice notice;
     gb_err err = gb_notice_decode(frame->payload, &notice);
     if (err != GB_OK) {
-        return gb_err_info_set(info, err, 0, "malformed refusal");
+        return gb_err_info_set(info, err, 0, "the node sent a malformed REJECT");
     }
     /* Only codes that mean a refusal may come out as one. */
     err = notice.code <= -100 && notice.code > -300 ? (gb_err)notice.code : GB_EUNEXPECTED;
@@ -364,7 +364,7 @@ static gb_err client_handshake(gb_client *client, uint64_t deadline, gb_err_info
     case GB_FRAME_BYE:
         return client_refused(&frame, info);
     default:
-        return gb_err_info_set(info, GB_EUNEXPECTED, 0, "something else than WELCOME came");
+        return gb_err_info_set(info, GB_EUNEXPECTED, 0, "the node did not answer with WELCOME");
     }
 }
 
@@ -377,7 +377,8 @@ gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client **out, gb
     info = info == NULL ? &own_info : info;
     gb_err_info_clear(info);
     if (door == NULL || door[0] == '\0') {
-        return gb_err_info_set(info, GB_EINVAL, 0, "connect: no door was named");
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "cannot connect: no socket path or HOST:PORT was given");
     }
     uint64_t deadline = deadline_after(timeout_us);
     gb_fd_guard_standard();

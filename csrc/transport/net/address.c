@@ -148,7 +148,7 @@ const char *gb_status_text(int status)
     case UV_EAI_NODATA:
         return "unknown host";
     case UV_EAI_AGAIN:
-        return "the name server does not answer";
+        return "the DNS server did not answer";
     default:
         return uv_strerror(status);
     }
@@ -267,11 +267,12 @@ static gb_err unix_replace_stale(const struct sockaddr_un *address, gb_err_info 
     }
     if (!S_ISSOCK(at.st_mode)) {
         return gb_err_info_set(info, GB_EADDRINUSE, 0,
-                               "listen on %s: a file that is no socket lies there", path);
+                               "listen on %s: the path exists and is not a socket", path);
     }
     int code = unix_knock(address);
     if (code == 0) {
-        return gb_err_info_set(info, GB_EBUSY, 0, "listen on %s: a live node answers there", path);
+        return gb_err_info_set(info, GB_EBUSY, 0,
+                               "listen on %s: another running node uses this socket", path);
     }
     if (code != ECONNREFUSED && code != ENOENT) {
         return gb_err_info_set(info, gb_err_from_errno(code), -code, "listen on %s: %s", path,
@@ -279,7 +280,7 @@ static gb_err unix_replace_stale(const struct sockaddr_un *address, gb_err_info 
     }
     if (unlink(path) != 0 && errno != ENOENT) {
         return gb_err_info_set(info, gb_err_from_errno(errno), -errno,
-                               "listen on %s: remove the stale socket: %s", path,
+                               "listen on %s: cannot remove the stale socket: %s", path,
                                uv_strerror(-errno));
     }
     return GB_OK;
@@ -293,7 +294,7 @@ gb_err gb_listen_unix(const char *path, int *out, uint64_t *device, uint64_t *in
     address.sun_family = AF_UNIX;
     if (strlen(path) >= sizeof address.sun_path) {
         return gb_err_info_set(info, GB_EINVAL, 0,
-                               "listen on %.100s…: a socket's path has at most %zu bytes", path,
+                               "listen on %.100s…: the socket path is longer than %zu bytes", path,
                                sizeof address.sun_path - 1);
     }
     memcpy(address.sun_path, path, strlen(path));

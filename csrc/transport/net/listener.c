@@ -35,7 +35,7 @@ static void listener_pause(gb_listener *listener, int code)
     }
     listener->was_full = true;
     char text[128];
-    (void)snprintf(text, sizeof text, "accept on the %s door: %s",
+    (void)snprintf(text, sizeof text, "cannot accept %s connections: %s",
                    listener->role == GB_ROLE_CLIENT ? "client" : "member", uv_strerror(-code));
     listener->policy->problem(listener->set->user, GB_EIO, text);
 }

@@ -67,13 +67,13 @@ gb_err gb_node_advertise(const gb_node *node, const gb_node_options *options, gb
         return GB_OK;
     }
     if (options->advertised_count > GB_HELLO_ADDRESSES_MAX) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "advertise: at most %d addresses",
+        return gb_err_info_set(info, GB_EINVAL, 0, "too many advertised addresses (limit: %d)",
                                GB_HELLO_ADDRESSES_MAX);
     }
     for (uint32_t i = 0; i < options->advertised_count; i++) {
         const gb_endpoint *endpoint = &options->advertised[i];
         if (!host_is_usable(endpoint->host)) {
-            return gb_err_info_set(info, GB_EINVAL, 0, "advertise: a host must have 1 to %d bytes",
+            return gb_err_info_set(info, GB_EINVAL, 0, "an advertised host must have 1 to %d bytes",
                                    GB_HOST_SIZE_MAX);
         }
         list->addresses[i] =
@@ -123,12 +123,12 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
 {
     list->count = 0;
     if (seed_count > GB_SEEDS_MAX || (seed_count > 0 && seeds == NULL)) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "seeds: at most %d", GB_SEEDS_MAX);
+        return gb_err_info_set(info, GB_EINVAL, 0, "too many seeds (limit: %d)", GB_SEEDS_MAX);
     }
     for (uint32_t i = 0; i < seed_count; i++) {
         if (!host_is_usable(seeds[i].host) || seeds[i].port == 0) {
             return gb_err_info_set(info, GB_EINVAL, 0,
-                                   "seeds: each needs a host of 1 to %d bytes and a port",
+                                   "each seed needs a host of 1 to %d bytes and a port",
                                    GB_HOST_SIZE_MAX);
         }
         if (seed_is_own(node, &seeds[i])) {

@@ -185,19 +185,24 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
 static gb_err options_check(const gb_node_options *options, gb_err_info *info)
 {
     if (gb_name_validate(gb_slice_from_str(options->cluster)) != GB_OK) {
-        return gb_err_info_set(info, GB_ENAME, 0, "open node: cluster: %s", gb_strerror(GB_ENAME));
+        return gb_err_info_set(info, GB_ENAME, 0, "open node: invalid cluster name: %s",
+                               gb_strerror(GB_ENAME));
     }
     if (gb_name_validate(gb_slice_from_str(options->name)) != GB_OK) {
-        return gb_err_info_set(info, GB_ENAME, 0, "open node: name: %s", gb_strerror(GB_ENAME));
+        return gb_err_info_set(info, GB_ENAME, 0, "open node: invalid node name: %s",
+                               gb_strerror(GB_ENAME));
     }
     if (options->client_count_max > GB_CLIENTS_MAX) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open node: at most %d clients", GB_CLIENTS_MAX);
+        return gb_err_info_set(info, GB_EINVAL, 0, "open node: client_count_max may be at most %d",
+                               GB_CLIENTS_MAX);
     }
     if (options->event_count_max > GB_EVENTS_MAX) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open node: at most %d events", GB_EVENTS_MAX);
+        return gb_err_info_set(info, GB_EINVAL, 0, "open node: event_count_max may be at most %d",
+                               GB_EVENTS_MAX);
     }
     if (options->listen.host != NULL && strlen(options->listen.host) > GB_HOST_SIZE_MAX) {
-        return gb_err_info_set(info, GB_EINVAL, 0, "open node: a host has at most %d bytes",
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "open node: the listen host is longer than %d bytes",
                                GB_HOST_SIZE_MAX);
     }
     return GB_OK;
@@ -257,7 +262,7 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
         err = gb_listen_tcp(options->client_listen.host, options->client_listen.port,
                             &node->client_door.fd, &bound, info);
         if (err != GB_OK) {
-            gb_err_info_wrap(info, "client door");
+            gb_err_info_wrap(info, "client port");
             return err;
         }
         gb_sockaddr_host(&bound, host, sizeof host, &node->client_port);
@@ -269,7 +274,7 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
             gb_listen_unix(is_short ? node->socket_path : options->client_socket,
                            &node->socket_door.fd, &node->socket_device, &node->socket_inode, info);
         if (err != GB_OK) {
-            gb_err_info_wrap(info, "client door");
+            gb_err_info_wrap(info, "client socket");
         }
     }
     return err;
@@ -394,15 +399,16 @@ static gb_err node_restore(gb_node *node, const gb_node_options *options, gb_err
                           r->type, gb_record_value(r), (uint32_t)left_ms);
         if (err != GB_OK) {
             return gb_err_info_set(info, err == GB_ENOMEM ? err : GB_ESTORE, 0,
-                                   "open node: stored delta %.*s %.*s: %s", (int)r->group_size,
-                                   (const char *)gb_record_group(r).base, (int)r->key_size,
-                                   (const char *)gb_record_key(r).base, gb_strerror(err));
+                                   "open node: cannot restore the stored value %.*s:%.*s: %s",
+                                   (int)r->group_size, (const char *)gb_record_group(r).base,
+                                   (int)r->key_size, (const char *)gb_record_key(r).base,
+                                   gb_strerror(err));
         }
     }
     if (loaded->torn_size > 0) {
         char text[128];
         (void)snprintf(text, sizeof text,
-                       "journal: %" PRIu64 " bytes of an unfinished write were cut off at byte "
+                       "journal: %" PRIu64 " bytes of an incomplete write were discarded at byte "
                        "%" PRIu64,
                        loaded->torn_size, loaded->size);
         gb_node_notify_limit(node, GB_ESTORE, text);

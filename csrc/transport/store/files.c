@@ -60,25 +60,26 @@ gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info 
     *directory = (gb_directory){.fd = -1, .lock_fd = -1, .path = path};
     int code = make_directories(path);
     if (code != 0) {
-        return directory_failed(directory, code, "can't be made", info);
+        return directory_failed(directory, code, "cannot create it", info);
     }
     directory->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory->fd < 0) {
-        return directory_failed(directory, errno, "open", info);
+        return directory_failed(directory, errno, "cannot open it", info);
     }
     directory->lock_fd = openat(directory->fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (directory->lock_fd < 0) {
-        return directory_failed(directory, errno, "open lock", info);
+        return directory_failed(directory, errno, "cannot open the lock file", info);
     }
     int status;
     do {
         status = flock(directory->lock_fd, LOCK_EX | LOCK_NB);
     } while (status != 0 && errno == EINTR);
     if (status != 0 && errno != EWOULDBLOCK) {
-        return directory_failed(directory, errno, "lock", info);
+        return directory_failed(directory, errno, "cannot lock it", info);
     }
     if (status != 0) {
-        (void)gb_err_info_set(info, GB_EBUSY, 0, "data directory %s: another node uses it", path);
+        (void)gb_err_info_set(info, GB_EBUSY, 0, "data directory %s: another node is using it",
+                              path);
         gb_directory_close(directory);
         return GB_EBUSY;
     }
@@ -137,7 +138,7 @@ gb_err gb_directory_read(const gb_directory *directory, const char *name, gb_buf
     }
     if (err != GB_OK) {
         return gb_err_info_set(info, err, 0, "%s: %s", name,
-                               err == GB_ESTORE ? "longer than it can be" : gb_strerror(err));
+                               err == GB_ESTORE ? "the file is too large" : gb_strerror(err));
     }
     *is_there = true;
     return GB_OK;
@@ -208,8 +209,8 @@ static gb_err file_check(gb_slice bytes, uint32_t magic, const char *name, gb_re
     }
     if (gb_load_be32(bytes.base + 4) != FORMAT_VERSION) {
         return gb_err_info_set(info, GB_ESTORE, 0,
-                               "%s: format version %u is not known here, only %u", name,
-                               (unsigned)gb_load_be32(bytes.base + 4), FORMAT_VERSION);
+                               "%s: unsupported format version %u (this release reads version %u)",
+                               name, (unsigned)gb_load_be32(bytes.base + 4), FORMAT_VERSION);
     }
     gb_reader_init(content, gb_slice_make(bytes.base + 8, bytes.len - 12));
     return GB_OK;
@@ -245,7 +246,7 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
         return info == NULL
                    ? err
                    : gb_err_info_set(info, err, 0,
-                                     "%.100s; without this file the node takes a new generation",
+                                     "%.100s; remove this file to start with a new generation",
                                      info->text);
     }
     uint64_t value = gb_reader_be64(&reader);
@@ -253,11 +254,12 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
     gb_slice its_name = read_short(&reader);
     if (gb_reader_finish(&reader) != GB_OK) {
         return gb_err_info_set(info, GB_ESTORE, 0,
-                               "generation: damaged at byte 8: it means nothing");
+                               "generation: damaged at byte 8: invalid content");
     }
     if (!gb_slice_equal(its_cluster, cluster) || !gb_slice_equal(its_name, name)) {
         return gb_err_info_set(
-            info, GB_ESTORE, 0, "generation: it belongs to node \"%.*s\" of cluster \"%.*s\"",
+            info, GB_ESTORE, 0,
+            "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"",
             (int)(its_name.len > 80 ? 80 : its_name.len), (const char *)its_name.base,
             (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base);
     }
@@ -294,8 +296,7 @@ gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addre
         is_valid = read_short(&reader).len > 0 && gb_reader_be16(&reader) > 0;
     }
     if (!is_valid || gb_reader_finish(&reader) != GB_OK) {
-        return gb_err_info_set(info, GB_ESTORE, 0,
-                               "addresses: damaged at byte 8: it means nothing");
+        return gb_err_info_set(info, GB_ESTORE, 0, "addresses: damaged at byte 8: invalid content");
     }
     *count = stated;
     *addresses = rest;

@@ -152,10 +152,11 @@ static uint64_t journal_key_hash(const journal_key *key)
 
 static gb_err loader_damaged(const journal_loader *loader, const char *what)
 {
-    return gb_err_info_set(loader->info, GB_ESTORE, 0,
-                           "journal: damaged at byte %" PRIu64
-                           ": %s; without this file the node starts with no values of its own",
-                           loader->at, what);
+    return gb_err_info_set(
+        loader->info, GB_ESTORE, 0,
+        "journal: damaged at byte %" PRIu64
+        ": %s; restore this file from a backup, or remove it to start without the stored values",
+        loader->at, what);
 }
 
 static void loaded_free(journal_loader *loader, loaded_delta *delta)
@@ -218,7 +219,7 @@ static gb_err loader_apply(journal_loader *loader, size_t body_size)
     bool is_set = kind == ENTRY_SET && gb_value_check(delta.type, delta.value) == GB_OK;
     if (gb_reader_finish(&body) != GB_OK || (!is_delete && !is_set) || group_size == 0 ||
         key_size > GB_KEY_SIZE_MAX || value_size > GB_VALUE_SIZE_MAX) {
-        return loader_damaged(loader, "an entry that means nothing");
+        return loader_damaged(loader, "invalid entry");
     }
     return loader_set(loader, &delta, expires_ms);
 }
@@ -271,7 +272,7 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
         return GB_OK;
     }
     if (fread(head, 1, sizeof head, loader->file) != sizeof head) {
-        return gb_err_info_set(loader->info, GB_EIO, 0, "journal: cannot be read");
+        return gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
     }
     size_t size = gb_load_be32(head);
     if (gb_crc32c(0, head, 4) != gb_load_be32(head + 4) || size > BODY_SIZE_MAX ||
@@ -287,7 +288,7 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
         loader->body_capacity = size;
     }
     if (fread(loader->body, 1, size, loader->file) != size) {
-        return gb_err_info_set(loader->info, GB_EIO, 0, "journal: cannot be read");
+        return gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
     }
     if (gb_crc32c(0, loader->body, size) == gb_load_be32(head + 8)) {
         *state = ENTRY_WHOLE;
@@ -301,12 +302,13 @@ static gb_err loader_header(journal_loader *loader, uint64_t file_size)
     uint8_t head[JOURNAL_HEADER_SIZE];
     if (file_size < sizeof head || fread(head, 1, sizeof head, loader->file) != sizeof head ||
         gb_load_be32(head) != JOURNAL_MAGIC || gb_crc32c(0, head, 8) != gb_load_be32(head + 8)) {
-        return loader_damaged(loader, "no journal begins here");
+        return loader_damaged(loader, "invalid file header");
     }
     if (gb_load_be32(head + 4) != JOURNAL_VERSION) {
-        return gb_err_info_set(loader->info, GB_ESTORE, 0,
-                               "journal: format version %u is not known here, only %u",
-                               (unsigned)gb_load_be32(head + 4), JOURNAL_VERSION);
+        return gb_err_info_set(
+            loader->info, GB_ESTORE, 0,
+            "journal: unsupported format version %u (this release reads version %u)",
+            (unsigned)gb_load_be32(head + 4), JOURNAL_VERSION);
     }
     loader->at = sizeof head;
     return GB_OK;
@@ -362,7 +364,7 @@ gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, uint64_t now_m
 {
     *content = (gb_journal_content){0};
     if (fseeko(file, 0, SEEK_END) != 0) {
-        return gb_err_info_set(info, GB_EIO, 0, "journal: cannot be read");
+        return gb_err_info_set(info, GB_EIO, 0, "cannot read the journal");
     }
     off_t end = ftello(file);
     rewind(file);

@@ -45,8 +45,8 @@ static gb_err store_load_addresses(gb_store *store)
         return err;
     }
     (void)snprintf(store->warning, sizeof store->warning,
-                   "data directory %.100s: %.100s; known addresses are forgotten", store->path,
-                   info.text);
+                   "data directory %.100s: %.100s; ignoring the saved member addresses",
+                   store->path, info.text);
     gb_buf_deinit(&store->addresses);
     gb_addresses_file_encode(&store->new_addresses, 0, gb_slice_make(NULL, 0));
     return store->new_addresses.err;
@@ -65,7 +65,7 @@ static gb_err store_new_journal(gb_store *store, gb_err_info *info)
     gb_buf_deinit(&header);
     return status == 0 ? GB_OK
                        : gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
-                                         "journal: write: %s", uv_strerror(status));
+                                         "cannot write the journal: %s", uv_strerror(status));
 }
 
 /* Load through a stream of its own, then cut what was torn. */
@@ -73,9 +73,10 @@ static gb_err store_load_journal(gb_store *store, gb_err_info *info)
 {
     int fd = openat(store->directory.fd, "journal", O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return errno == ENOENT ? store_new_journal(store, info)
-                               : gb_err_info_set(info, GB_EIO, -errno, "journal: open: %s",
-                                                 uv_strerror(-errno));
+        return errno == ENOENT
+                   ? store_new_journal(store, info)
+                   : gb_err_info_set(info, GB_EIO, -errno, "cannot open the journal: %s",
+                                     uv_strerror(-errno));
     }
     FILE *file = fdopen(fd, "rb");
     if (file == NULL) {
@@ -98,9 +99,9 @@ static gb_err store_open_journal(gb_store *store, gb_err_info *info)
          fsync(store->journal_fd) != 0)) {
         status = -errno;
     }
-    return status == 0
-               ? GB_OK
-               : gb_err_info_set(info, GB_EIO, status, "journal: open: %s", uv_strerror(status));
+    return status == 0 ? GB_OK
+                       : gb_err_info_set(info, GB_EIO, status, "cannot open the journal: %s",
+                                         uv_strerror(status));
 }
 
 static gb_err store_load(gb_store *store, gb_err_info *info)
@@ -195,8 +196,8 @@ gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_in
     gb_buf_deinit(&bytes);
     if (status != 0) {
         return gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
-                               "data directory %.120s: generation: write: %s", store->path,
-                               uv_strerror(status));
+                               "data directory %.120s: cannot write the generation file: %s",
+                               store->path, uv_strerror(status));
     }
     store->generation = generation;
     return GB_OK;

@@ -103,7 +103,7 @@ GB_TEST(client_door, a_door_that_is_not_there_is_said_so)
     char member_door[64];
     (void)snprintf(member_door, sizeof member_door, "127.0.0.1:%u", (unsigned)gb_node_port(node));
     expect_err(gb_client_open(member_door, TIMEOUT_US, &client, &info), GB_EREJECTED_ROLE);
-    expect_true(strstr(info.text, "client door") != NULL);
+    expect_true(strstr(info.text, "client port") != NULL);
     expect_ok(gb_node_close(node));
     expect_err(gb_client_open(door, TIMEOUT_US, &client, &info), GB_ECONNREFUSED);
     expect_null(client);
@@ -172,7 +172,7 @@ GB_TEST(client_door, a_live_node_keeps_its_socket)
     gb_node *other = NULL;
     gb_err_info info;
     expect_err(gb_node_open(k.loop, &options, &other, &info), GB_EBUSY);
-    expect_true(strstr(info.text, "a live node answers there") != NULL);
+    expect_true(strstr(info.text, "another running node uses this socket") != NULL);
     expect_served(&k, node, path);
     expect_ok(gb_node_close(node));
     /* It made way: another one can take the place. */
@@ -424,7 +424,7 @@ GB_TEST(client_door, without_a_free_descriptor_the_door_waits_and_says_so)
     const gb_event *event = kit_event(&k, node, GB_EVENT_LIMIT);
     expect_int(setrlimit(RLIMIT_NOFILE, &before), 0);
     expect_int(status, 0);
-    static const char said[] = "accept on the client door: ";
+    static const char said[] = "cannot accept client connections: ";
     expect_true(event->text.len > sizeof said);
     expect_bytes(event->text.base, (const uint8_t *)said, sizeof said - 1);
     gb_event_release(node, event);

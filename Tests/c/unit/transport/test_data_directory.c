@@ -156,11 +156,11 @@ GB_TEST(data_directory, two_nodes_cannot_share_one)
     gb_node *node = open_stored(&k, "a");
     gb_err_info info;
     expect_err(open_again(&k, "a", &info), GB_EBUSY);
-    expect_true(strstr(info.text, "another node uses it") != NULL);
+    expect_true(strstr(info.text, "another node is using it") != NULL);
     expect_ok(gb_node_close(node));
     /* And it belongs to one name. */
     expect_err(open_again(&k, "b", &info), GB_ESTORE);
-    expect_true(strstr(info.text, "it belongs to node \"a\" of cluster \"test\"") != NULL);
+    expect_true(strstr(info.text, "the directory belongs to node \"a\" of cluster \"test\"") != NULL);
     kit_close(&k);
 }
 

@@ -165,7 +165,7 @@ GB_TEST(journal, an_unknown_version_is_refused)
     gb_journal_content content;
     gb_err_info info;
     expect_err(load(t, changed, sizeof changed, &content, &info), GB_ESTORE);
-    expect_str(info.text, "journal: format version 2 is not known here, only 1");
+    expect_str(info.text, "journal: unsupported format version 2 (this release reads version 1)");
     gb_buf_deinit(&buf);
 }
 
