@@ -160,7 +160,8 @@ GB_TEST(data_directory, two_nodes_cannot_share_one)
     expect_ok(gb_node_close(node));
     /* And it belongs to one name. */
     expect_err(open_again(&k, "b", &info), GB_ESTORE);
-    expect_true(strstr(info.text, "the directory belongs to node \"a\" of cluster \"test\"") != NULL);
+    expect_true(strstr(info.text, "the directory belongs to node \"a\" of cluster \"test\"") !=
+                NULL);
     kit_close(&k);
 }
 
