@@ -1074,10 +1074,10 @@ struct DialogueTests {
         d.accuse("b", by: "c", .unreachable, hasVerdict: true)
         let lines = d.detector.story(of: "b").map(\.event.description)
         for part in [
-            "heard", "phi 8.", "checking (silent): 3 new connections tried, asked c", "probe by us: no answer",
-            "probe through c: no answer",
-            "accused by us: silent", "accused by c: unreachable", "suspect", "judged by a, c", "c declared it dead",
-            "dead: accused by a majority of its judges for the suspicion time (2 of 2 judges accuse it)",
+            "received", "phi 8.", "probing (heartbeats stopped): 3 direct probes, indirect probes through c", "direct probe: no answer",
+            "probe through c: no answer", "this node reported it as suspect: silent", "c reported it as suspect: unreachable",
+            "marked suspect", "its observers are a, c", "c declared it dead",
+            "declared dead: a majority of its observers suspected it until the suspicion timeout (reported by 2 of 2 observers)",
         ] {
             #expect(lines.contains { $0.hasPrefix(part) }, "\(part) is missing in \(lines)")
         }

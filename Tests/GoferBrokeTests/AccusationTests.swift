@@ -164,7 +164,8 @@ import Testing
             try await eventually("n1 is linked to n2") { survivor.member(named: "n2")?.links ?? 0 > 0 }
             await cluster.nodes[1].shutdown()
             try await eventually("n2 is dead for n1") { survivor.member(named: "n2")?.status == .dead }
-            #expect(survivor.explain("n2").contains { $0.hasSuffix("dead: silent: phi over the threshold (1 of 1 judges accuse it)") })
+            let death = "declared dead: its heartbeats stopped and phi exceeded the threshold (reported by 1 of 1 observer)"
+            #expect(survivor.explain("n2").contains { $0.hasSuffix(death) })
         } catch {
             await cluster.shutdown()
             throw error

@@ -382,7 +382,7 @@ import Testing
             #expect(a.explain("n3").isEmpty)
             try await eventually("n1 is linked to n2") { a.member(named: "n2")?.links == 1 }
             #expect(a.explain("n2").first?.hasPrefix("n2 is alive") == true)
-            try await eventually("n1 tells who judges n2") { a.explain("n2").contains { $0.hasPrefix("judged by") } }
+            try await eventually("n1 tells who judges n2") { a.explain("n2").contains { $0.hasPrefix("observers: n1") } }
             #expect(a.cluster == cluster.name)
         }
     }
@@ -664,9 +664,9 @@ import Testing
             )
             try node?.start()
             try await eventually("it is seen") { cluster.nodes[0].member(named: "dropped")?.status == .alive }
-            weak let observer = node
+            let observer = node.map(WeakNode.init)
             node = nil
-            try await eventually("nothing is left of it") { observer == nil }
+            try await eventually("nothing is left of it") { observer?.node == nil }
             try await eventually("the other notices") { cluster.nodes[0].member(named: "dropped")?.status != .alive }
         }
     }
@@ -693,9 +693,9 @@ import Testing
             // Now that it is, the provider's next turn comes in three minutes.
             await provider.gate.open()
             try await eventually("the provider has answered") { provider.answerCount.withLock { $0 } == 1 }
-            weak let observer = node
+            let observer = node.map(WeakNode.init)
             node = nil
-            try await eventually("nothing is left of it") { observer == nil }
+            try await eventually("nothing is left of it") { observer?.node == nil }
         }
     }
 

@@ -63,7 +63,7 @@ import Testing
         let value = StampedValue(stamp: ConfigurationStamp(number: 1, writer: "n1"), text: "9.0")
         let publication = ConfigurationPublication(key: "Cluster.PhiThreshold", value: value)
         node.carryOut { _ in [.publishEntry(publication)] }
-        #expect(lines.with("can't publish configuration").map(\.level) == [.debug])
+        #expect(lines.with("cannot publish a configuration entry").map(\.level) == [.debug])
     }
 
     @Test func aSuspicionIsLoggedWithWhoAccuses() async throws {
@@ -102,14 +102,18 @@ import Testing
         #expect(suspect.level == .info && suspect.metadata["member"] == "n2" && suspect.metadata["accused-by"] == "n3")
         #expect(suspect.metadata["reason"] == "silent")
         #expect(lines.with("member is alive").map(\.level) == [.info])
+        var dead = member
+        dead.status = .dead
+        node.handle(.member(dead, .status, time: 0))
+        #expect(lines.with("member died").map(\.level) == [.warning])
         await node.shutdown()
     }
 
-    @Test func whatIsAmissInTheDataDirectoryIsCalledSo() async throws {
+    @Test func aDataDirectoryErrorIsLogged() async throws {
         let lines = Lines()
         let node = try GossipNode(configuration: .init(cluster: Unique.name("amiss"), name: "n1"), logger: lines.logger)
         node.handle(.limit(GoferBrokeError(code: .dataDirectory, operation: "", reason: "addresses: damaged"), participant: nil))
-        #expect(lines.with("something is amiss in the data directory").map(\.metadata) == [["error": "addresses: damaged"]])
+        #expect(lines.with("data directory error").map(\.metadata) == [["error": "addresses: damaged"]])
         await node.shutdown()
     }
 

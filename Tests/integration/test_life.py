@@ -299,7 +299,7 @@ class DataDirectoryTests(Case):
         shutil.copytree(copy, folder)
         node = self.start(first, folder)
         node.expect(f"generation={ahead + 1}\\b")
-        node.expect("goes on under a greater generation")
+        node.expect("continuing with a higher generation")
         for number in range(100, 103):
             self.assertEqual(node.ask("set", "g", "k", str(number)).code, 0)
             wait_until(lambda n=number: first.ask("get", "n2", "g", "k").output == f"{n}\n", f"n1 has {number}")

@@ -20,43 +20,50 @@ package struct Explanation: Sendable {
         self.localHealth = detector.localHealth
     }
 
-    /// For people: how the member stands, on whose word, and the story of what was seen of it.
+    /// The summary, the member's details and the failure detector's history of it.
     package func lines(of member: Member) -> [String] {
-        var lines = [
-            "\(member.name) \(member.status == .left ? "has" : "is") \(member.status), generation \(member.generation), incarnation \(member.incarnation)"
-                + (member.isSelf ? ", this node" : "")
-        ]
-        lines.append("address \(member.address.map(\.description) ?? "unknown")" + (member.isDiallable ? ", answered there" : ""))
+        var lines = self.summary(of: member)
+        lines.append("generation \(member.generation), incarnation \(member.incarnation)")
+        lines.append("address: \(member.address.map(\.description) ?? "unknown")" + (member.isDiallable ? " (has answered there)" : ""))
         if member.isSelf {
-            let effect = self.localHealth == 0 ? "" : ": it waits longer before it judges others"
-            lines.append("local health \(self.localHealth) (0 is well, 8 the worst)\(effect)")
-            lines.append("\(member.links) links open")
+            lines.append("local health: \(self.localHealth) (0 is healthy, 8 is the worst)")
             return lines
         }
         // A detector of an application may answer anything.
         let phi = member.phi.isFinite ? (min(max(member.phi, 0), 1e6) * 100).rounded(.down) / 100 : 1e6
-        lines.append(member.links > 0 ? "linked, phi \(phi)" : "no link to it")
+        lines.append(member.links > 0 ? "connection: open, phi \(phi)" : "connection: none")
         if !member.hasDetector {
-            lines.append("it has no failure detector: it is watched, and judges nobody")
+            lines.append("it runs no failure detector: other members monitor it, but it is not an observer")
         }
         if let report = self.report {
-            lines.append("accused by \(report.accusers.isEmpty ? "nobody" : report.accusers.joined(separator: ", "))")
-            lines.append("watched by \(report.monitors.joined(separator: ", "))")
-            lines.append("judged by \(report.judges.joined(separator: ", "))" + (report.hasSoleJudge ? " alone" : ""))
+            lines.append("suspected by: \(Self.list(report.accusers))")
+            lines.append("monitored by: \(Self.list(report.monitors))")
+            lines.append("observers: \(Self.list(report.judges))" + (report.hasSoleJudge ? " (one report can declare it dead)" : ""))
         }
         for fact in self.facts {
-            lines.append("reached by \(fact.observer ?? "this node") \(self.ago(fact.time))")
+            lines.append("answered a probe from \(fact.observer ?? "this node") \(self.ago(fact.time))")
         }
         for entry in self.story {
-            lines.append("\(self.ago(entry.time)): \(entry.event)")
+            lines.append("\(self.ago(entry.time, isPrecise: true)): \(entry.event)")
         }
         return lines
     }
 
-    private func ago(_ time: DetectorTime) -> String {
-        let millis = (self.now - time) / .milliseconds(1)
-        guard millis >= 1_000 else { return "\(Int(max(millis, 0))) ms ago" }
-        return "\(Int(millis / 1_000)).\(Int(millis / 100) % 10) s ago"
+    private static func list(_ names: [String]) -> String {
+        names.isEmpty ? "none" : names.joined(separator: ", ")
+    }
+
+    /// Entries of the history are precise to 0.1 s, because the gaps between them matter.
+    func ago(_ time: DetectorTime, isPrecise: Bool = false) -> String {
+        let millis = Int(max((self.now - time) / .milliseconds(1), 0))
+        let seconds = millis / 1_000
+        switch seconds {
+        case 0: return "\(millis) ms ago"
+        case _ where isPrecise: return "\(seconds).\(millis / 100 % 10) s ago"
+        case ..<120: return "\(seconds) s ago"
+        case ..<7_200: return "\(seconds / 60) min ago"
+        default: return "\(seconds / 3_600) h ago"
+        }
     }
 }
 

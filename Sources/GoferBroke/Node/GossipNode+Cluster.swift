@@ -54,8 +54,17 @@ extension GossipNode {
         self.handle.generation
     }
 
-    /// What this node knows of a member and why, as lines for people: how it stands, on whose word, and the story of what was
-    /// seen of it. Empty if the name is not known.
+    /// A member's status and its cause, in one to three lines for people. Empty if the name is not known.
+    ///
+    /// The first line is the conclusion, such as `web-2 is dead: its connections were reset and its port refuses connections; 2 of 2
+    /// observers reported this 14 s ago`. The wording may change between releases.
+    public func explainSummary(_ name: String) -> [String] {
+        guard let member = self.member(named: name) else { return [] }
+        return self.detector.explanation(of: name).summary(of: member)
+    }
+
+    /// The lines of ``explainSummary(_:)``, followed by the member's details and the failure detector's history of it, oldest entry
+    /// first. Empty if the name is not known.
     public func explain(_ name: String) -> [String] {
         guard let member = self.member(named: name) else { return [] }
         return self.detector.explanation(of: name).lines(of: member)

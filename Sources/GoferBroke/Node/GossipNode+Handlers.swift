@@ -35,7 +35,7 @@ private struct HandlerRunner: Sendable {
             } catch {
                 if error is CancellationError, Task.isCancelled { return }
                 self.logger.error(
-                    "a handler failed, going on",
+                    "handler threw an error; continuing with the next event",
                     metadata: ["group": "\(self.handler.keyGroup)", "handler": "\(type(of: self.handler))", "error": "\(error)"]
                 )
             }

@@ -29,7 +29,7 @@ extension GossipNode {
 
     static func checked(_ seeds: [Endpoint]) throws(GoferBrokeError) -> [Endpoint] {
         guard seeds.count <= NodeConfiguration.seedCountMax else {
-            let reason = "\(seeds.count) seeds are given, and at most \(NodeConfiguration.seedCountMax) are tried"
+            let reason = "\(seeds.count) seeds were given, but the limit is \(NodeConfiguration.seedCountMax)"
             throw GoferBrokeError(code: .configuration, operation: "set the seeds", reason: reason)
         }
         return seeds
@@ -58,7 +58,7 @@ extension GossipNode {
                 let given = answer.compactMap(\.asSeed)
                 if given.count < answer.count {
                     let wrong = answer.filter { $0.asSeed == nil }.map(\.description).joined(separator: ",")
-                    node.logger.warning("the seed provider gives addresses that can't be dialled", metadata: ["seeds": "\(wrong)"])
+                    node.logger.warning("ignoring invalid addresses from the seed provider", metadata: ["seeds": "\(wrong)"])
                 }
                 // A registry may know of others before it knows their ports: that is no empty answer, which would begin a cluster.
                 let isUsable = answer.isEmpty || !given.isEmpty
@@ -67,7 +67,7 @@ extension GossipNode {
                 let tried = Array(all.prefix(NodeConfiguration.seedCountMax))
                 if tried.count < all.count {
                     let metadata: Logger.Metadata = ["given": "\(all.count)", "tried": "\(tried.count)"]
-                    node.logger.warning("the seed provider gives more seeds than are tried", metadata: metadata)
+                    node.logger.warning("the seed provider returned too many seeds; ignoring the rest", metadata: metadata)
                 }
                 // Without any the addresses of the data directory are tried.
                 if !tried.isEmpty {
@@ -80,7 +80,7 @@ extension GossipNode {
             } catch let error as GoferBrokeError where error.code == .closed {
                 return
             } catch {
-                weakNode.node?.logger.warning("the seed provider failed", metadata: ["error": "\(error)"])
+                weakNode.node?.logger.warning("the seed provider failed; retrying", metadata: ["error": "\(error)"])
             }
             // Not held beyond this line: a node that nobody else holds stops.
             guard let isAmongOthers = weakNode.node?.isAmongOthers else { return }
@@ -94,13 +94,20 @@ extension GossipNode {
     }
 
     func onSeedFailed(_ seed: Endpoint, _ error: GoferBrokeError, mayFound: Bool) {
-        let (isNew, founds) = self.state.withLock { state in
+        let (isNew, isJoined, founds) = self.state.withLock { state in
+            state.lastSeedFailure = "\(seed): \(error.reason)"
+            // A seed provider can return new addresses without end.
+            if state.seedsComplainedAbout.count >= 4 * NodeConfiguration.seedCountMax {
+                state.seedsComplainedAbout = [:]
+            }
             let isNew = state.seedsComplainedAbout.updateValue(error.code, forKey: seed) != error.code
-            return (isNew, state.beginsCluster(isSeed: mayFound))
+            return (isNew, state.isJoined, state.beginsCluster(isSeed: mayFound))
         }
+        // A node that has joined, or that may start a cluster, does not depend on this seed.
+        let level: Logger.Level = isJoined || self.nodeConfiguration.isSeed ? .notice : .warning
         self.logger.log(
-            level: isNew ? .notice : .debug,
-            "seed failed, trying again",
+            level: isNew ? level : .debug,
+            "cannot join through a seed; retrying",
             metadata: ["seed": "\(seed)", "error": "\(error.reason)"]
         )
         if founds {

@@ -45,12 +45,11 @@ public final class GossipNode: Service {
         var seeds: [Endpoint]
         /// Seeds whose failure was logged, with the code: it is said once, not each second.
         var seedsComplainedAbout: [Endpoint: GoferBrokeError.Code] = [:]
+        /// The seed that failed last, and its error.
+        var lastSeedFailure: String?
         var joinSpan: JoinSpan?
         /// When to read the members again, after events were lost.
         var catchUpAt: ContinuousClock.Instant?
-        /// When it is said again that no seed answers, and how long after the last time.
-        var complaintAt = ContinuousClock.now
-        var complaintPause = Duration.seconds(60)
         /// As it was last reported.
         var ownPauseTime = Duration.zero
         var facts = SystemFacts()
@@ -76,7 +75,10 @@ public final class GossipNode: Service {
     /// What only this node uses, as it was given.
     public let nodeConfiguration: NodeConfiguration
 
-    let logger: Logger
+    /// Writes to the application's logger and to the readers of ``logEntries(level:)``.
+    package let logger: Logger
+    let logTap = LogTap()
+    let problemList = Mutex(ProblemList())
     let handle: NodeHandle
     let hub = Hub()
     let detector: DetectorBox
@@ -118,7 +120,7 @@ public final class GossipNode: Service {
         var logger = logger
         logger[metadataKey: "node"] = "\(handle.name)"
         logger[metadataKey: "cluster"] = "\(handle.cluster)"
-        self.logger = logger
+        self.logger = self.logTap.logger(wrapping: logger)
         self.inForce = Mutex(SettingsInForce(configuration.cluster.configuration))
         self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name)
         self.seedProvider = configuration.seedProvider
@@ -148,14 +150,15 @@ public final class GossipNode: Service {
         for task in tasks {
             task.cancel()
         }
-        let (hub, metrics, logger) = (self.hub, self.metrics, self.logger)
+        let (hub, metrics, logger, logTap) = (self.hub, self.metrics, self.logger, self.logTap)
         if isStarted {
             span?.end(Self.error(of: .shutDown, operation: "join the cluster"))
-            logger.warning("nobody holds this node any more, so it stops without a word")
+            logger.warning("GossipNode was deallocated while running; stopping without leaving the cluster")
         }
         self.handle.close { failure in
             Self.tellLoss(failure, logger)
             hub.finish()
+            logTap.finish()
             metrics.stop()
         }
     }
@@ -189,10 +192,7 @@ public final class GossipNode: Service {
     /// - Throws: ``GoferBrokeError``, if the node has stopped.
     public func start() throws(GoferBrokeError) {
         let (isFirst, end) = self.state.withLock { state in
-            defer {
-                state.isStarted = true
-                state.complaintAt = ContinuousClock.now + state.complaintPause
-            }
+            defer { state.isStarted = true }
             return (!state.isStarted, state.end)
         }
         if let end { throw Self.error(of: end, operation: "start the node") }
@@ -307,6 +307,7 @@ public final class GossipNode: Service {
                 self.logger.warning("left without confirmation; other members may lack this node's latest changes (see LeaveTimeout)")
             }
             self.hub.finish()
+            self.logTap.finish()
             self.metrics.stop()
             let error = Self.error(of: end, operation: "use the node")
             self.joined.update { $0.set(.failure(error)) }
@@ -317,7 +318,7 @@ public final class GossipNode: Service {
 
     private static func tellLoss(_ failure: GoferBrokeError?, _ logger: Logger) {
         if let failure {
-            logger.error("the last values of this node are not in its data directory", metadata: ["error": "\(failure)"])
+            logger.error("the latest changes were not written to the data directory", metadata: ["error": "\(failure)"])
         }
     }
 
@@ -345,8 +346,8 @@ public final class GossipNode: Service {
 
 /// A node that is not kept alive.
 struct WeakNode: Sendable {
-    // A `weak let` says that the reference never changes, which makes it as sendable as the node.
-    weak let node: GossipNode?
+    // `weak let` needs Swift 6.3.
+    private(set) weak var node: GossipNode?
 
     init(_ node: GossipNode) {
         self.node = node

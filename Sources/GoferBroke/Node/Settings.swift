@@ -92,7 +92,7 @@ package struct SizeLimits: Sendable {
         guard group != SystemFacts.group else { throw SystemFacts.reserved("set \(group):\(key)") }
         guard let time else { return 0 }
         guard time > .zero, time <= Self.timeToLiveMax else {
-            let reason = "the time to live must be positive and at most 49.7 days, and \(time) is not"
+            let reason = "the time to live must be positive and at most 49.7 days, but it is \(time)"
             throw GoferBrokeError(code: .invalidArgument, operation: "set \(group):\(key)", reason: reason)
         }
         // 0 would mean that it stays.
@@ -102,16 +102,16 @@ package struct SizeLimits: Sendable {
     private func check(group: DeltaLabel, key: DeltaLabel, valueSize: Int) throws(GoferBrokeError) {
         let operation = { "set \(group):\(key)" }
         guard (1...self.group).contains(group.bytes.count) else {
-            let reason = "the key group has \(group.bytes.count) bytes, and MaxKeyGroupSize allows 1 to \(self.group)"
+            let reason = "the key group has \(group.bytes.count) bytes, but MaxKeyGroupSize allows 1 to \(self.group)"
             throw GoferBrokeError(code: .groupSize, operation: operation(), reason: reason)
         }
         guard key.bytes.count <= self.key else {
             // The key is too long to be shown.
-            let reason = "the key has \(key.bytes.count) bytes, and MaxKeySize is \(self.key)"
+            let reason = "the key has \(key.bytes.count) bytes, but MaxKeySize is \(self.key)"
             throw GoferBrokeError(code: .keySize, operation: "set a key of group \(group)", reason: reason)
         }
         guard valueSize <= self.value else {
-            let reason = "the value has \(valueSize) bytes, and MaxValueSize is \(self.value)"
+            let reason = "the value has \(valueSize) bytes, but MaxValueSize is \(self.value)"
             throw GoferBrokeError(code: .valueSize, operation: operation(), reason: reason)
         }
     }

@@ -10,7 +10,7 @@ struct SystemFacts: Sendable {
 
     /// Why applications can't change what stands in the group.
     static func reserved(_ operation: String) -> GoferBrokeError {
-        let reason = "the key group \(self.group) is reserved: the facts of each node's machine are told under it"
+        let reason = "the key group \(self.group) is reserved for facts about each node's host; use another group"
         return GoferBrokeError(code: .groupSize, operation: operation, reason: reason)
     }
 

@@ -139,6 +139,14 @@ public struct ParticipantValue<Value: DeltaValue>: Sendable {
     public var version: UInt64
     /// The value.
     public var value: Value
+
+    /// Creates a value, for example in a test.
+    public init(participant: String, generation: UInt64, version: UInt64, value: Value) {
+        self.participant = participant
+        self.generation = generation
+        self.version = version
+        self.value = value
+    }
 }
 
 extension ParticipantValue: Equatable where Value: Equatable {}

@@ -176,11 +176,11 @@ public enum DeathReason: UInt8, Hashable, Sendable, CaseIterable, CustomStringCo
     /// A few words, for people.
     public var description: String {
         switch self {
-        case .crashed: return "crashed: links reset and dials refused at a majority of its judges"
-        case .majority: return "accused by a majority of its judges for the suspicion time"
-        case .soleJudge: return "accused by its only judge for the full suspicion time"
-        case .superseded: return "a later life answers at its address"
-        case .silent: return "silent: phi over the threshold"
+        case .crashed: return "its connections were reset and its port refuses connections"
+        case .majority: return "a majority of its observers suspected it until the suspicion timeout"
+        case .soleJudge: return "its only observer suspected it until the suspicion timeout"
+        case .superseded: return "a newer process with the same name answers at its address"
+        case .silent: return "its heartbeats stopped and phi exceeded the threshold"
         case .told: return "another node declared it dead"
         }
     }

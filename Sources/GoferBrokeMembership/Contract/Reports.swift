@@ -30,6 +30,37 @@ public struct MemberReport: Hashable, Sendable {
     /// Who decides about it: its ring neighbours among the members of this node's component, self included.
     public var judges: [String]
 
+    /// Creates a report, for a custom failure detector or a test. The defaults describe a live member without a link.
+    public init(
+        name: String,
+        generation: UInt64,
+        incarnation: UInt64 = 0,
+        status: MemberStatus = .alive,
+        phi: Double = 0,
+        roundTrip: Duration? = nil,
+        isLinked: Bool = false,
+        hasDetector: Bool = true,
+        isDiallable: Bool = false,
+        accusers: [String] = [],
+        reasons: [AccusationReason] = [],
+        monitors: [String] = [],
+        judges: [String] = []
+    ) {
+        self.name = name
+        self.generation = generation
+        self.incarnation = incarnation
+        self.status = status
+        self.phi = phi
+        self.roundTrip = roundTrip
+        self.isLinked = isLinked
+        self.hasDetector = hasDetector
+        self.isDiallable = isDiallable
+        self.accusers = accusers
+        self.reasons = reasons
+        self.monitors = monitors
+        self.judges = judges
+    }
+
     /// Whether a single node's word decides about it.
     public var hasSoleJudge: Bool {
         self.judges.count == 1
@@ -75,4 +106,12 @@ public struct ReachabilityFact: Hashable, Sendable {
     public var generation: UInt64
     /// When this node learned of it.
     public var time: DetectorTime
+
+    /// Creates a fact, for a custom failure detector or a test.
+    public init(observer: String?, target: String, generation: UInt64, time: DetectorTime) {
+        self.observer = observer
+        self.target = target
+        self.generation = generation
+        self.time = time
+    }
 }

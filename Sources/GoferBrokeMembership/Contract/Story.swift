@@ -72,41 +72,41 @@ public enum StoryEvent: Hashable, Sendable, CustomStringConvertible {
     /// One sentence, for people.
     public var description: String {
         switch self {
-        case .linkOpened: return "link opened"
-        case .linkClosed(.reset): return "link reset by its host"
-        case .linkClosed(.ended): return "link closed by its end"
-        case .linkClosed(.timedOut): return "link timed out"
-        case .linkClosed(.closedByUs): return "link closed by us"
-        case .linkClosed(.replaced): return "link replaced by another"
+        case .linkOpened: return "connection opened"
+        case .linkClosed(.reset): return "connection reset by the member's host"
+        case .linkClosed(.ended): return "connection closed by the member"
+        case .linkClosed(.timedOut): return "connection timed out"
+        case .linkClosed(.closedByUs): return "connection closed by this node"
+        case .linkClosed(.replaced): return "connection replaced by a new one"
         case .heartbeats(let count, let meanGap, let longestGap):
-            return
-                "heard \(count) heartbeat\(count == 1 ? "" : "s"), mean gap \(meanGap.inMilliseconds), longest \(longestGap.inMilliseconds)"
+            let gaps = "mean interval \(meanGap.inMilliseconds), longest \(longestGap.inMilliseconds)"
+            return "received \(count) heartbeat\(count == 1 ? "" : "s"), \(gaps)"
         case .phiCrossed(let phi, let silence):
-            return "phi \(Double(Int(min(phi, 1e6) * 100)) / 100) over the threshold after \(silence.inMilliseconds) of silence"
+            return "phi \(Double(Int(min(phi, 1e6) * 100)) / 100) exceeded the threshold after \(silence.inMilliseconds) of silence"
         case .checkStarted(let why, let dials, let helpers):
-            let asked = helpers.isEmpty ? "" : ", asked " + helpers.joined(separator: ", ")
-            return "checking (\(why)): \(dials) new connections tried\(asked)"
+            let indirect = helpers.isEmpty ? "" : ", indirect probes through " + helpers.joined(separator: ", ")
+            return "probing (\(why)): \(dials) direct probe\(dials == 1 ? "" : "s")\(indirect)"
         case .probed(let helper, let outcome):
-            return "probe \(helper.map { "through \($0)" } ?? "by us"): \(outcome.words)"
-        case .judgementHeld: return "no probe was answered, but our own loop had paused: judgement held"
-        case .accusedByUs(let reason): return "accused by us: \(reason)"
-        case .retractedByUs: return "our accusation retracted"
-        case .accused(let accuser, let reason): return "accused by \(accuser): \(reason)"
+            return "\(helper.map { "probe through \($0)" } ?? "direct probe"): \(outcome.words)"
+        case .judgementHeld: return "no probe was answered, but this node was paused; it will probe again before it decides"
+        case .accusedByUs(let reason): return "this node reported it as suspect: \(reason)"
+        case .retractedByUs: return "this node withdrew its suspicion report"
+        case .accused(let accuser, let reason): return "\(accuser) reported it as suspect: \(reason)"
         case .verdict(let accuser): return "\(accuser) declared it dead"
-        case .judges(let names): return "judged by \(names.joined(separator: ", "))"
-        case .retracted(let accuser): return "\(accuser) retracted its accusation"
-        case .accusedUs: return "it accused us"
-        case .suspected: return "suspect"
-        case .heldForDead: return "dead, as we were told when we first heard of it"
-        case .buriedElsewhere(""): return "a later life of which nobody has told more: ours alone to judge"
-        case .buriedElsewhere(let teller): return "forgotten by \(teller) as long dead or left: ours alone to judge"
+        case .judges(let names): return "its observers are \(names.joined(separator: ", "))"
+        case .retracted(let accuser): return "\(accuser) withdrew its suspicion report"
+        case .accusedUs: return "it reported this node as suspect"
+        case .suspected: return "marked suspect"
+        case .heldForDead: return "it had already been declared dead when this node first heard of it"
+        case .buriedElsewhere(""): return "only the number of its new generation is known; this node decides its status alone"
+        case .buriedElsewhere(let teller): return "\(teller) has removed it as dead or departed; this node decides its status alone"
         case .declaredDead(let reason, let accusing, let judges):
-            return "dead: \(reason) (\(accusing) of \(judges) judges accuse it)"
-        case .declaredAlive: return "alive"
-        case .refuted(let incarnation): return "refuted with incarnation \(incarnation)"
+            return "declared dead: \(reason) (reported by \(accusing) of \(judges) observer\(judges == 1 ? "" : "s"))"
+        case .declaredAlive: return "marked alive"
+        case .refuted(let incarnation): return "refuted the suspicion with incarnation \(incarnation)"
         case .restarted(let generation): return "restarted as generation \(generation)"
-        case .left: return "left"
-        case .ownPause(let duration): return "our own loop paused for \(duration.inMilliseconds): not judged for that time"
+        case .left: return "left the cluster"
+        case .ownPause(let duration): return "this node was paused for \(duration.inMilliseconds); silence during the pause is ignored"
         }
     }
 }
@@ -115,9 +115,9 @@ extension ProbeOutcome {
     var words: String {
         switch self {
         case .answered: return "answered"
-        case .refused: return "refused"
+        case .refused: return "connection refused"
         case .unreachable: return "no answer"
-        case .otherIdentity: return "another node answered"
+        case .otherIdentity: return "a different node answered at its address"
         case .newerGeneration(let generation): return "generation \(generation) answered"
         }
     }

@@ -138,15 +138,15 @@ enum CheckCause: Sendable {
 
     var words: String {
         switch self {
-        case .silence: return "silent"
-        case .linkLost: return "link lost"
-        case .unwatched: return "no link to it"
-        case .judging: return "accused by another"
-        case .outsider: return "outside our component"
-        case .unconfirmed: return "dead, and ours to judge"
-        case .forgotten: return "long dead or left, as others have it"
-        case .recheck: return "looking whether it is back"
-        case .lastLook: return "a last look, on others' word"
+        case .silence: return "heartbeats stopped"
+        case .linkLost: return "connection lost"
+        case .unwatched: return "no connection to it"
+        case .judging: return "another member suspects it"
+        case .outsider: return "no reachable member monitors it"
+        case .unconfirmed: return "confirming its death"
+        case .forgotten: return "other members have removed it"
+        case .recheck: return "checking whether it has recovered"
+        case .lastLook: return "final probe before accepting other members' reports"
         }
     }
 }

@@ -289,10 +289,11 @@ final class ClusterHost {
             .sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
-    func explain(_ name: String, at slot: Int32) -> [String] {
+    func explain(_ name: String, at slot: Int32, isSummary: Bool) -> [String] {
         let place = self.simulation.places[Int(slot)]
         let known = self.members(of: slot).first { $0.name.utf8.elementsEqual(name.utf8) }
         guard let member = known else { return [] }
-        return Explanation(of: name, by: place.detector, at: self.detectorTime(place)).lines(of: member)
+        let explanation = Explanation(of: name, by: place.detector, at: self.detectorTime(place))
+        return isSummary ? explanation.summary(of: member) : explanation.lines(of: member)
     }
 }

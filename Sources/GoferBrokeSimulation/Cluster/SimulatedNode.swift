@@ -46,10 +46,15 @@ public final class SimulatedNode: ClusterNode {
         }
     }
 
-    /// What this node knows of a member and why, as lines for people: how it stands, on whose word, and the story of what was
-    /// seen of it. Empty if the name is not known.
+    /// A member's status and its cause, in one to three lines for people. Empty if the name is not known.
+    public func explainSummary(_ name: String) -> [String] {
+        self.core.withHost { $0.explain(name, at: self.slot, isSummary: true) }
+    }
+
+    /// The lines of ``explainSummary(_:)``, followed by the member's details and the failure detector's history of it, oldest entry
+    /// first. Empty if the name is not known.
     public func explain(_ name: String) -> [String] {
-        self.core.withHost { $0.explain(name, at: self.slot) }
+        self.core.withHost { $0.explain(name, at: self.slot, isSummary: false) }
     }
 
     /// The cluster configuration in force on this node.

@@ -59,7 +59,7 @@ extension GossipNode {
         switch command {
         case .emit(let event):
             if case .localHealthChanged(let value) = event {
-                self.logger.debug("local health", metadata: ["value": "\(value)"])
+                self.logger.debug("local health changed", metadata: ["value": "\(value)"])
             }
             self.hub.tell(event)
         case .memberChanged(let member, let news): self.report(member, news)

@@ -32,14 +32,14 @@ extension GossipNode {
         // A node that goes owes the cluster nothing: the next by name publishes it.
         self.logger.log(
             level: self.isGoing || !refusal.isNew ? .debug : .error,
-            "can't publish configuration",
+            "cannot publish a configuration entry",
             metadata: ["key": "\(refusal.key)", "error": "\(refusal.error)"]
         )
     }
 
     func log(_ difference: ConfigurationDifference) {
         self.logger.notice(
-            "the cluster's configuration differs from the file's",
+            "the cluster's setting differs from the file; using the cluster's",
             metadata: ["key": "\(difference.key.path)", "file": "\(difference.text)", "cluster": "\(difference.otherText)"]
         )
     }
@@ -50,7 +50,7 @@ extension GossipNode {
         do {
             try self.nodeConfiguration.validate(in: self.configuration)
         } catch {
-            self.logger.warning("this node does not fit the cluster's network", metadata: ["error": "\(error)"])
+            self.logger.warning("this node's address does not match the cluster's network type", metadata: ["error": "\(error)"])
         }
     }
 
@@ -77,17 +77,17 @@ extension GossipNode {
         switch event {
         case .changed(let change):
             self.logger.info(
-                change.isLive ? "configuration changed" : "configuration of the cluster taken over",
+                change.isLive ? "configuration changed" : "adopted a setting from the cluster",
                 metadata: ["key": "\(change.key)", "old": "\(change.oldText)", "new": "\(change.newText)"]
             )
         case .superseded(let key, let lost, let by):
             self.logger.notice(
-                "configuration change superseded",
+                "configuration change was overridden by a concurrent change",
                 metadata: ["key": "\(key)", "lost": "\(lost.text)", "by": "\(by.text)", "writer": "\(by.stamp.writer)"]
             )
         case .refused(let key, let publisher, let reason):
             self.logger.warning(
-                "configuration entry refused",
+                "ignoring an invalid configuration entry",
                 metadata: ["key": "\(key)", "publisher": "\(publisher)", "reason": "\(reason)"]
             )
         }

@@ -28,33 +28,31 @@ extension GossipNode: NodeEventSink {
         case .seedFailed(let seed, let error, let areOthersUntried):
             self.onSeedFailed(seed, error, mayFound: !areOthersUntried && self.nodeConfiguration.isSeed)
         case .stopped(let error):
-            self.logger.error("the cluster refuses this node", metadata: ["error": "\(error)", "code": "\(error.code)"])
+            self.logger.error(
+                error.code == .replaced ? "a newer process with the same name took over; stopping" : "the cluster rejected this node; stopping",
+                metadata: ["error": "\(error)", "code": "\(error.code)"]
+            )
             self.finish(.failed(error))
         case .left:
-            self.logger.info("left")
+            self.logger.info("left the cluster")
             self.finish(.left)
         case .generation(let generation):
-            self.logger.notice("the node goes on under a greater generation", metadata: ["generation": "\(generation)"])
+            self.logger.notice("continuing with a higher generation", metadata: ["generation": "\(generation)"])
         case .lagged(let count):
             if count > 0 {
-                self.logger.warning("events were dropped, reading anew", metadata: ["count": "\(count)"])
+                self.logger.warning("internal events were dropped; reloading members and values", metadata: ["count": "\(count)"])
             }
         case .load(let load):
             self.logger.debug(
-                "pacing of own changes",
+                "flow control changed",
                 metadata: ["on": "\(load.isPacing)", "admitted_per_s": "\(load.admittedRate)", "pending": "\(load.pendingCount)"]
             )
-        case .limit(let error, let participant):
-            var metadata: Logger.Metadata = ["error": "\(error)"]
-            metadata["participant"] = participant.map { "\($0)" }
-            self.logger.warning(
-                error.code == .dataDirectory ? "something is amiss in the data directory" : "refused for a limit",
-                metadata: metadata
-            )
+        case .limit(let error, let participant): self.onLimit(error, participant: participant)
         case .exchange(let peer, let duration, let laneCount):
             self.metrics.exchanged(duration)
             ExchangeSpan.record(node: self.name, peer: peer, duration: duration, laneCount: laneCount)
-        case .fact(.selfAccused(let accuser), _): self.logger.notice("accused, and refuting it", metadata: ["by": "\(accuser)"])
+        case .fact(.selfAccused(let accuser), _):
+            self.logger.notice("another member suspects this node; refuting the suspicion", metadata: ["by": "\(accuser)"])
         case .client(let input): self.clientDoor.handle(input)
         case .member, .delta, .fact: break
         }
@@ -73,10 +71,11 @@ extension GossipNode: NodeEventSink {
             return (state.joinSpan, state.isFoundingCluster ? state.seeds : nil)
         }
         span?.end(nil)
+        self.resolveProblem(.noSeedAnswers)
         if let seeds {
             try? self.handle.setSeeds(seeds)
         }
-        self.logger.info("joined", metadata: ["members": "\(memberCount)"])
+        self.logger.info("joined the cluster", metadata: ["members": "\(memberCount)"])
     }
 }
 

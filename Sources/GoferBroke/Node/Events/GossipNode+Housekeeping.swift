@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The work that a real node does once a second: metrics, join warnings and system facts.
+// The work that a real node does once a second: metrics, problems and system facts.
 
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
@@ -10,7 +10,7 @@ extension GossipNode {
         let statistics = self.handle.statistics()
         self.metrics.record(statistics, phi: self.detector.linkedPhis())
         self.tellWork()
-        self.complainOfJoining()
+        self.checkProblems(load: statistics.load, at: .now)
         self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
     }
 
@@ -23,23 +23,11 @@ extension GossipNode {
         }
         if paused >= .seconds(1) {
             self.logger.notice(
-                "this node stood still, and judges nobody for that time",
+                "process was paused; ignoring peers' silence during the pause",
                 metadata: ["ms": "\(Int(paused / .milliseconds(1)))"]
             )
         }
         self.carryOut { $0.handle(localHealth: localHealth) }
-    }
-
-    /// A node that nobody lets in looks healthy from outside.
-    private func complainOfJoining() {
-        let seeds = self.state.withLock { state -> String? in
-            guard state.isStarted, !state.isJoined, ContinuousClock.now >= state.complaintAt else { return nil }
-            state.complaintPause = min(state.complaintPause * 2, .seconds(3_600))
-            state.complaintAt = ContinuousClock.now + state.complaintPause
-            return state.seeds.map(\.description).joined(separator: ",")
-        }
-        guard let seeds else { return }
-        self.logger.warning("still not part of a cluster: no seed has answered", metadata: ["seeds": "\(seeds)"])
     }
 
     private func tellFacts(time: UInt64, memberCount: Int) {
@@ -67,7 +55,7 @@ extension GossipNode {
                 )
             } catch {
                 self.state.withLock { $0.facts.couldNotTell(key) }
-                self.logger.debug("can't tell a fact of this machine", metadata: ["key": "\(key)", "error": "\(error)"])
+                self.logger.debug("cannot publish a host fact", metadata: ["key": "\(key)", "error": "\(error)"])
             }
         }
         for key in due.delete {

@@ -38,7 +38,7 @@ extension GossipNode {
         case .memberJoined(let member): line(.info, "member joined", member)
         case .memberRestarted(let member): line(.info, "member restarted", member)
         case .memberLeft(let member): line(.info, "member left", member)
-        case .memberDied(let member): line(.info, "member died", member, isAccused: true)
+        case .memberDied(let member): line(.warning, "member died", member, isAccused: true)
         case .memberAlive(let member): line(.info, "member is alive", member)
         case .memberSuspected(let member): line(.info, "member is suspect", member, isAccused: true)
         case .memberUpdated(let member): line(.debug, "member updated", member)

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Detects a node's problems and logs when they begin and end.
+
+internal import GoferBrokeConfiguration
+internal import Logging
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+extension GossipNode {
+    /// The conditions that an operator should fix, oldest first. The list is empty for a healthy node.
+    ///
+    /// The node checks once a second, and logs each problem once when it begins and once when it ends. The list holds at most
+    /// 8 problems with the same code. After the node has stopped, the list keeps its last contents.
+    public var problems: [Problem] {
+        self.problemList.withLock { $0.current }
+    }
+
+    /// Records that a condition holds. Call this on the node's event queue, so that the log lines stay in order.
+    func observeProblem(_ kind: ProblemKind, subject: String = "", detail: String, at now: ContinuousClock.Instant = .now) {
+        assert(ProblemKind.all.contains { $0.code == kind.code }, "\(kind.code) is missing from ProblemKind.all")
+        let date = Date()
+        guard self.problemList.withLock({ $0.observe(kind, subject: subject, detail: detail, at: now, date: date) }) != nil else { return }
+        self.logger.log(
+            level: kind.severity == .error ? .error : .warning,
+            "\(kind.message)",
+            metadata: ["problem": "\(kind.code)", "detail": "\(detail)", "advice": "\(kind.advice)"]
+        )
+    }
+
+    /// Records that a condition no longer holds. Call this on the node's event queue.
+    func resolveProblem(_ kind: ProblemKind, subject: String = "") {
+        self.logEnd(of: self.problemList.withLock { $0.resolve(kind, subject: subject) })
+    }
+
+    private func logEnd(of problems: [Problem]) {
+        for problem in problems {
+            self.logger.notice("problem ended", metadata: ["problem": "\(problem.code)", "was": "\(problem.summary)"])
+        }
+    }
+
+    // MARK: Conditions
+
+    /// Checks the conditions that no event reports.
+    func checkProblems(load: GossipLoad, at now: ContinuousClock.Instant) {
+        self.checkJoining(at: now)
+        if load.isPacing, load.pendingCount > 0 {
+            let detail = "\(load.pendingCount) changes are waiting; \(UInt64(exactly: load.admittedRate.rounded()) ?? 0) are sent each second"
+            self.observeProblem(.sustainedPacing, detail: detail, at: now)
+        }
+        self.logEnd(of: self.problemList.withLock { $0.expire(at: now) })
+    }
+
+    private func checkJoining(at now: ContinuousClock.Instant) {
+        let detail = self.state.withLock { state -> String? in
+            guard state.isStarted, !state.isJoined else { return nil }
+            return state.lastSeedFailure.map { "last attempt: \($0)" } ?? "no attempt has finished yet"
+        }
+        if let detail {
+            self.observeProblem(.noSeedAnswers, detail: detail, at: now)
+        }
+    }
+
+    /// Handles the core's limit event, which also carries errors of the data directory.
+    func onLimit(_ error: GoferBrokeError, participant: String?) {
+        var metadata: Logger.Metadata = ["error": "\(error)"]
+        metadata["participant"] = participant.map { "\($0)" }
+        if [.dataDirectory, .inputOutput, .permissionDenied].contains(error.code) {
+            self.logger.warning("data directory error", metadata: metadata)
+        } else {
+            self.logger.debug("refused because of a limit", metadata: metadata)
+            let detail = participant.map { "member \($0): \(error.reason)" } ?? error.reason
+            self.observeProblem(.limitReached, subject: error.code.description, detail: detail)
+        }
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// A lasting condition that an operator should fix.
+
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
+
+/// A lasting condition that an operator should fix, such as a full disk. See ``GossipNode/problems``.
+///
+/// docs/TROUBLESHOOTING.md describes each code. Programs should match on ``code``, because the wording may change.
+public struct Problem: Sendable, Hashable, CustomStringConvertible {
+    /// The kind of a problem. Later releases add codes, so a `switch` needs a `default`.
+    public struct Code: RawRepresentable, Sendable, Hashable, CustomStringConvertible {
+        /// The stable name, such as `data_directory_full`. It is suitable for JSON and for metric labels.
+        public let rawValue: String
+
+        /// Creates a code from its name, which this release need not know.
+        public init(rawValue: String) {
+            self.rawValue = rawValue
+        }
+
+        /// The stable name.
+        public var description: String { self.rawValue }
+
+        /// The node was started at least 5 seconds ago and has not joined a cluster.
+        public static let noSeedAnswers = Self(rawValue: "no_seed_answers")
+        /// The disk or the quota of the data directory is full.
+        public static let dataDirectoryFull = Self(rawValue: "data_directory_full")
+        /// Writing to the data directory fails for a reason other than a full disk.
+        public static let dataDirectoryUnwritable = Self(rawValue: "data_directory_unwritable")
+        /// The node refused a connection, a member or a value in the last 2 minutes because of a limit.
+        public static let limitReached = Self(rawValue: "limit_reached")
+        /// Flow control has been delaying this node's changes for at least 30 seconds.
+        public static let sustainedPacing = Self(rawValue: "sustained_pacing")
+    }
+
+    /// How urgent a problem is. Later releases may add severities, so a `switch` needs a `default`.
+    public struct Severity: RawRepresentable, Sendable, Hashable, CustomStringConvertible {
+        /// The stable name: `warning` or `error`.
+        public let rawValue: String
+
+        /// Creates a severity from its name.
+        public init(rawValue: String) {
+            self.rawValue = rawValue
+        }
+
+        /// The stable name.
+        public var description: String { self.rawValue }
+
+        /// The node works, but not fully or not as fast as it should.
+        public static let warning = Self(rawValue: "warning")
+        /// The node is losing data, or will lose data if it stops.
+        public static let error = Self(rawValue: "error")
+    }
+
+    /// The kind of problem.
+    public var code: Code
+    /// How urgent the problem is.
+    public var severity: Severity
+    /// What is wrong, with the latest details. It can contain names and text that came from other nodes.
+    public var summary: String
+    /// What the operator should do.
+    public var advice: String
+    /// When the node first observed the condition, by the system's wall clock.
+    public var since: Date
+
+    /// Creates a problem, for example to test code that handles problems.
+    public init(code: Code, severity: Severity, summary: String, advice: String, since: Date) {
+        self.code = code
+        self.severity = severity
+        self.summary = summary
+        self.advice = advice
+        self.since = since
+    }
+
+    /// The code, the summary and the advice in one line.
+    public var description: String {
+        "\(self.code): \(self.summary); \(self.advice)"
+    }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// The wording and timing of each problem code.
+
+/// Everything that is constant about a problem code.
+///
+/// To add a problem, declare its ``Problem/Code``, define its kind here, list it in ``all`` and add a row to docs/TROUBLESHOOTING.md.
+/// Then call `observeProblem` whenever the condition holds. Call `resolveProblem` when it ends, or give the kind a ``quietTime``.
+struct ProblemKind: Sendable {
+    let code: Problem.Code
+    let severity: Problem.Severity
+    /// The log message, and the start of ``Problem/summary``.
+    let message: String
+    let advice: String
+    /// How long the condition must last before it is a problem.
+    var delay = Duration.zero
+    /// The condition ends when it has not been observed for this long. If nil, it lasts until it is resolved.
+    var quietTime: Duration?
+
+    static let all: [Self] = [.noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing]
+
+    static let noSeedAnswers = Self(
+        code: .noSeedAnswers,
+        severity: .warning,
+        message: "cannot join the cluster: no seed answers",
+        advice: "check that a seed is running and that its address and port are reachable from this host",
+        delay: .seconds(5)
+    )
+
+    static let dataDirectoryFull = Self(
+        code: .dataDirectoryFull,
+        severity: .error,
+        message: "cannot write to the data directory: disk full; some changes are in memory only",
+        advice: "free disk space or delete large values before you stop this node"
+    )
+
+    static let dataDirectoryUnwritable = Self(
+        code: .dataDirectoryUnwritable,
+        severity: .error,
+        message: "cannot write to the data directory; some changes are in memory only",
+        advice: "check the directory's permissions and its file system before you stop this node"
+    )
+
+    /// The core repeats some refusals only once a minute, so a shorter quiet time would make the problem flap.
+    static let limitReached = Self(
+        code: .limitReached,
+        severity: .warning,
+        message: "limit reached",
+        advice: "reduce the number of connections, members or keys, or raise the limit in the cluster configuration",
+        quietTime: .seconds(120)
+    )
+
+    /// Flow control switches on and off under a steady overload, so short gaps do not count as an end.
+    static let sustainedPacing = Self(
+        code: .sustainedPacing,
+        severity: .warning,
+        message: "changes are set faster than the cluster can replicate them",
+        advice: "set fewer or smaller values, or look for a slow member or network link",
+        delay: .seconds(30),
+        quietTime: .seconds(5)
+    )
+}
