@@ -9,7 +9,7 @@ let package = Package(
     dependencies: [
         // The name is given because the folder of the clone may have any.
         .package(name: "goferbroke", path: "../.."),
-        .package(url: "https://github.com/apple/swift-log", from: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-log", from: "1.11.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
     ],
     targets: [

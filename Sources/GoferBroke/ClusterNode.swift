@@ -47,7 +47,7 @@ extension ClusterNode {
     /// A participant's value of a key, the newest that this node knows; nil if there is none or it was set with another type.
     /// Without `participant`: self's.
     public func value<Value: DeltaValue>(of key: DeltaKey<Value>, from participant: String? = nil) -> Value? {
-        self.delta(group: key.group, key: key.key, from: participant, lane: key.lane)?.value()
+        self.delta(group: key.group, key: key.key, from: participant, lane: key.lane).flatMap { self.decode($0) }
     }
 
     /// Every participant's value of a key, self's included.
@@ -55,7 +55,7 @@ extension ClusterNode {
         self.members.compactMap { member in
             guard
                 let delta = self.delta(group: key.group, key: key.key, from: member.name, lane: key.lane),
-                let value = delta.value(as: Value.self)
+                let value: Value = self.decode(delta)
             else { return nil }
             return ParticipantValue(participant: member.name, generation: delta.generation, version: delta.version, value: value)
         }

@@ -40,8 +40,23 @@ public struct ValueChange<Value: DeltaValue>: Sendable {
     public var participant: String
     /// The life of the participant.
     public var generation: UInt64
-    /// The value now; nil if it was deleted.
+    /// The current value. It is nil if the value was deleted or has the wrong type; see ``isDeleted``.
     public var value: Value?
+    /// The participant's delta if it has another wire type or does not decode as `Value`; otherwise nil.
+    public var mismatchedDelta: Delta?
+
+    /// Creates a change, for example to test code that consumes changes.
+    public init(participant: String, generation: UInt64, value: Value?, mismatchedDelta: Delta? = nil) {
+        self.participant = participant
+        self.generation = generation
+        self.value = value
+        self.mismatchedDelta = mismatchedDelta
+    }
+
+    /// Whether the value is gone. This is false for a value of the wrong type.
+    public var isDeleted: Bool {
+        self.value == nil && self.mismatchedDelta == nil
+    }
 }
 
 extension ValueChange: Equatable where Value: Equatable {}

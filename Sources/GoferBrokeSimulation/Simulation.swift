@@ -321,7 +321,7 @@ final class Simulation {
             guard wasAny else { break }
             passes += 1
             if passes > 1_000 {
-                self.violate(.init(kind: .spinning, observer: place.name, text: "engine and host never come to rest"))
+                self.violate(.init(kind: .spinning, observer: place.name, text: "the engine and its host are in an endless loop"))
                 return
             }
             if self.options.checks.covers(place.slot), engine.changeNumber != place.checkedNumber {

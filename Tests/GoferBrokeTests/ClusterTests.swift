@@ -403,7 +403,7 @@ import Testing
                 }
             }
             #expect(ContinuousClock.now - start < .seconds(1))
-            #expect(cluster.nodes[0].explain("n3").first?.hasPrefix("n3 is dead") == true)
+            #expect(cluster.nodes[0].explainSummary("n3").first?.hasPrefix("n3 is dead: its connections were reset") == true)
         }
     }
 
@@ -664,9 +664,9 @@ import Testing
             )
             try node?.start()
             try await eventually("it is seen") { cluster.nodes[0].member(named: "dropped")?.status == .alive }
-            let observer = node.map(WeakNode.init)
+            let isReleased = { [weak node] in node == nil }
             node = nil
-            try await eventually("nothing is left of it") { observer?.node == nil }
+            try await eventually("nothing is left of it") { isReleased() }
             try await eventually("the other notices") { cluster.nodes[0].member(named: "dropped")?.status != .alive }
         }
     }
@@ -693,9 +693,9 @@ import Testing
             // Now that it is, the provider's next turn comes in three minutes.
             await provider.gate.open()
             try await eventually("the provider has answered") { provider.answerCount.withLock { $0 } == 1 }
-            let observer = node.map(WeakNode.init)
+            let isReleased = { [weak node] in node == nil }
             node = nil
-            try await eventually("nothing is left of it") { observer?.node == nil }
+            try await eventually("nothing is left of it") { isReleased() }
         }
     }
 

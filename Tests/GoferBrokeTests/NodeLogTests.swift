@@ -9,22 +9,10 @@ import Testing
 @testable import GoferBroke
 
 @Suite struct NodeLogTests {
-    private final class Lines: Sendable {
-        let lines = Mutex<[LogLine]>([])
-
-        var logger: Logger {
-            GoferBrokeTests.logger(level: .debug) { line in self.lines.withLock { $0.append(line) } }
-        }
-
-        func with(_ message: String) -> [LogLine] {
-            self.lines.withLock { $0.filter { $0.message == message } }
-        }
-    }
-
     @Test func aRestartedMemberIsLoggedWithTheAddressOfItsNewLife() async throws {
-        let lines = Lines()
+        let lines = LogRecorder()
         let name = Unique.name("restart")
-        let node = try GossipNode(configuration: .init(cluster: name, name: "n1"), logger: lines.logger)
+        let node = try GossipNode(configuration: .init(cluster: name, name: "n1"), logger: lines.logger(level: .debug))
         var cluster = TestCluster(name: name)
         cluster.nodes = [node]
         try node.start()
@@ -43,19 +31,19 @@ import Testing
     }
 
     @Test func anAddressIsLoggedAsASeedIsWritten() async throws {
-        let lines = Lines()
+        let lines = LogRecorder()
         var configuration = GossipNode.Configuration(cluster: Unique.name("six"), name: "n1")
         configuration.node.host = "::1"
-        let node = try GossipNode(configuration: configuration, logger: lines.logger)
+        let node = try GossipNode(configuration: configuration, logger: lines.logger(level: .debug))
         #expect(lines.with("node listens").first?.metadata["address"] == "[::1]:\(node.port)")
         await node.shutdown()
     }
 
     @Test func aNodeThatGoesDoesNotComplainThatItCannotPublish() async throws {
-        let lines = Lines()
+        let lines = LogRecorder()
         let node = try GossipNode(
             configuration: .init(cluster: Unique.name("going"), name: "n1"),
-            logger: lines.logger
+            logger: lines.logger(level: .debug)
         )
         try node.start()
         try await within("it has joined") { try await node.waitUntilJoined() }
@@ -67,8 +55,8 @@ import Testing
     }
 
     @Test func aSuspicionIsLoggedWithWhoAccuses() async throws {
-        let lines = Lines()
-        let node = try GossipNode(configuration: .init(cluster: Unique.name("suspect"), name: "n1"), logger: lines.logger)
+        let lines = LogRecorder()
+        let node = try GossipNode(configuration: .init(cluster: Unique.name("suspect"), name: "n1"), logger: lines.logger(level: .debug))
         let member = GoferBroke.Member(
             name: "n2",
             generation: 7,
@@ -110,8 +98,8 @@ import Testing
     }
 
     @Test func aDataDirectoryErrorIsLogged() async throws {
-        let lines = Lines()
-        let node = try GossipNode(configuration: .init(cluster: Unique.name("amiss"), name: "n1"), logger: lines.logger)
+        let lines = LogRecorder()
+        let node = try GossipNode(configuration: .init(cluster: Unique.name("amiss"), name: "n1"), logger: lines.logger(level: .debug))
         node.handle(.limit(GoferBrokeError(code: .dataDirectory, operation: "", reason: "addresses: damaged"), participant: nil))
         #expect(lines.with("data directory error").map(\.metadata) == [["error": "addresses: damaged"]])
         await node.shutdown()
@@ -119,10 +107,10 @@ import Testing
 
     @Test func theStartIsNotLoggedWhereThatIsOff() async throws {
         for isOff in [false, true] {
-            let lines = Lines()
+            let lines = LogRecorder()
             var configuration = GossipNode.Configuration(cluster: Unique.name("silent"), name: "n1")
             configuration.node.isStartupMessageOff = isOff
-            let node = try GossipNode(configuration: configuration, logger: lines.logger)
+            let node = try GossipNode(configuration: configuration, logger: lines.logger(level: .debug))
             #expect(lines.with("node listens").count == (isOff ? 0 : 1))
             await node.shutdown()
         }

@@ -94,11 +94,12 @@ extension GossipNode {
     }
 
     /// A participant's value of a key, the newest that this node knows; nil if there is none, the participant is not known, or
-    /// it set the key with another type (``delta(group:key:from:)`` shows it). Never waits.
+    /// it set the key with another type (logged once for each key; ``ClusterNode/checkedValue(of:from:)`` throws). Never waits.
     public func value<Value: DeltaValue>(of key: DeltaKey<Value>, from participant: String) -> Value? {
         let bytes = self.handle.value(lane: key.lane, group: key.group, key: key.key, type: Value.deltaValueType, from: participant)
-        guard let bytes else { return nil }
-        return Value(deltaBytes: bytes)
+        if let bytes, let value = Value(deltaBytes: bytes) { return value }
+        // The fast lookup above cannot distinguish a missing value from one of the wrong type, which must be logged.
+        return self.handle.delta(lane: key.lane, group: key.group, key: key.key, from: participant).flatMap { self.decode($0) }
     }
 
     /// Every participant's value of a key, self's included, dead and departed ones' too as long as they are remembered. Values
@@ -107,7 +108,7 @@ extension GossipNode {
         self.handle.members().compactMap { member in
             guard
                 let delta = self.handle.delta(lane: key.lane, group: key.group, key: key.key, from: member.name),
-                let value = delta.value(as: Value.self)
+                let value: Value = self.decode(delta)
             else { return nil }
             return ParticipantValue(participant: member.name, generation: delta.generation, version: delta.version, value: value)
         }

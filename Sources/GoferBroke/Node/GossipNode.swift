@@ -79,6 +79,7 @@ public final class GossipNode: Service {
     package let logger: Logger
     let logTap = LogTap()
     let problemList = Mutex(ProblemList())
+    let typeMismatches = Mutex(TypeMismatches())
     let handle: NodeHandle
     let hub = Hub()
     let detector: DetectorBox
@@ -168,6 +169,9 @@ public final class GossipNode: Service {
     /// Joins the cluster and lasts until the node has stopped.
     ///
     /// Graceful shutdown means leave; cancellation of the task means to stop at once, without a word to the others.
+    ///
+    /// This also returns after ``leave()`` or ``shutdown()``, which a `ServiceGroup` treats as an error by default. Add the node to the
+    /// group with `successTerminationBehavior: .gracefullyShutdownGroup`, or with `.ignore` to keep the other services running.
     ///
     /// - Throws: ``GoferBrokeError`` where the cluster refuses the node (`nameInUse`, `clusterMismatch`, …) or a later life of it
     ///   has taken over (`replaced`: don't restart it).

@@ -48,7 +48,8 @@ extension GossipNode {
     func checkProblems(load: GossipLoad, at now: ContinuousClock.Instant) {
         self.checkJoining(at: now)
         if load.isPacing, load.pendingCount > 0 {
-            let detail = "\(load.pendingCount) changes are waiting; \(UInt64(exactly: load.admittedRate.rounded()) ?? 0) are sent each second"
+            let detail =
+                "\(load.pendingCount) changes are waiting; \(UInt64(exactly: load.admittedRate.rounded()) ?? 0) are sent each second"
             self.observeProblem(.sustainedPacing, detail: detail, at: now)
         }
         self.logEnd(of: self.problemList.withLock { $0.expire(at: now) })

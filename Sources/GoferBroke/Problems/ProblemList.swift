@@ -32,7 +32,9 @@ struct ProblemList: Sendable {
     /// Records that a condition holds. `subject` distinguishes several problems with the same code.
     ///
     /// - Returns: The problem, if it begins with this call.
-    mutating func observe(_ kind: ProblemKind, subject: String = "", detail: String, at now: ContinuousClock.Instant, date: Date) -> Problem? {
+    mutating func observe(_ kind: ProblemKind, subject: String = "", detail: String, at now: ContinuousClock.Instant, date: Date)
+        -> Problem?
+    {
         let known = self.conditions.firstIndex { $0.problem.code == kind.code && $0.subject == subject }
         let index = known ?? self.conditions.count
         if known == nil {

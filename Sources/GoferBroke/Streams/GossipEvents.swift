@@ -83,7 +83,7 @@ public struct DeltaChanges: AsyncSequence, Sendable {
 }
 
 /// Changes of a typed key: as ``DeltaChanges``, with values of its type. What somebody set under the same key with another type
-/// is no value, as for ``GossipNode/value(of:from:)``: nil.
+/// is no value, as for ``GossipNode/value(of:from:)``: nil, with ``ValueChange/mismatchedDelta`` set.
 public struct ValueChanges<Value: DeltaValue>: AsyncSequence, Sendable {
     /// A change.
     public typealias Element = ValueChange<Value>
@@ -104,8 +104,10 @@ public struct ValueChanges<Value: DeltaValue>: AsyncSequence, Sendable {
         /// Waits for the next change; nil at the end.
         public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> ValueChange<Value>? {
             guard let change = await self.changes.next(isolation: actor) else { return nil }
-            let value = change.delta.flatMap { $0.value(as: Value.self) }
-            return ValueChange(participant: change.participant, generation: change.generation, value: value)
+            let node = self.changes.node
+            let value: Value? = change.delta.flatMap { node.decode($0) }
+            let mismatch = value == nil ? change.delta : nil
+            return ValueChange(participant: change.participant, generation: change.generation, value: value, mismatchedDelta: mismatch)
         }
     }
 }

@@ -20,6 +20,15 @@ extension CodableDeltaValue {
 
     /// JSON with sorted keys.
     public func deltaBytes() throws(GoferBrokeError) -> [UInt8] {
+        try self.encodeJSON()
+    }
+
+    /// Nil if the bytes are not the JSON of such a value.
+    public init?(deltaBytes: [UInt8]) {
+        self.init(json: deltaBytes)
+    }
+
+    private func encodeJSON() throws(GoferBrokeError) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {
@@ -29,10 +38,26 @@ extension CodableDeltaValue {
         }
     }
 
+    private init?(json: [UInt8]) {
+        guard let value = try? JSONDecoder().decode(Self.self, from: Data(json)) else { return nil }
+        self = value
+    }
+}
+
+// Without this extension, such a type would match two default implementations and stop compiling whenever its raw type becomes a
+// `DeltaValue` in a later release.
+extension CodableDeltaValue where Self: RawRepresentable, RawValue: DeltaValue {
+    /// Text: JSON, whatever the raw type is.
+    public static var deltaValueType: DeltaValueType { .string }
+
+    /// JSON with sorted keys.
+    public func deltaBytes() throws(GoferBrokeError) -> [UInt8] {
+        try self.encodeJSON()
+    }
+
     /// Nil if the bytes are not the JSON of such a value.
     public init?(deltaBytes: [UInt8]) {
-        guard let value = try? JSONDecoder().decode(Self.self, from: Data(deltaBytes)) else { return nil }
-        self = value
+        self.init(json: deltaBytes)
     }
 }
 

@@ -3,7 +3,8 @@
 
 /// A type whose values can be deltas.
 ///
-/// The standard types conform: `String`, `[UInt8]`, `Int`, `Int8` to `Int64`, `UInt`, `UInt8` to `UInt64`, `Double`, `Bool`.
+/// The standard types conform: `String`, `[UInt8]`, `Data`, `Int`, `Int8` to `Int64`, `UInt`, `UInt8` to `UInt64`, `Double`, `Float`,
+/// `Bool`, and arrays of values that are also `Codable`.
 /// An enumeration with raw values of such a type only has to say so:
 ///
 ///     enum Mode: String, DeltaValue { case open, closed }
@@ -50,18 +51,10 @@ extension String: DeltaValue {
     }
 }
 
-extension Array: DeltaValue where Element == UInt8 {
-    /// Bytes.
-    public static var deltaValueType: DeltaValueType { .bytes }
-
-    /// The bytes themselves.
+extension Array where Element == UInt8 {
+    /// The bytes themselves. Unlike the encoding of other arrays, this cannot fail.
     public func deltaBytes() -> [UInt8] {
         self
-    }
-
-    /// The bytes themselves.
-    public init?(deltaBytes: [UInt8]) {
-        self = deltaBytes
     }
 }
 

@@ -271,7 +271,7 @@ final class ClusterHost {
         guard !self.simulation.deaths.isFatal else { return [] }
         return self.simulation.deaths.falseDeaths.map { death in
             let (observer, target) = (self.simulation.places[Int(death.observer)].name, self.simulation.places[Int(death.target)].name)
-            let text = "\(target)@\(death.generation) runs and can be reached"
+            let text = "\(target)@\(death.generation) was declared dead, but is running and reachable"
             return Violation(kind: .falseDeath, time: Double(death.time - 1_000_000) / 1e6, observer: observer, text: text)
         }
     }

@@ -139,12 +139,12 @@ extension SimulatedCluster {
 
     /// Cuts one direction: packets from one node to the other vanish, those the other way arrive.
     public func cut(from: SimulatedNode, to: SimulatedNode) {
-        self.changePaths([from, to], "from \(from.name) to \(to.name) nothing passes") { $0.setCut(true, from: $1[0], to: $1[1]) }
+        self.changePaths([from, to], "the path from \(from.name) to \(to.name) is cut") { $0.setCut(true, from: $1[0], to: $1[1]) }
     }
 
     /// Mends one direction.
     public func mend(from: SimulatedNode, to: SimulatedNode) {
-        self.changePaths([from, to], "from \(from.name) to \(to.name) is mended") { $0.setCut(false, from: $1[0], to: $1[1]) }
+        self.changePaths([from, to], "the path from \(from.name) to \(to.name) is restored") { $0.setCut(false, from: $1[0], to: $1[1]) }
     }
 
     /// Share of packets lost on all paths, 0 to 1. TCP makes up for them as TCP does: late.
@@ -172,14 +172,14 @@ extension SimulatedCluster {
 
     /// How far away a node is, in both directions; nil: as far as all.
     public func setDelay(_ delay: PathDelay?, of node: SimulatedNode) {
-        self.changePaths([node], "\(node.name) is \(delay.map { "\($0.latency) away" } ?? "as far away as all")") {
+        self.changePaths([node], "\(node.name) has \(delay.map { "a latency of \($0.latency)" } ?? "the default latency")") {
             $0.setDelay(delay, of: $1[0])
         }
     }
 
     /// How long packets take in one direction between two nodes; nil: as their ends are far away.
     public func setDelay(_ delay: PathDelay?, from: SimulatedNode, to: SimulatedNode) {
-        let time = delay.map { "take \($0.latency)" } ?? "take as long as others"
+        let time = delay.map { "take \($0.latency)" } ?? "have the default latency"
         self.changePaths([from, to], "packets from \(from.name) to \(to.name) \(time)") { $0.setDelay(delay, from: $1[0], to: $1[1]) }
     }
 
@@ -192,7 +192,7 @@ extension SimulatedCluster {
     }
 
     private static func check(_ share: Double) {
-        precondition((0...1).contains(share), "a share of packets is 0 to 1, and \(share) is not")
+        precondition((0...1).contains(share), "the share of lost packets must be 0 to 1, but it is \(share)")
     }
 
     private func change(_ node: SimulatedNode, _ body: @Sendable (ClusterHost, NodePlace) -> Void) {

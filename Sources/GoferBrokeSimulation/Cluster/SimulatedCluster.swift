@@ -60,7 +60,7 @@ public final class SimulatedCluster: Sendable {
     ) throws(GoferBrokeError) -> SimulatedNode {
         guard (1...255).contains(name.utf8.count), !name.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
         else {
-            let reason = "a name has 1 to 255 bytes and no control characters"
+            let reason = "a name must have 1 to 255 bytes and no control characters"
             throw GoferBrokeError(code: .invalidName, operation: "add a node", reason: reason)
         }
         let slots = seeds.map { $0.map { self.slot($0) } }
@@ -75,7 +75,7 @@ public final class SimulatedCluster: Sendable {
             return place.slot
         }
         guard let slot else {
-            throw GoferBrokeError(code: .nameInUse, operation: "add \(name)", reason: "the cluster has a node of that name")
+            throw GoferBrokeError(code: .nameInUse, operation: "add \(name)", reason: "the cluster already has a node with that name")
         }
         return SimulatedNode(slot, name: name, core: self.core)
     }
@@ -243,7 +243,7 @@ final class ClusterCore: Sendable {
     /// One at a time: two that let time pass would have one run that neither could repeat.
     func exclusively<Result>(_ body: () async throws -> Result) async throws -> Result {
         guard self.withHost({ $0.beginRun() }) else {
-            let reason = "it runs already: only one task may let time pass, and a handler may not"
+            let reason = "the cluster is already running; call run from one task at a time, and never from a handler"
             throw GoferBrokeError(code: .busy, operation: "run the simulated cluster", reason: reason)
         }
         defer { self.withHost { $0.endRun() } }

@@ -203,7 +203,7 @@ extension ClusterHost {
     fileprivate func awake(_ slot: Int32, _ operation: @autoclosure () -> String) throws(GoferBrokeError) -> NodePlace {
         let place = self.simulation.places[Int(slot)]
         guard place.isRunning else {
-            throw GoferBrokeError(code: .closed, operation: operation(), reason: "no process of \(place.name) runs")
+            throw GoferBrokeError(code: .closed, operation: operation(), reason: "\(place.name) is not running")
         }
         guard !place.isFrozen else {
             throw GoferBrokeError(code: .busy, operation: operation(), reason: "the process of \(place.name) is frozen")

@@ -71,7 +71,7 @@ extension Simulation {
         case .generation(let generation):
             place.generation = generation
             place.keptGeneration = max(place.keptGeneration, generation)
-            self.tell { "\(place.name) goes on as generation \(generation)" }
+            self.tell { "\(place.name) continues as generation \(generation)" }
         case .stopped(let error):
             place.stopReason = "\(error)"
             self.tell { "\(place.name) stopped: \(error)" }
@@ -138,8 +138,8 @@ extension Simulation {
             case .probe(let target, let generation, _): self.tell { "\(place.name) probes \(target)@\(generation)" }
             case .probeThrough(let helper, let target, _): self.tell { "\(place.name) asks \(helper) to probe \(target)" }
             case .accuse(let target, _, let incarnation, let reason):
-                self.tell { "\(place.name) accuses \(target) (incarnation \(incarnation)): \(reason)" }
-            case .retract(let target): self.tell { "\(place.name) takes back its accusation of \(target)" }
+                self.tell { "\(place.name) reports \(target) as suspect (incarnation \(incarnation)): \(reason)" }
+            case .retract(let target): self.tell { "\(place.name) withdraws its suspicion report on \(target)" }
             case .declareDead(let target, let generation, _, let reason):
                 self.tell { "\(place.name) declares \(target)@\(generation) dead: \(reason)" }
             case .declareAlive(let target, _, _): self.tell { "\(place.name) declares \(target) alive" }

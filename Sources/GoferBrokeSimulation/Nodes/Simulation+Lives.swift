@@ -256,7 +256,7 @@ extension Simulation {
         timeToLive: Duration? = nil
     ) throws(GoferBrokeError) {
         guard let engine = place.engine else {
-            throw GoferBrokeError(code: .closed, operation: "set \(group):\(key)", reason: "\(place.name) does not run")
+            throw GoferBrokeError(code: .closed, operation: "set \(group):\(key)", reason: "\(place.name) is not running")
         }
         let time = timeToLive.map { max($0.positiveMicros / 1_000, 1) } ?? 0
         try engine.set(lane: lane, group: group, key: key, type: type, bytes: bytes, timeToLive: time, now: place.clock(self.now))
@@ -266,7 +266,7 @@ extension Simulation {
     /// Deletes an own value. Throws `notFound` where there is none.
     func delete(_ place: NodePlace, lane: DeltaLane = .user, group: DeltaLabel, key: DeltaLabel) throws(GoferBrokeError) {
         guard let engine = place.engine else {
-            throw GoferBrokeError(code: .closed, operation: "delete \(group):\(key)", reason: "\(place.name) does not run")
+            throw GoferBrokeError(code: .closed, operation: "delete \(group):\(key)", reason: "\(place.name) is not running")
         }
         try engine.delete(lane: lane, group: group, key: key, now: place.clock(self.now))
         self.settle(place)

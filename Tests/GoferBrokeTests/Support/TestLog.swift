@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Loggers for tests: what is logged goes to a closure.
 
+import GoferBroke
 import Logging
 
 /// A line of a log; metadata of the logger itself is left out.
@@ -33,5 +34,18 @@ private struct TellingHandler: LogHandler {
     func log(event: LogEvent) {
         let metadata = (event.metadata ?? [:]).mapValues { "\($0)" }
         self.tell(LogLine(level: event.level, message: "\(event.message)", metadata: metadata))
+    }
+}
+
+/// Collects the lines of a logger.
+final class LogRecorder: Sendable {
+    private let lines = Mutex<[LogLine]>([])
+
+    func logger(level: Logger.Level = .info) -> Logger {
+        GoferBrokeTests.logger(level: level) { line in self.lines.withLock { $0.append(line) } }
+    }
+
+    func with(_ message: String) -> [LogLine] {
+        self.lines.withLock { $0.filter { $0.message == message } }
     }
 }

@@ -15,7 +15,13 @@ extension DeltaKey where Value == Int {
         let name = CommandLine.arguments.dropFirst().first ?? "web-1"
         let seeds = CommandLine.arguments.dropFirst(2).compactMap { Endpoint($0) }
         let node = try GossipNode(configuration: .init(cluster: "shop", name: name, seeds: seeds), logger: logger)
-        async let life: Void = ServiceGroup(services: [node], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger).run()
+        let group = ServiceGroupConfiguration(
+            // By default a group throws when a service ends, as the node does after leave().
+            services: [.init(service: node, successTerminationBehavior: .gracefullyShutdownGroup)],
+            gracefulShutdownSignals: [.sigterm, .sigint],
+            logger: logger
+        )
+        async let life: Void = ServiceGroup(configuration: group).run()
         try await node.set(.visitors, to: 1)
         for await change in node.changes(of: .visitors) {
             logger.info("\(change.participant) has \(change.value.map(String.init) ?? "no") visitors")

@@ -29,7 +29,8 @@ extension GossipNode: NodeEventSink {
             self.onSeedFailed(seed, error, mayFound: !areOthersUntried && self.nodeConfiguration.isSeed)
         case .stopped(let error):
             self.logger.error(
-                error.code == .replaced ? "a newer process with the same name took over; stopping" : "the cluster rejected this node; stopping",
+                error.code == .replaced
+                    ? "a newer process with the same name took over; stopping" : "the cluster rejected this node; stopping",
                 metadata: ["error": "\(error)", "code": "\(error.code)"]
             )
             self.finish(.failed(error))
