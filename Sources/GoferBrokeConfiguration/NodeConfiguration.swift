@@ -31,7 +31,7 @@ public enum ConfigurationLogOutput: String, Sendable, Hashable, CaseIterable {
 
 /// Whether and where a node listens for local clients.
 public enum ClientSocket: Sendable, Hashable {
-    /// At the usual place for this user, cluster and node.
+    /// At the standard path for this user, cluster and node. An embedded node opens it only with `usesStandardClientSocket`.
     case automatic
     /// At a path.
     case path(String)

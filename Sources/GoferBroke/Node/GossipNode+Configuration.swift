@@ -24,6 +24,11 @@ extension GossipNode {
         public var handlers: [any GossipHandler] = []
         /// Path of a Unix socket for clients such as `gofer`; nil: that of the node document, if it states one.
         public var clientSocketPath: String?
+        /// Whether to open the client socket at the standard path, where `gofer` finds it without `--node`.
+        ///
+        /// This applies only if ``clientSocketPath`` is nil and the node's `clientSocket` is `automatic`. Without it, `automatic` opens
+        /// no socket in an embedded node. Any process of the same user can control the node through the socket.
+        public var usesStandardClientSocket = false
         /// First part of the names of all metrics.
         public var metricsPrefix = "goferbroke"
         /// The thread that carries the node; nil: the one that all nodes of this process share.
@@ -37,6 +42,8 @@ extension GossipNode {
         public var detector: DetectorFactory = { PhiAccrualDetector(name: $0, generation: $1, settings: $2, seed: $3) }
         /// Events that may wait between the core and the node; 0: the core's default. For tests.
         var eventCountMax: UInt32 = 0
+        /// Replaces the standard socket folder. For tests.
+        var socketFolder: SocketFolder?
 
         /// A node of a cluster, in as few words as possible. Clients are not served.
         ///
@@ -107,6 +114,10 @@ extension GossipNode {
             options.clientSocketPath = self.clientSocketPath
             if options.clientSocketPath == nil, case .path(let path) = self.node.clientSocket {
                 options.clientSocketPath = path
+            }
+            if options.clientSocketPath == nil, self.node.clientSocket == .automatic, self.usesStandardClientSocket {
+                let folder = self.socketFolder ?? SocketFolder()
+                options.clientSocketPath = try folder.preparedPath(cluster: cluster.name, node: self.node.nodeName)
             }
             if !self.node.dataDirectory.isEmpty {
                 options.dataDirectory = self.node.dataDirectory

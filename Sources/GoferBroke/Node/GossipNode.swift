@@ -142,6 +142,12 @@ public final class GossipNode: Service {
         if !configuration.node.isStartupMessageOff {
             let address = Endpoint(host: options.listen.host, port: handle.port)
             logger.info("node listens", metadata: ["address": "\(address)", "generation": "\(handle.generation)"])
+            if options.clientSocketPath == nil, handle.clientPort == nil, configuration.node.clientSocket == .automatic {
+                logger.info(
+                    "an embedded node opens no client socket by default, so gofer cannot connect to it",
+                    metadata: ["advice": "set usesStandardClientSocket to open one, or set ClientSocket to off to hide this line"]
+                )
+            }
         }
     }
 
