@@ -47,6 +47,7 @@ extension GossipNode {
     /// Checks the conditions that no event reports.
     func checkProblems(load: GossipLoad, at now: ContinuousClock.Instant) {
         self.checkJoining(at: now)
+        self.checkStorage(self.handle.storageError(), at: now)
         if load.isPacing, load.pendingCount > 0 {
             let detail =
                 "\(load.pendingCount) changes are waiting; \(UInt64(exactly: load.admittedRate.rounded()) ?? 0) are sent each second"
@@ -65,13 +66,32 @@ extension GossipNode {
         }
     }
 
-    /// Handles the core's limit event, which also carries errors of the data directory.
+    /// `error` is the result of the latest write to the data directory.
+    func checkStorage(_ error: GoferBrokeError?, at now: ContinuousClock.Instant) {
+        // A closed node reports no error, which does not mean that its writes succeeded.
+        guard error != nil || !self.hasStopped else { return }
+        for (kind, isFull) in [(ProblemKind.dataDirectoryFull, true), (.dataDirectoryUnwritable, false)] {
+            if let error, (error.code == .diskFull) == isFull {
+                self.observeProblem(kind, detail: error.reason, at: now)
+            } else {
+                self.resolveProblem(kind)
+            }
+        }
+    }
+
+    /// Handles the core's limit event, which also carries I/O errors.
     func onLimit(_ error: GoferBrokeError, participant: String?) {
         var metadata: Logger.Metadata = ["error": "\(error)"]
         metadata["participant"] = participant.map { "\($0)" }
-        if [.dataDirectory, .inputOutput, .permissionDenied].contains(error.code) {
-            self.logger.warning("data directory error", metadata: metadata)
-        } else {
+        switch error.code {
+        case .dataDirectory, .diskFull:
+            if let failure = self.handle.storageError() {
+                self.checkStorage(failure, at: .now)
+            } else {
+                self.logger.warning("data directory error", metadata: metadata)
+            }
+        case .inputOutput, .permissionDenied: self.logger.warning("I/O error", metadata: metadata)
+        default:
             self.logger.debug("refused because of a limit", metadata: metadata)
             let detail = participant.map { "member \($0): \(error.reason)" } ?? error.reason
             self.observeProblem(.limitReached, subject: error.code.description, detail: detail)
