@@ -84,8 +84,18 @@ GB_TEST(process, stdin_may_be_closed_while_a_loop_runs)
     }
     kit k;
     kit_open(&k, t);
+    gb_node *a = kit_join(&k, "a", 0);
+    gb_node_options options = kit_options("b");
+    gb_endpoint seed = {"127.0.0.1", gb_node_port(a)};
+    options.seeds = &seed;
+    options.seed_count = 1;
+    gb_node *b = kit_node(&k, &options);
+    /* The next descriptor is one that libuv opens for the dial. */
     (void)close(STDIN_FILENO);
-    join_two_nodes(&k);
+    expect_ok(gb_node_join(b));
+    kit_wait_members(&k, b, GB_STATUS_ALIVE, 2);
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
     kit_close(&k);
 }
 
