@@ -146,19 +146,19 @@ public struct ClusterConfiguration: KeyedConfiguration {
         identity + dissemination + flow + detection + memory + limits + security + withoutMeaning
 
     private static let identity: [Setting<ClusterConfiguration>] = [
-        .name("Name", \.name, .restart, "Name of the cluster; nodes of different clusters refuse each other"),
+        .name("Name", \.name, .restart, "Name of the cluster; nodes with different cluster names refuse to connect"),
         .endpoints(
             "SeedServers",
             \.seedServers,
             atMost: NodeConfiguration.seedCountMax,
             .live,
-            "Addresses that a node tries in order to join; a node skips its own; none in a LOCAL cluster means localhost:8081"
+            "Addresses to join through; a node skips its own; a LOCAL cluster without seeds uses localhost:8081"
         ),
         .choice(
             "Cluster.ClusterNetworkType",
             \.networkType,
             .restart,
-            "Networks over which the nodes see each other; UNDEFINED counts as LOCAL"
+            "Kind of network that connects the nodes; UNDEFINED means LOCAL"
         ),
     ]
 
@@ -168,14 +168,14 @@ public struct ClusterConfiguration: KeyedConfiguration {
             \.gossipInterval,
             .milliseconds(10)...(.seconds(3_600)),
             .live,
-            "Time between two rounds of a node"
+            "Time between gossip rounds"
         ),
         .integer(
             "Cluster.NodeSelectionPerGossipRound",
             \.nodeSelectionPerGossipRound,
             1...255,
             .live,
-            "Most exchanges that a node starts in a round"
+            "Maximum number of exchanges that a node starts in one round"
         ),
         .duration(
             "Cluster.GossipRoundTimeout",
@@ -183,9 +183,14 @@ public struct ClusterConfiguration: KeyedConfiguration {
             .milliseconds(10)...(.seconds(600)),
             bareMilliseconds: true,
             .live,
-            "After this long without an answer what was asked of one node is asked of another"
+            "How long a node waits for requested updates before it asks another peer"
         ),
-        .boolean("Cluster.EagerPush", \.isEagerPushOn, .live, "Push user data at once; when false it travels by exchanges alone"),
+        .boolean(
+            "Cluster.EagerPush",
+            \.isEagerPushOn,
+            .live,
+            "If true, changes are pushed immediately; if false, they spread only in gossip rounds"
+        ),
     ]
 
     private static let flow: [Setting<ClusterConfiguration>] = [
@@ -193,40 +198,51 @@ public struct ClusterConfiguration: KeyedConfiguration {
             "Cluster.GossipMode",
             \.gossipMode,
             .live,
-            "How deltas spread: pushed at once, or as in van Renesse et al. (2008) by rounds with members at random"
+            "PUSH sends changes immediately; PAPER is classic Scuttlebutt, with one random peer per round"
         ),
-        .integer("Cluster.DeltaLimit", \.deltaLimit, 1...1_000_000, .live, "Most deltas of a message, with GossipMode PAPER"),
-        .choice("Cluster.DeltaOrder", \.deltaOrder, .live, "What a message holds where not everything fits, with GossipMode PAPER"),
-        .boolean("Cluster.FlowControl", \.isFlowControlOn, .live, "Admit own changes more slowly while links are overloaded"),
+        .integer("Cluster.DeltaLimit", \.deltaLimit, 1...1_000_000, .live, "Maximum number of deltas in a message (PAPER mode)"),
+        .choice(
+            "Cluster.DeltaOrder",
+            \.deltaOrder,
+            .live,
+            "Which deltas go first if not all fit: one owner's at a time, or the oldest of every owner (PAPER mode)"
+        ),
+        .boolean("Cluster.FlowControl", \.isFlowControlOn, .live, "If true, a node slows its own writes while links are overloaded"),
         .integer(
             "Cluster.FlowRateMax",
             \.flowRateMax,
             1...10_000_000,
             .live,
-            "Changes per second: a node that may admit so many is not paced; with GossipMode PAPER the ceiling is DeltaLimit per round"
+            "Allowed changes per second at which pacing ends; PAPER mode is limited to DeltaLimit per round"
         ),
-        .float("Cluster.FlowDecrease", \.flowDecrease, 0.01...0.99, .live, "What overload leaves of the admitted rate"),
-        .float("Cluster.FlowIncrease", \.flowIncrease, 0.001...1, .live, "By which part of itself the admitted rate grows in a calm round"),
+        .float("Cluster.FlowDecrease", \.flowDecrease, 0.01...0.99, .live, "Factor by which an overload multiplies the allowed write rate"),
+        .float(
+            "Cluster.FlowIncrease",
+            \.flowIncrease,
+            0.001...1,
+            .live,
+            "Fraction by which the allowed write rate grows in a round without overload"
+        ),
         .float(
             "Cluster.FlowStep",
             \.flowStep,
             0.001...1_000_000,
             .live,
-            "Changes per second by which the admitted rate grows, with GossipMode PAPER"
+            "Changes per second that each increase adds to the allowed write rate (PAPER mode)"
         ),
         .integer(
             "Cluster.FlowOverCount",
             \.flowOverCount,
             1...1_000_000,
             .live,
-            "So many messages in a row that had more to tell than DeltaLimit are an overload, with GossipMode PAPER"
+            "Number of consecutive messages over DeltaLimit that count as an overload (PAPER mode)"
         ),
         .integer(
             "Cluster.FlowUnderCount",
             \.flowUnderCount,
             1...1_000_000,
             .live,
-            "After so many in a row that had less to tell the admitted rate grows, with GossipMode PAPER"
+            "Number of consecutive messages under DeltaLimit after which the rate grows (PAPER mode)"
         ),
     ]
 
@@ -236,43 +252,49 @@ public struct ClusterConfiguration: KeyedConfiguration {
             \.heartbeatInterval,
             .milliseconds(10)...(.seconds(3_600)),
             .live,
-            "Time between two heartbeats on a link"
+            "Time between heartbeats on a link"
         ),
-        .float("Cluster.PhiThreshold", \.phiThreshold, 1...100, .live, "Suspicion level at which a silent node is checked"),
-        .integer("Cluster.PaWindowSize", \.phiWindowSize, 4...4_096, .live, "Heartbeat intervals that the detector remembers per link"),
+        .float("Cluster.PhiThreshold", \.phiThreshold, 1...100, .live, "Phi value at which a silent node is probed"),
+        .integer(
+            "Cluster.PaWindowSize",
+            \.phiWindowSize,
+            4...4_096,
+            .live,
+            "Number of heartbeat intervals that the failure detector keeps per link"
+        ),
         .duration(
             "Cluster.PhiMinimumDeviation",
             \.phiMinimumDeviation,
             .milliseconds(1)...(.seconds(60)),
             .live,
-            "Least standard deviation that phi is computed with"
+            "Minimum standard deviation used to compute phi"
         ),
         .duration(
             "Cluster.PhiAcceptablePause",
             \.phiAcceptablePause,
             .zero ... .seconds(600),
             .live,
-            "How much later than usual a heartbeat may be before phi grows"
+            "How late a heartbeat can be before phi grows"
         ),
         .integer(
             "Cluster.FailureKNodesToProbe",
             \.probeHelpers,
             0...8,
             .live,
-            "Other nodes that are asked to probe a node before it is accused"
+            "Number of peers asked to probe a node before it is suspected"
         ),
         probeTimeout(
             "Cluster.FailureProbeTimeout",
             aliasOf: nil,
-            "After this long without an answer a probe has failed; longer for nodes whose last answer took more than half of it"
+            "How long a probe waits for an answer; extended for a node whose last answer took over half of this time"
         ),
-        probeTimeout("Cluster.ProbeTimeout", aliasOf: "Cluster.FailureProbeTimeout", "Another name of `Cluster.FailureProbeTimeout`"),
+        probeTimeout("Cluster.ProbeTimeout", aliasOf: "Cluster.FailureProbeTimeout", "Alias of `Cluster.FailureProbeTimeout`"),
         .duration(
             "Cluster.SuspicionTime",
             \.suspicionTime,
             .milliseconds(10)...(.seconds(3_600)),
             .live,
-            "Shortest time in which a suspect can refute, however many accuse it"
+            "Minimum time that a suspected node has to refute, however many nodes suspect it"
         ),
         .duration(
             "Cluster.NodeFaultyAfter",
@@ -280,7 +302,7 @@ public struct ClusterConfiguration: KeyedConfiguration {
             .milliseconds(10)...(.seconds(3_600)),
             bareMilliseconds: true,
             .live,
-            "Longest time in which a suspect can refute, with one accuser; less than SuspicionTime counts as that"
+            "Time that a node has to refute if only one node suspects it; SuspicionTime applies if that is longer"
         ),
     ]
 
@@ -294,54 +316,60 @@ public struct ClusterConfiguration: KeyedConfiguration {
             \.tombstoneGrace,
             .seconds(1)...(.seconds(30 * 86_400)),
             .live,
-            "How long a deleted key is remembered so that it can't come back"
+            "How long a deletion is remembered, so that the old value cannot return"
         ),
         .duration(
             "Cluster.DeadMemberRetention",
             \.deadMemberRetention,
             .seconds(1)...(.seconds(365 * 86_400)),
             .live,
-            "How long a dead or departed member stays in the map, with the values that it had set"
+            "How long a dead or departed member and its values are kept"
         ),
         .duration(
             "Cluster.ReconnectInterval",
             \.reconnectInterval,
             .milliseconds(100)...(.seconds(3_600)),
             .live,
-            "Time between two dials of members that have gone"
+            "Time between attempts to reconnect to members that are gone"
         ),
-        .boolean("Cluster.SystemFacts", \.areSystemFactsOn, .live, "Whether nodes tell facts about their machine"),
-        .boolean("Cluster.SystemLoad", \.isSystemLoadOn, .live, "Whether those facts include load, which changes often"),
+        .boolean("Cluster.SystemFacts", \.areSystemFactsOn, .live, "If true, nodes publish facts about their host"),
+        .boolean("Cluster.SystemLoad", \.isSystemLoadOn, .live, "If true, the host facts include the load, which changes often"),
         .duration(
             "Cluster.SystemFactsInterval",
             \.systemFactsInterval,
             .seconds(1)...(.seconds(86_400)),
             .live,
-            "Least time between two updates of those facts; large clusters take longer by themselves"
+            "Minimum time between updates of the host facts; large clusters extend it automatically"
         ),
     ]
 
     private static let limits: [Setting<ClusterConfiguration>] = [
-        .integer("Cluster.MaxNumberOfNodes", \.maxNumberOfNodes, 1...16_384, .restart, "Most participants in the map"),
+        .integer("Cluster.MaxNumberOfNodes", \.maxNumberOfNodes, 1...16_384, .restart, "Maximum number of members that a node keeps"),
         // Entries of the configuration and facts of the machine are keys too and must always have room.
         .integer(
             "Cluster.MaxKeysPerParticipant",
             \.maxKeysPerParticipant,
             128...1_000_000,
             .restart,
-            "Most keys that a node may have, some ten facts about itself among them; deleted ones count until TombstoneGrace is over"
+            "Maximum number of keys per node, including about ten host facts; a deleted key counts for TombstoneGrace"
         ),
-        .size("Cluster.MaxKeySize", \.maxKeySize, 1...1_024, .restart, "Longest key in bytes"),
-        .size("Cluster.MaxKeyGroupSize", \.maxKeyGroupSize, 1...255, .restart, "Longest key group in bytes"),
+        .size("Cluster.MaxKeySize", \.maxKeySize, 1...1_024, .restart, "Maximum size of a key"),
+        .size("Cluster.MaxKeyGroupSize", \.maxKeyGroupSize, 1...255, .restart, "Maximum size of a group name"),
         // So are they values, which must always fit.
-        .size("Cluster.MaxValueSize", \.maxValueSize, (1 << 10)...(4 << 20), .restart, "Largest value in bytes that a node may set"),
-        .size("Cluster.MaxLinkQueueSize", \.maxLinkQueueSize, (64 << 10)...(4 << 20), .restart, "Most bytes that wait on one link"),
+        .size("Cluster.MaxValueSize", \.maxValueSize, (1 << 10)...(4 << 20), .restart, "Maximum size of a value"),
+        .size(
+            "Cluster.MaxLinkQueueSize",
+            \.maxLinkQueueSize,
+            (64 << 10)...(4 << 20),
+            .restart,
+            "Maximum size of the send queue of one link"
+        ),
         .integer(
             "Cluster.MaxConnections",
             \.maxConnections,
             64...1_024,
             .restart,
-            "Most connections that a node has open; a quarter of them are for clients"
+            "Maximum number of open connections per node; a quarter of them are for clients"
         ),
     ]
 
@@ -349,26 +377,26 @@ public struct ClusterConfiguration: KeyedConfiguration {
         .boolean(
             "Cluster.NodeMTLSRequired",
             \.isNodeMTLSRequired,
-            fixedOff: "TLS is not built yet",
+            fixedOff: "TLS is not supported yet",
             .restart,
-            "Whether nodes must show certificates; true is refused as long as TLS is not built"
+            "Whether nodes need certificates; true is refused because TLS is not supported yet"
         ),
         .boolean(
             "Cluster.ClientMTLSRequired",
             \.isClientMTLSRequired,
-            fixedOff: "TLS is not built yet",
+            fixedOff: "TLS is not supported yet",
             .restart,
-            "Whether clients must show certificates; true is refused as long as TLS is not built"
+            "Whether clients need certificates; true is refused because TLS is not supported yet"
         ),
     ]
 
     private static let withoutMeaning: [Setting<ClusterConfiguration>] = [
         .ignored("Cluster.DiscoveryPercentage", "Every node knows every member; there is no discovery phase"),
-        .ignored("Cluster.MaxDeltaGossipedPerParticipant", "Exchanges are bounded in bytes, not in deltas"),
-        .ignored("Cluster.MaxGossipSize", "Frames have their own bounds"),
-        .ignored("Cluster.MaxDeltaSize", "`Cluster.MaxValueSize` bounds what is set"),
+        .ignored("Cluster.MaxDeltaGossipedPerParticipant", "Exchanges are limited in bytes, not in deltas"),
+        .ignored("Cluster.MaxGossipSize", "Frames have fixed size limits"),
+        .ignored("Cluster.MaxDeltaSize", "Use `Cluster.MaxValueSize`"),
         .ignored("Cluster.MaxDiscoverySize", "There is no discovery phase"),
-        .ignored("Cluster.MaxGossSynAck", "Frames have their own bounds"),
+        .ignored("Cluster.MaxGossSynAck", "Frames have fixed size limits"),
         .ignored("Cluster.MaxSequenceIDPool", "Request ids are not pooled"),
         .ignored("Cluster.EndpointsURLMap", "Nodes have no HTTP endpoints"),
     ]

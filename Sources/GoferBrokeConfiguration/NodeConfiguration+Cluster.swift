@@ -32,9 +32,9 @@ extension NodeConfiguration {
             throw ConfigurationError(
                 .outOfRange,
                 key: "NetworkType",
-                expected: "UNDEFINED or \(clusterType.rawValue), the cluster's",
+                expected: "UNDEFINED or the cluster's network type \(clusterType.rawValue)",
                 found: networkType.rawValue,
-                hint: "only a cluster with ClusterNetworkType DYNAMIC mixes networks"
+                hint: "set ClusterNetworkType to DYNAMIC to mix network types"
             )
         }
         switch effectiveNetworkType(in: cluster) {
@@ -50,9 +50,9 @@ extension NodeConfiguration {
             throw ConfigurationError(
                 .outOfRange,
                 key: key,
-                expected: "a loopback address such as 127.0.0.1, as the network is LOCAL",
+                expected: "a loopback address such as 127.0.0.1 because the network type is LOCAL",
                 found: host.quotedForError,
-                hint: "set ClusterNetworkType to PRIVATE, PUBLIC or DYNAMIC for nodes on several machines"
+                hint: "for several machines, set ClusterNetworkType (--cluster-network) to PRIVATE, PUBLIC or DYNAMIC"
             )
         }
     }
@@ -63,9 +63,9 @@ extension NodeConfiguration {
             throw ConfigurationError(
                 .outOfRange,
                 key: key,
-                expected: "an address that other machines can dial, as the network is \(type.rawValue)",
+                expected: "an address that other machines can reach because the network type is \(type.rawValue)",
                 found: host.quotedForError,
-                hint: "set Host, or AdvertiseAddresses where others dial another address; ClusterNetworkType LOCAL is for one machine"
+                hint: "set Host (--node-ip) or AdvertiseAddresses (--advertise), or use the network type LOCAL for one machine"
             )
         }
     }

@@ -111,18 +111,29 @@ public struct NodeConfiguration: KeyedConfiguration {
                 key: key,
                 expected: "a path",
                 found: path.quotedForError,
-                hint: "only a shell replaces ~; write the whole path"
+                hint: "~ is not expanded here; write the full path"
             )
         }
     }
 
     /// Where the node listens for local clients.
     public var clientSocket: ClientSocket {
-        switch clientSocketText {
+        switch NodeConfiguration.canonicalSocket(clientSocketText) {
         case "": return .automatic
         case "off": return .off
         default: return .path(clientSocketText)
         }
+    }
+
+    /// What the key `ClientSocket` fills, so that every spelling of "off" is stored and shown alike.
+    private var typedClientSocket: String {
+        get { clientSocketText }
+        set { clientSocketText = NodeConfiguration.canonicalSocket(newValue) }
+    }
+
+    private static func canonicalSocket(_ text: String) -> String {
+        if text.meansOff { return "off" }
+        return text.count > 1 && Quantity.boolean(text) == true ? "" : text
     }
 
     /// This is the node document.
@@ -130,73 +141,73 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Every key of the document with the property it fills.
     public static let settings: [Setting<NodeConfiguration>] = [
-        .name("Name", \.name, .restart, "First part of the node's name, or all of it without Id"),
-        .name("Id", \.id, bytes: 0...255, .restart, "Second part: the node is called Name-Id; both together at most 255 bytes"),
+        .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),
+        .name("Id", \.id, bytes: 0...255, .restart, "If set, the node is named Name-Id, which can have at most 255 bytes"),
         .host("Host", \.host, .restart, "Address that the node listens on"),
-        .port("Port", \.port, .restart, "Port that the node listens on; 0 lets the system choose"),
-        .choice("NetworkType", \.networkType, .restart, "Network that this node is in; UNDEFINED takes the cluster's"),
-        .boolean("IsSeed", \.isSeed, .restart, "Whether the node starts a cluster when no seed of this cluster answers"),
-        .endpoints("Seeds", \.seeds, atMost: seedCountMax, .live, "More addresses to try in order to join, before SeedServers"),
+        .port("Port", \.port, .restart, "Gossip port; 0 picks a free port"),
+        .choice("NetworkType", \.networkType, .restart, "This node's network type; UNDEFINED uses the cluster's type"),
+        .boolean("IsSeed", \.isSeed, .restart, "If true, the node starts a new cluster when no seed of this cluster answers"),
+        .endpoints("Seeds", \.seeds, atMost: seedCountMax, .live, "Addresses to join through; they are tried before SeedServers"),
         .endpoints(
             "AdvertiseAddresses",
             \.advertiseAddresses,
             atMost: 8,
             .restart,
-            "Addresses told to the other nodes instead of the one listened on"
+            "Addresses that other nodes connect to, if they differ from Host and Port"
         ),
         .optionalPort(
             "ClientPort",
             \.clientPort,
             .restart,
-            "Port for clients, at Host; open to whoever reaches it; empty for none, 0 lets the system choose"
+            "TCP port on Host for clients, without authentication; empty or `off` for none, 0 picks a free port"
         ),
         .name(
             "ClientSocket",
-            \.clientSocketText,
+            \.typedClientSocket,
             bytes: 0...4_096,
             .restart,
-            "Unix socket for clients: a path, `off` for none, empty for the user's runtime folder"
+            "Path of the Unix socket for clients; `off` for none, empty for a socket in the user's runtime directory"
         ),
         .name(
             "DataDirectory",
             \.dataDirectory,
             bytes: 0...4_096,
             .restart,
-            "Folder in which generation, own deltas and known addresses survive a restart; empty for none"
+            "Directory that keeps the node's generation, values and known addresses across restarts; empty for none"
         ),
-        .choice("LogLevel", \.logLevel, .live, "How much `gofer node` logs; applications bring their own logger"),
+        .choice("LogLevel", \.logLevel, .live, "Log level of `gofer node`; an application configures its own logger"),
         .duration(
             "LeaveTimeout",
             \.leaveTimeout,
             .zero ... .seconds(600),
             .live,
-            "How long a leaving node waits for its neighbours before it goes anyway"
+            "How long a leaving node waits for its peers before it stops"
         ),
         .choice(
             "Internal.LogOutput",
             \.logOutput,
             .restart,
-            "Where and how `gofer node` logs; json is one object a line on standard output"
+            "Where `gofer node` logs; json writes one object per line to standard output"
         ),
-        .boolean("Internal.DisableStartupMessage", \.isStartupMessageOff, .restart, "Whether the line at the start is left out"),
+        .boolean("Internal.DisableStartupMessage", \.isStartupMessageOff, .restart, "If true, the startup message is not logged"),
         .boolean(
             "Internal.DisableInternalGossipSystemUpdate",
             \.areSystemFactsOff,
             .restart,
-            "Whether this node tells no facts about its machine"
+            "If true, this node publishes no facts about its host"
         ),
         .ignored("Internal.IsTestMode", "Tests use the simulator"),
-        .ignored("Internal.DisableInitialiseSelf", "A node always knows itself"),
-        .ignored("Internal.DisableGossip", "A node that doesn't gossip is no member"),
+        .ignored("Internal.DisableInitialiseSelf", "A node always initializes its own record"),
+        .ignored("Internal.DisableGossip", "Every member must gossip"),
         .ignored("Internal.GoRoutineTracking", "There are no goroutines"),
-        .ignored("Internal.DebugMode", "`LogLevel` says how much is logged"),
+        .ignored("Internal.DebugMode", "Use `LogLevel`"),
         .ignored("Internal.DisableUpdateServerTimeStampOnStartup", "Versions are counters, not clocks"),
         .ignored("Internal.DefaultLoggerEnabled", "The application chooses its logger"),
         .ignored("Internal.LogToBuffer", "There is no log buffer"),
         .ignored("Internal.LogBufferSize", "There is no log buffer"),
         .ignored("Internal.LogChannelSize", "There is no log buffer"),
-        .ignored("Internal.CACertFilePath", "TLS is not built yet"),
-        .ignored("Internal.CertFilePath", "TLS is not built yet"),
-        .ignored("Internal.KeyFilePath", "TLS is not built yet"),
+        .ignored("Internal.CACertFilePath", "TLS is not supported yet"),
+        .ignored("Internal.CertFilePath", "TLS is not supported yet"),
+        .ignored("Internal.KeyFilePath", "TLS is not supported yet"),
     ]
 }

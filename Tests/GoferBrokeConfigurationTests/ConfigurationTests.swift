@@ -54,7 +54,7 @@ import Testing
         #expect(configuration.nodeFaultyAfter == .seconds(20))
         #expect(
             parsed.warnings == [
-                "cluster.conf: these keys are accepted but mean nothing here: Cluster.DiscoveryPercentage, "
+                "cluster.conf: these settings have no effect and are ignored: Cluster.DiscoveryPercentage, "
                     + "Cluster.MaxDeltaGossipedPerParticipant, Cluster.MaxGossipSize, Cluster.MaxDeltaSize, Cluster.MaxDiscoverySize, "
                     + "Cluster.MaxGossSynAck, Cluster.MaxSequenceIDPool, Cluster.EndpointsURLMap"
             ]
@@ -110,7 +110,7 @@ import Testing
         let error = readError(ClusterConfiguration.self, "Cluster { ProbeTimeout = 1s, FailureProbeTimeout = 2s }")
         #expect(
             error?.description
-                == "test.conf:1:30: expected each key once, found \"FailureProbeTimeout\" again (key Cluster.FailureProbeTimeout); it was first given at test.conf:1:11"
+                == "test.conf:1:30: Cluster.FailureProbeTimeout is set twice; it was first set at test.conf:1:11"
         )
     }
 
@@ -146,7 +146,7 @@ import Testing
         ),
         (
             "Cluster { GossipInterval = 500 }",
-            "test.conf:1:28: expected a duration such as 500ms, found \"500\" (key Cluster.GossipInterval)"
+            "test.conf:1:28: expected a duration such as 500ms, found \"500\" (key Cluster.GossipInterval); add a unit: us, ms, s, m, h, d or w"
         ),
         (
             "Cluster { GossipInterval = 1us }",
@@ -174,7 +174,7 @@ import Testing
             "test.conf:1:26: expected an integer in the range 4 to 4096, found \"99999999999999999999\" (key Cluster.PaWindowSize)"
         ),
         ("Cluster { PaWindowSize = 1.5 }", "test.conf:1:26: expected an integer, found \"1.5\" (key Cluster.PaWindowSize)"),
-        ("Cluster { PaWindowSize = [1] }", "test.conf:1:26: expected an integer, found an array (key Cluster.PaWindowSize)"),
+        ("Cluster { PaWindowSize = [1] }", "test.conf:1:26: expected an integer, found a list (key Cluster.PaWindowSize)"),
         (
             "Cluster { MaxValueSize = 65MiB }",
             "test.conf:1:26: expected a size in the range 1KiB to 4MiB, found \"65MiB\" (key Cluster.MaxValueSize)"
@@ -193,38 +193,34 @@ import Testing
         ),
         (
             "Cluster { NodeMTLSRequired = true }",
-            "test.conf:1:30: expected false (TLS is not built yet), found \"true\" (key Cluster.NodeMTLSRequired)"
+            "test.conf:1:30: expected false (TLS is not supported yet), found \"true\" (key Cluster.NodeMTLSRequired)"
         ),
         ("Cluster = 5", "test.conf:1:11: expected a block { … }, found \"5\" (key Cluster)"),
-        ("Name = \"\"", "test.conf:1:8: expected a string of 1 to 255 bytes, found an empty one (key Name)"),
+        ("Name = \"\"", "test.conf:1:8: expected a string of 1 to 255 bytes, found an empty string (key Name)"),
         ("Name = \"a\\nb\"", "test.conf:1:8: expected a string without control characters, found \"a\\nb\" (key Name)"),
         (
             "Cluster { GossipIntervall = 1s }",
-            "test.conf:1:11: expected a key of the cluster document, found unknown key \"Cluster.GossipIntervall\"; did you mean Cluster.GossipInterval?"
-        ),
-        (
-            "Cluster { gossipInterval = 1s }",
-            "test.conf:1:11: expected a key of the cluster document, found unknown key \"Cluster.gossipInterval\"; did you mean Cluster.GossipInterval?"
+            "test.conf:1:11: unknown setting \"Cluster.GossipIntervall\"; did you mean Cluster.GossipInterval?"
         ),
         (
             "PhiThreshold = 9",
-            "test.conf:1:1: expected a key of the cluster document, found unknown key \"PhiThreshold\"; did you mean Cluster.PhiThreshold?"
+            "test.conf:1:1: unknown setting \"PhiThreshold\"; did you mean Cluster.PhiThreshold?"
         ),
         (
             "Clusterr { PhiThreshold = 9 }",
-            "test.conf:1:1: expected a key of the cluster document, found unknown key \"Clusterr\"; did you mean Cluster?"
+            "test.conf:1:1: unknown setting \"Clusterr\"; did you mean Cluster?"
         ),
         (
             "DataDirectory = /x",
-            "test.conf:1:1: expected a key of the cluster document, found unknown key \"DataDirectory\"; it belongs to the node document"
+            "test.conf:1:1: unknown setting \"DataDirectory\"; it belongs in the node configuration file"
         ),
         (
             "SeedServers = [ { Host = a, Prot = 1 } ]",
             "test.conf:1:29: expected Host and Port, found unknown key \"Prot\" (key SeedServers.0); did you mean Port?"
         ),
         (
-            "SeedServers = [ a:1, { Host = a } ]",
-            "test.conf:1:22: expected Host and Port, found a block without Port (key SeedServers.1)"
+            "SeedServers = [ a:1, { Port = 1 } ]",
+            "test.conf:1:22: expected Host and Port, found a block without Host (key SeedServers.1)"
         ),
         (
             "SeedServers = [ { Host = a, Port = 0 } ]",
@@ -235,8 +231,8 @@ import Testing
             "test.conf:1:36: expected a port in the range 1 to 65535, found \"65536\" (key SeedServers.0.Port)"
         ),
         (
-            "SeedServers = [ localhost ]",
-            "test.conf:1:17: expected { Host = …, Port = … } or \"HOST:PORT\", found \"localhost\" (key SeedServers.0)"
+            "SeedServers = [ 8081 ]",
+            "test.conf:1:17: expected HOST:PORT with a port from 1 to 65535 (an IPv6 address in brackets), found \"8081\" (key SeedServers.0)"
         ),
         (
             "SeedServers = ::1:8081",
@@ -317,7 +313,7 @@ import Testing
         #expect(configuration.logOutput == .stderr)
         #expect(configuration.isStartupMessageOff)
         #expect(parsed.warnings.count == 1)
-        #expect(parsed.warnings.first?.hasPrefix("node.conf: these keys are accepted but mean nothing here: Internal.IsTestMode, ") == true)
+        #expect(parsed.warnings.first?.hasPrefix("node.conf: these settings have no effect and are ignored: Internal.IsTestMode, ") == true)
     }
 
     @Test func emptyHostAndPortsAreTheDefaults() throws {
@@ -363,7 +359,7 @@ import Testing
     @Test func aMistypedKeyInABlockIsNamed() {
         #expect(
             readError(NodeConfiguration.self, "Internal { DebugMod = on }")?.description
-                == "test.conf:1:12: expected a key of the node document, found unknown key \"Internal.DebugMod\"; did you mean Internal.DebugMode?"
+                == "test.conf:1:12: unknown setting \"Internal.DebugMod\"; did you mean Internal.DebugMode?"
         )
     }
 
@@ -373,7 +369,7 @@ import Testing
         #expect(error?.file == #filePath)
         #expect(error?.line == 4)
         let missing = configurationError { () throws(ConfigurationError) in try NodeConfiguration.load(file: #filePath + ".gone") }
-        #expect(missing?.description == "\(#filePath).gone: expected a file that can be read, found No such file or directory")
+        #expect(missing?.description == "cannot read \(#filePath).gone: no such file or directory")
         let nul = configurationError { () throws(ConfigurationError) in try NodeConfiguration.load(file: #filePath + "\u{0}") }
         #expect(nul?.found == "not a file name")
     }
@@ -402,15 +398,15 @@ import Testing
         )
         #expect(
             message("Cluster.MaxValueSize", "1MiB")
-                == "expected a key that can change at run time, found one that counts only when the cluster starts (key Cluster.MaxValueSize)"
+                == "Cluster.MaxValueSize cannot be changed at run time; set it in the configuration file and restart the cluster"
         )
         #expect(
-            message("cluster.phithreshold", "9")
-                == "expected a key of the cluster document, found unknown key \"cluster.phithreshold\"; did you mean Cluster.PhiThreshold?"
+            message("cluster.phitreshold", "9")
+                == "unknown setting \"cluster.phitreshold\"; did you mean Cluster.PhiThreshold?"
         )
         #expect(
             message("Cluster.MaxGossipSize", "9")
-                == "expected a key that has a meaning here, found one that is accepted in files and ignored (key Cluster.MaxGossipSize); Frames have their own bounds"
+                == "Cluster.MaxGossipSize is accepted in files but has no effect; Frames have fixed size limits"
         )
         #expect(message("Name", String(repeating: "x", count: 5_000))?.contains("run time") == true)
         #expect(try configuration.setting(key: "Cluster.MaxValueSize", to: "1MiB", isRunning: false).maxValueSize == 1 << 20)
@@ -484,7 +480,8 @@ import Testing
         #expect(duration("0.1m") == .seconds(6))
         #expect(duration("0.125h") == .seconds(450))
         for text in [
-            "", "s", "1", "1 s", "-1s", "1.s", ".5s", "0.5us", "1S", "1sec", "1s1", "1e3s", "99999999999999999999s", "9223372036854775807d",
+            "", "s", "1", "-1s", "1.s", ".s", "0.5us", "1M", "1s1s", "1s1m", "1secx", "1s1", "1e3s", "99999999999999999999s",
+            "9223372036854775807d",
             "١s",
         ] {
             #expect(duration(text) == nil, "\(text)")
@@ -499,7 +496,7 @@ import Testing
         #expect(size("0.00390625GiB") == 4 << 20)
         #expect(size("0.001GB") == 1_000_000)
         #expect(size("100000B") == 100_000)
-        for text in ["", "KB", "1K", "64 KiB", "-1MiB", "1.00000001KB", "9223372036854775807TiB", "1PiB"] {
+        for text in ["", "KB", "1K", "64 KiB 1", "-1MiB", "1.00000001KB", "9223372036854775807TiB", "1PiB"] {
             #expect(size(text) == nil, "\(text)")
         }
     }

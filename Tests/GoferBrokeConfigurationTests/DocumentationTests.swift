@@ -42,6 +42,23 @@ import Testing
         #expect(lines.filter { $0.hasPrefix("| `") && $0.contains("GOFERBROKE_") }.count <= rowCount, "no table of keys outside the marks")
     }
 
+    @Test func theValueFormsOnThePageAreAcceptedOrRefusedAsItSays() throws {
+        let rows = try pageLines().drop { $0 != "<!-- forms -->" }.prefix { $0 != "<!-- end: forms -->" }.dropFirst(3)
+        #expect(rows.count == 7)
+        for row in rows {
+            let cells = row.split(separator: "|").dropFirst().map { cell in
+                cell.split(separator: "`").enumerated().filter { $0.offset % 2 == 1 }.map { String($0.element) }
+            }
+            try #require(cells.count == 3 && cells.allSatisfy { !$0.isEmpty })
+            func isAccepted(_ text: String) -> Bool {
+                (try? NodeConfiguration().setting(key: cells[0][0], to: text, isRunning: false)) != nil
+                    || (try? ClusterConfiguration().setting(key: cells[0][0], to: text, isRunning: false)) != nil
+            }
+            #expect(cells[1].filter { !isAccepted($0) } == [])
+            #expect(cells[2].filter(isAccepted) == [])
+        }
+    }
+
     @Test func theBoundsOnThePageAreThoseOfTheCode() throws {
         let page = try pageLines().joined(separator: "\n")
         let limits = ConfigurationLimits.standard

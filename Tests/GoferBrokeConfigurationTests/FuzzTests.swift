@@ -9,6 +9,7 @@ import Testing
         ClusterConfiguration(name: "shop", seedServers: [Endpoint(host: "::1", port: 1)]).rendered(),
         NodeConfiguration(name: "é", id: "1").rendered(),
         "Name = \"a\\u{e9}\\n\" // c\nSeedServers: [ {Host: 'localhost', Port: \"8081\"}, $HOST, ]\nCluster { MaxGossipSize = 1 }",
+        "{\"name\": \"a\\u00e9\", \"seeds\": [\"tcp://a\", {\"host\": \"[::1]\"}], \"leave_timeout\": \"1m 30s\", \"id\": null}",
         "include \"x\"\nCluster.PhiThreshold = $PORT\nCluster = { GossipInterval = 1.5s, EagerPush = off }\n# end",
         "\u{1}\u{0}\u{0}\u{0}\u{0}\u{0}\u{0}\u{0}\u{5}\u{2}n19.5",
     ]
@@ -17,7 +18,8 @@ import Testing
         [
             "{", "}", "[", "]", "=", ":", ",", "\n", "\"", "'", "\\", "\\u{", "$", "${", "//", "#", ".", " ", "include ", "Cluster", "Name",
             "Host", "1s", "-1",
-            "99999999999999999999", "1e999", "nan", "\u{FEFF}", "\r\n",
+            "99999999999999999999", "1e999", "nan", "\u{FEFF}", "\r\n", "\r", ";", "\u{A0}", "\u{200B}", "\u{200D}", "\u{201C}", "\\ud83d",
+            " ms", "_", "tcp://", "null",
         ].map { Array($0.utf8) } + [[0], [0xFF], [0xC3], [0xED, 0xA0, 0x80], [0xF4, 0x90, 0x80, 0x80], [0x1B]]
 
     private func mutated(_ bytes: [UInt8], using random: inout TestRandom) -> [UInt8] {

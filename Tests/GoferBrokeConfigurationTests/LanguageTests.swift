@@ -73,7 +73,7 @@ import Testing
         #expect(document.value(at: "D.0")?.text == "8081")
         #expect(
             parseError("A = $PATH")?.description
-                == "test.conf:1:5: expected the environment variable PATH to be set, found no such variable"
+                == "test.conf:1:5: the environment variable PATH is not set"
         )
     }
 
@@ -110,7 +110,7 @@ import Testing
     @Test func aSecondValueNamesBothPlaces() {
         #expect(
             parseError("A { B = 1 }\n\nA { B = 2 }")?.description
-                == "test.conf:3:5: expected each key once, found \"B\" again (key A.B); it was first given at test.conf:1:5"
+                == "test.conf:3:5: A.B is set twice; it was first set at test.conf:1:5"
         )
         #expect(parseError("A = 1\nA { }")?.code == .duplicateKey)
         #expect(parseError("A.B = 1\nA.B = 1")?.code == .duplicateKey)
@@ -119,7 +119,7 @@ import Testing
     @Test func duplicatesAcrossIncludesNameBothFiles() {
         let error = parseError("Name = a\ninclude \"b.conf\"", files: ["b.conf": "\nName = b"])
         #expect(error?.place == "b.conf:2:1")
-        #expect(error?.hint == "it was first given at test.conf:1:1")
+        #expect(error?.hint == "it was first set at test.conf:1:1")
     }
 
     @Test(arguments: [
@@ -130,7 +130,7 @@ import Testing
         ("A {", "test.conf:1:4: expected a key or \"}\", found the end of the file"),
         (
             "A { B = 1",
-            "test.conf:1:10: expected the end of the line, \",\" or \"}\" after the value, found the end of the file"
+            "test.conf:1:10: expected the end of the line or \"}\" after the value, found the end of the file"
         ),
         ("}", "test.conf:1:1: expected a key, found \"}\""),
         ("A = [1, 2", "test.conf:1:10: expected \",\" or \"]\" after an element, found the end of the file"),
@@ -138,40 +138,43 @@ import Testing
         ("A = [,]", "test.conf:1:6: expected a value, found \",\""),
         (
             "A = my cluster",
-            "test.conf:1:8: expected the end of the line, \",\" after the value, found \"cluster\"; quote strings that contain blanks"
+            "test.conf:1:8: expected the end of the line after the value, found \"cluster\"; put a string that contains spaces in quotes, or check the number and its unit"
         ),
         (
             "A = web#1",
-            "test.conf:1:8: expected a blank before a comment, found # right after \"web\"; a value with # in it is quoted"
+            "test.conf:1:8: expected a space before a comment, found # right after \"web\"; put a value that contains # in quotes"
         ),
         (
             "include b.conf",
-            "test.conf:1:9: expected \"=\", \":\" or \"{\" after \"include\", found \"b.conf\"; the name of a file to include is quoted"
+            "test.conf:1:9: expected \"=\", \":\" or \"{\" after \"include\", found \"b.conf\"; put the name of the included file in quotes"
         ),
         ("A = \"x", "test.conf:1:5: expected a closing \" on the same line, found the end of the file"),
         ("A = 'x\n'", "test.conf:1:5: expected a closing ' on the same line, found the end of the line"),
-        ("A = \"\\x\"", "test.conf:1:6: expected one of the escapes \\n \\t \\r \\\" \\' \\\\ \\u{…}, found \"\\\\x\""),
+        (
+            "A = \"\\x\"",
+            "test.conf:1:6: expected one of the escapes \\n \\t \\r \\\" \\' \\\\ \\u{…}, found \"\\\\x\"; write a backslash as \\\\"
+        ),
         ("A = \"\\u{110000}\"", "test.conf:1:6: expected a Unicode character such as \\u{e9}, found \"\\\\u{110000\""),
         ("A = \"\\u{d800}\"", "test.conf:1:6: expected a Unicode character such as \\u{e9}, found \"\\\\u{d800\""),
         (
             "A = $",
-            "test.conf:1:5: expected the name of an environment variable such as $PORT, found \"$\"; a variable is a whole value, and $ in quotes is a dollar sign"
+            "test.conf:1:5: expected the name of an environment variable such as $PORT, found \"$\"; a variable must be the whole value; use quotes for a literal $"
         ),
         (
             "A = $1x",
-            "test.conf:1:5: expected the name of an environment variable such as $PORT, found \"$1\"; a variable is a whole value, and $ in quotes is a dollar sign"
+            "test.conf:1:5: expected the name of an environment variable such as $PORT, found \"$1\"; a variable must be the whole value; use quotes for a literal $"
         ),
         (
             "A = ${B",
-            "test.conf:1:5: expected the name of an environment variable such as $PORT, found \"$B\"; a variable is a whole value, and $ in quotes is a dollar sign"
+            "test.conf:1:5: expected the name of an environment variable such as $PORT, found \"$B\"; a variable must be the whole value; use quotes for a literal $"
         ),
         (
             "A = /var/lib/$NAME",
-            "test.conf:1:5: expected a word without $, found \"/var/lib/$NAME\"; a variable is a whole value, and $ in quotes is a dollar sign"
+            "test.conf:1:5: expected a value without $, found \"/var/lib/$NAME\"; a variable must be the whole value; use quotes for a literal $"
         ),
         ("A..B = 1", "test.conf:1:1: expected names between the dots of a key, found \"A..B\""),
-        ("A = \u{0}", "test.conf:1:5: expected text without control characters, found U+0"),
-        ("A = \"\u{1B}[2J\"", "test.conf:1:6: expected text without control characters, found U+1B"),
+        ("A = \u{0}", "test.conf:1:5: expected text without control characters, found U+0000; save the file as UTF-8"),
+        ("A = \"\u{1B}[2J\"", "test.conf:1:6: expected text without control characters, found U+001B"),
     ])
     func errorsNamePlaceExpectedAndFound(text: String, description: String) {
         #expect(parseError(text)?.description == description)
@@ -181,21 +184,21 @@ import Testing
         let error = configurationError { () throws(ConfigurationError) in
             try ConfigurationDocument.parse(Array("A = 1\nB = ".utf8) + [0xC3, 0x28], file: "test.conf")
         }
-        #expect(error?.description == "test.conf:2:5: expected UTF-8 text, found bytes that are not UTF-8")
+        #expect(error?.description == "test.conf:2:5: expected UTF-8 text, found bytes that are not UTF-8; save the file as UTF-8")
     }
 
     @Test func aCircleOfIncludesNamesTheChain() {
         let files = ["/c/a.conf": "include \"./b.conf\"", "/c/b.conf": "include \"../c/a.conf\""]
         #expect(
             parseError("include \"b.conf\"", file: "/c/a.conf", files: files)?.description
-                == "/c/b.conf:1:9: expected includes without a circle, found \"../c/a.conf\"; the chain is /c/a.conf -> /c/b.conf -> /c/../c/a.conf"
+                == "/c/b.conf:1:9: \"../c/a.conf\" includes itself; include chain: /c/a.conf -> /c/b.conf -> /c/../c/a.conf"
         )
     }
 
     @Test func aMissingIncludeNamesTheChain() {
         #expect(
             parseError("\n  include \"gone.conf\"")?.description
-                == "test.conf:2:11: expected a file that can be read at \"gone.conf\", found No such file or directory; the chain is test.conf -> gone.conf"
+                == "test.conf:2:11: cannot read gone.conf: no such file or directory; include chain: test.conf -> gone.conf"
         )
     }
 }
@@ -236,12 +239,12 @@ import Testing
         let chain = Dictionary(uniqueKeysWithValues: (0..<20).map { ("\($0)", "include \"\($0 + 1)\"") })
         let deep = parseError("include \"0\"", files: chain)
         #expect(deep?.code == .limit)
-        #expect(deep?.hint == "the chain is test.conf -> 0 -> 1 -> 2 -> 3 -> 4 -> 5 -> 6 -> 7 -> 8")
+        #expect(deep?.hint == "include chain: test.conf -> 0 -> 1 -> 2 -> 3 -> 4 -> 5 -> 6 -> 7 -> 8")
         // Each level includes the next twice: without a bound on the sum this would be 2^8 files.
         let twice = Dictionary(
             uniqueKeysWithValues: (0..<8).map { ("\($0)", $0 == 7 ? "" : "include \"\($0 + 1)\"\ninclude \"\($0 + 1)\"") }
         )
-        #expect(parseError("include \"0\"", files: twice)?.expected == "at most 64 includes in all")
+        #expect(parseError("include \"0\"", files: twice)?.expected == "at most 64 includes in total")
     }
 
     @Test func nodesAndTheSumOfFilesAreBounded() {

@@ -72,17 +72,19 @@ import Testing
 
     @Test func aKeyOfTheOtherDocumentIsCalledThat() {
         let inNode = readError(NodeConfiguration.self, "Name = a\nCluster { PhiThreshold = 9 }")
-        #expect(inNode?.description.hasSuffix("it belongs to the cluster document") == true)
+        #expect(inNode?.description.hasSuffix("it belongs in the cluster configuration file") == true)
         #expect(inNode?.place == "test.conf:2:1")
         let inCluster = readError(ClusterConfiguration.self, "Internal { LogOutput = json }")
-        #expect(inCluster?.description.hasSuffix("it belongs to the node document") == true)
-        #expect(readError(NodeConfiguration.self, "SeedServers = []")?.hint == "it belongs to the cluster document")
-        #expect(readError(ClusterConfiguration.self, "Cluster.LogLevel = info")?.hint == "did you mean LogLevel, of the node document?")
+        #expect(inCluster?.description.hasSuffix("it belongs in the node configuration file") == true)
+        #expect(readError(NodeConfiguration.self, "SeedServers = []")?.hint == "it belongs in the cluster configuration file")
+        #expect(
+            readError(ClusterConfiguration.self, "Cluster.LogLevel = info")?.hint == "did you mean LogLevel in the node configuration file?"
+        )
     }
 
     @Test func aBlockIsNoKey() {
         let error = configurationError { () throws(ConfigurationError) in try ClusterConfiguration().setting(key: "Cluster", to: "{}") }
-        #expect(error?.hint == "it is a block; name a key of it, such as Cluster.ClusterNetworkType")
+        #expect(error?.hint == "it is a block; name one of its settings, such as Cluster.ClusterNetworkType")
     }
 
     /// It made a folder of that name, and another one wherever the node was started next.
@@ -90,7 +92,7 @@ import Testing
         let error = readError(NodeConfiguration.self, "DataDirectory = ~/data")
         #expect(
             error?.description
-                == "test.conf:1:1: expected a path, found \"~/data\" (key DataDirectory); only a shell replaces ~; write the whole path"
+                == "test.conf:1:1: expected a path, found \"~/data\" (key DataDirectory); ~ is not expanded here; write the full path"
         )
         #expect(readError(NodeConfiguration.self, "ClientSocket = '~/node.sock'") != nil)
     }

@@ -263,7 +263,7 @@ private struct TestFolder: ~Copyable {
         #expect(
             message { () throws(ConfigurationError) in
                 try ConfigurationLayers<ClusterConfiguration>(file: "gone.conf", fileSystem: TestFiles()).resolved()
-            } == "gone.conf: expected a file that can be read, found No such file or directory"
+            } == "cannot read gone.conf: no such file or directory"
         )
         #expect(
             message { () throws(ConfigurationError) in
@@ -285,7 +285,7 @@ private struct TestFolder: ~Copyable {
 
     @Test func warningsOfTheFileAreKept() throws {
         let parsed = try layers(file: "Cluster { MaxGossipSize = 1 }").resolved()
-        #expect(parsed.warnings == ["cluster.conf: these keys are accepted but mean nothing here: Cluster.MaxGossipSize"])
+        #expect(parsed.warnings == ["cluster.conf: these settings have no effect and are ignored: Cluster.MaxGossipSize"])
     }
 
     @Test func variablesThatSetNothingAreToldOf() {
@@ -295,10 +295,10 @@ private struct TestFolder: ~Copyable {
         ]
         #expect(
             ConfigurationEnvironment.warnings(environment) == [
-                "the environment variable GOFERBROKE_CLUSTER_GOSIP_INTERVAL sets no key; did you mean GOFERBROKE_CLUSTER_GOSSIP_INTERVAL?",
-                "the environment variable GOFERBROKE_INTERNAL_CERT_FILE_PATH means nothing here: TLS is not built yet",
-                "the environment variable GOFERBROKE_NODE_PORT sets no key; did you mean GOFERBROKE_PORT?",
-                "the environment variable GOFERBROKE_SOMETHING_ELSE sets no key",
+                "unknown environment variable GOFERBROKE_CLUSTER_GOSIP_INTERVAL is ignored; did you mean GOFERBROKE_CLUSTER_GOSSIP_INTERVAL?",
+                "the environment variable GOFERBROKE_INTERNAL_CERT_FILE_PATH has no effect: TLS is not supported yet",
+                "unknown environment variable GOFERBROKE_NODE_PORT is ignored; did you mean GOFERBROKE_PORT?",
+                "unknown environment variable GOFERBROKE_SOMETHING_ELSE is ignored",
             ]
         )
     }

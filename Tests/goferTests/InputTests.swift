@@ -27,10 +27,10 @@ struct ValueInputTests {
     }
 
     @Test(arguments: [
-        ("128", "int8"), ("-1", "uint16"), ("1.0", "int"), ("0x10", "int"), ("", "int"), (" 1", "int32"),
+        ("128", "int8"), ("-1", "uint16"), ("1.0", "int"), ("0x10", "int"), ("", "int"), ("1 1", "int32"),
         ("18446744073709551616", "uint64"),
         ("9007199254740993", "float64"), ("9007199254740993.0", "float64"), ("123456789012345678901234567890", "float64"),
-        ("1e999", "float64"), ("inf", "float64"), ("0x1p3", "float64"), ("yes", "bool"), ("1", "number"), ("00", "bytes"),
+        ("1e999", "float64"), ("1,5", "float64"), ("0x1p3", "float64"), ("maybe", "bool"), ("1", "number"), ("00", "bytes"),
     ]) func whatDoesNotFitIsUsage(text: String, type: String) {
         let failure = #expect(throws: CommandFailure.self) { try self.value(text, type) }
         #expect(failure?.status == .usage)
@@ -48,7 +48,7 @@ struct ValueInputTests {
         #expect(try ValueInput.milliseconds("2h", "--ttl") == 7_200_000)
         let zero = #expect(throws: CommandFailure.self) { try ValueInput.milliseconds("0s", "--ttl") }
         #expect(zero.map { "\($0)".contains("at least 1ms") } == true)
-        for text in ["", "5", "s", "0s", "-1s", "1.s", "0.1ms", "1w", "99999999999999999999d", "9223372036854775807d"] {
+        for text in ["", "5", "s", "0s", "-1s", "1.s", "0.1ms", "1y", "99999999999999999999d", "9223372036854775807d"] {
             #expect(throws: CommandFailure.self) { try ValueInput.milliseconds(text, "--ttl") }
         }
     }

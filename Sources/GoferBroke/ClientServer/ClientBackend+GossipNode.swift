@@ -147,7 +147,7 @@ extension GossipNode: ClientBackend {
         } catch {
             throw ClientFailure(error)
         }
-        let path = ConfigurationKeys.key(key, in: .cluster)?.aliasOf ?? key
+        let path = ConfigurationKeys.mainPath(of: key, in: .cluster) ?? key
         let (configuration, winner) = self.logic.withLock {
             ($0.cluster.configuration, $0.cluster.replicated.entries[path]?.stamp.writer)
         }

@@ -33,6 +33,8 @@ public struct ConfigurationKey: Sendable, Hashable {
     public let meaning: String
     /// The key this is another name of, if it is one. Accepted in files and on the command line.
     public let aliasOf: String?
+    /// The path as `foldedName` gives it, for matching other spellings.
+    let foldedPath: String
 
     /// Whether the key is accepted but means nothing here.
     public var isMeaningless: Bool { type == .ignored }
@@ -116,8 +118,8 @@ public enum ConfigurationKeys {
     }
 
     private static func parts(of path: String) -> (block: String, name: String) {
-        let parts = path.lowercased().split(separator: ".", omittingEmptySubsequences: false)
-        return (parts.dropLast().joined(separator: "."), String(parts.last ?? ""))
+        let parts = path.split(separator: ".", omittingEmptySubsequences: false).map { String($0).foldedName }
+        return (parts.dropLast().joined(separator: "."), parts.last ?? "")
     }
 
     /// How far a name is from a known one, less being nearer; nil if nobody would take one for the other. A few wrong letters are
@@ -151,19 +153,21 @@ public enum ConfigurationKeys {
     static func unknown(_ path: String, in document: ConfigurationDocumentKind, at position: SourcePosition?) -> ConfigurationError {
         let other: ConfigurationDocumentKind = document == .cluster ? .node : .cluster
         var hint: String?
-        if keys(of: other).contains(where: { $0.path == path || $0.path.hasPrefix(path + ".") }) {
-            hint = "it belongs to the \(other.rawValue) document"
-        } else if let key = keys(of: document).first(where: { $0.path.hasPrefix(path + ".") }) {
-            hint = "it is a block; name a key of it, such as \(key.path)"
+        let block = path.lowercased() + "."
+        if mainPath(of: path, in: other) != nil || keys(of: other).contains(where: { $0.path.lowercased().hasPrefix(block) }) {
+            hint = "it belongs in the \(other.rawValue) configuration file"
+        } else if let key = keys(of: document).first(where: { $0.path.lowercased().hasPrefix(block) }) {
+            hint = "it is a block; name one of its settings, such as \(key.path)"
         } else if let nearest = nearest(to: path, in: document) {
             hint = "did you mean \(nearest)?"
         } else if let nearest = nearest(to: path, in: other) {
-            hint = "did you mean \(nearest), of the \(other.rawValue) document?"
+            hint = "did you mean \(nearest) in the \(other.rawValue) configuration file?"
         }
         return ConfigurationError(
             .unknownKey,
             at: position,
-            expected: "a key of the \(document.rawValue) document",
+            summary: "unknown setting \(path.quotedForError)",
+            expected: "a key of the \(document.rawValue) configuration",
             found: "unknown key \(path.quotedForError)",
             hint: hint
         )

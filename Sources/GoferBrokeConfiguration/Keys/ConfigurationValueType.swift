@@ -3,7 +3,7 @@
 
 /// The type of a key with its range.
 public enum ConfigurationValueType: Sendable, Hashable {
-    /// `true`, `on`, `yes` or `false`, `off`, `no`.
+    /// `true`, `on`, `yes`, `1` or `false`, `off`, `no`, `0`.
     case boolean
     /// A switch that can't be turned on yet; the text says why.
     case booleanFixedOff(reason: String)
@@ -55,7 +55,7 @@ public enum ConfigurationValueType: Sendable, Hashable {
         case .duration(let range, _): return "\(Quantity.text(range.lowerBound)) to \(Quantity.text(range.upperBound))"
         case .size(let range): return "\(Quantity.text(size: range.lowerBound)) to \(Quantity.text(size: range.upperBound))"
         case .name(let range): return "\(range.lowerBound) to \(range.upperBound) bytes, no control characters"
-        case .host: return "1 to \(Endpoint.hostSizeMax) bytes, no blanks"
+        case .host: return "1 to \(Endpoint.hostSizeMax) bytes, no spaces"
         case .port(let range, let optional): return "\(range.lowerBound) to \(range.upperBound)\(optional ? ", or empty" : "")"
         case .choice(let words): return words.joined(separator: ", ")
         case .endpoints(let count): return "at most \(count)"
@@ -97,11 +97,13 @@ struct ValueProblem: Error {
     var code: ConfigurationError.Code
     var expected: String
     var found: String
+    var hint: String?
     /// Set when the problem lies in an element of a list and was placed there already.
     var placed: ConfigurationError?
 
-    init(code: ConfigurationError.Code, expected: String, found: String) {
+    init(code: ConfigurationError.Code, expected: String, found: String, hint: String? = nil) {
         self.code = code
+        self.hint = hint
         self.expected = expected
         self.found = found
     }
@@ -112,7 +114,17 @@ struct ValueProblem: Error {
     }
 
     func error(at position: SourcePosition?, key: String) -> ConfigurationError {
-        ConfigurationError(code, at: position, key: key, expected: expected, found: found)
+        ConfigurationError(code, at: position, key: key, expected: expected, found: found, hint: hint)
+    }
+}
+
+extension ConfigurationKey {
+    /// The port of a listed address that has none. An advertised address has no default, because the node may use any port.
+    var defaultPort: UInt16? { path == "AdvertiseAddresses" ? nil : Endpoint.defaultPort }
+
+    /// Reads a value of this key from text.
+    func value(of text: String) throws(ValueProblem) -> SettingValue {
+        try type.value(of: text, defaultPort: defaultPort)
     }
 }
 
@@ -140,7 +152,14 @@ extension ConfigurationValueType {
     }
 
     private func wrong(_ text: String) -> ValueProblem {
-        ValueProblem(code: .wrongType, expected: expectation, found: text.quotedForError)
+        let hint: String? =
+            switch self {
+            case .integer, .float, .port: Quantity.numberHint(text)
+            case .duration: Quantity.durationHint(text)
+            case .size: Quantity.sizeHint(text)
+            default: nil
+            }
+        return ValueProblem(code: .wrongType, expected: expectation, found: text.quotedForError, hint: hint)
     }
 
     private func outside(_ text: String) -> ValueProblem {
@@ -152,7 +171,7 @@ extension ConfigurationValueType {
     }
 
     /// Reads a value from text, as given in a file, a variable or on a command line.
-    func value(of text: String) throws(ValueProblem) -> SettingValue {
+    func value(of text: String, defaultPort: UInt16? = nil) throws(ValueProblem) -> SettingValue {
         switch self {
         case .boolean, .booleanFixedOff, .choice: return try word(text)
         case .integer, .float, .duration, .size, .port: return try number(text)
@@ -161,7 +180,7 @@ extension ConfigurationValueType {
                 throw ValueProblem(
                     code: .outOfRange,
                     expected: "a string of \(range.lowerBound) to \(range.upperBound) bytes",
-                    found: text.isEmpty ? "an empty one" : "\(text.utf8.count) bytes"
+                    found: text.isEmpty ? "an empty string" : "\(text.utf8.count) bytes"
                 )
             }
             guard !text.hasControlCharacters else {
@@ -169,19 +188,24 @@ extension ConfigurationValueType {
             }
             return .text(text)
         case .host:
-            guard Endpoint.isHost(text) else { throw wrong(text) }
-            return .text(text)
+            let host = Endpoint.withoutBrackets(text.unwrapped)
+            guard Endpoint.isHost(host) else { throw wrong(text) }
+            return .text(host)
         case .endpoints:
-            return try endpoints(in: text)
+            return try checked(try Endpoint.list(text, defaultPort: defaultPort))
         case .ignored:
             return .none
         }
     }
 
+    /// What other logging libraries call the log levels.
+    private static let synonyms = ["warn": "warning", "err": "error", "crit": "critical", "fatal": "critical", "information": "info"]
+
     private func word(_ text: String) throws(ValueProblem) -> SettingValue {
         switch self {
         case .choice(let words):
-            guard let word = words.first(where: { $0.lowercased() == text.lowercased() }) else { throw wrong(text) }
+            let typed = text.unwrapped.lowercased()
+            guard let word = words.first(where: { $0.lowercased() == Self.synonyms[typed, default: typed] }) else { throw wrong(text) }
             return .text(word)
         case .booleanFixedOff(let reason):
             guard let value = Quantity.boolean(text) else { throw wrong(text) }
@@ -196,7 +220,7 @@ extension ConfigurationValueType {
     private func number(_ text: String) throws(ValueProblem) -> SettingValue {
         switch self {
         case .integer(let range):
-            guard let value = Quantity.integer(text) else { throw isDigits(text) ? outside(text) : wrong(text) }
+            guard let value = Quantity.integer(text) else { throw isDigits(Quantity.plainNumber(text)) ? outside(text) : wrong(text) }
             guard range.contains(value) else { throw outside(text) }
             return .integer(value)
         case .float(let range):
@@ -212,9 +236,10 @@ extension ConfigurationValueType {
             guard range.contains(value) else { throw outside(text) }
             return .integer(value)
         case .port(let range, let optional):
-            if text.isEmpty, optional { return .none }
-            guard isDigits(text) else { throw wrong(text) }
-            guard let port = Endpoint.port(text), range.contains(Int(port)) else { throw outside(text) }
+            let digits = Quantity.plainNumber(text)
+            if optional, digits.isEmpty || digits.meansOff { return .none }
+            guard isDigits(digits) else { throw wrong(text) }
+            guard let port = Endpoint.port(digits), range.contains(Int(port)) else { throw outside(text) }
             return .integer(Int(port))
         default:
             throw wrong(text)
@@ -224,25 +249,6 @@ extension ConfigurationValueType {
     /// Digits that are no `Int` are a number out of range, not another type.
     private func isDigits(_ text: String) -> Bool {
         !text.isEmpty && text.utf8.allSatisfy { (0x30...0x39).contains($0) }
-    }
-
-    private func endpoints(in text: String) throws(ValueProblem) -> SettingValue {
-        guard !text.isEmpty else { return .endpoints([]) }
-        var endpoints: [Endpoint] = []
-        for part in text.unicodeScalars.split(separator: ",", omittingEmptySubsequences: false) {
-            let begin = part.drop { $0 == " " }
-            let end = begin.lastIndex { $0 != " " }.map { begin.index(after: $0) } ?? begin.startIndex
-            let trimmed = String(begin[..<end])
-            guard let endpoint = Endpoint(trimmed) else {
-                throw ValueProblem(
-                    code: .wrongType,
-                    expected: "HOST:PORT with a port from 1 to 65535 (an IPv6 address in brackets)",
-                    found: trimmed.quotedForError
-                )
-            }
-            endpoints.append(endpoint)
-        }
-        return try checked(endpoints)
     }
 
     /// Checks the bound on a list.
@@ -282,6 +288,9 @@ extension ConfigurationValueType {
 }
 
 extension String {
+    /// Whether the text is a word that turns a port or a socket off. `0` is a port, and a single letter may be a file name.
+    var meansOff: Bool { count > 1 && (Quantity.boolean(self) == false || unwrapped.lowercased() == "none") }
+
     /// Whether any scalar would break a line or steer a terminal.
     var hasControlCharacters: Bool {
         unicodeScalars.contains { $0.isForbidden || $0 == "\n" || $0 == "\r" || $0 == "\t" }
@@ -297,7 +306,7 @@ extension String {
             case "\n": quoted += "\\n"
             case "\r": quoted += "\\r"
             case "\t": quoted += "\\t"
-            default: quoted += scalar.isForbidden ? "\\u{\(String(scalar.value, radix: 16))}" : String(scalar)
+            default: quoted += scalar.needsEscape ? "\\u{\(String(scalar.value, radix: 16))}" : String(scalar)
             }
         }
         return quoted + "\""

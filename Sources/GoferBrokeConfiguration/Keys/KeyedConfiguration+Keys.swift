@@ -39,17 +39,20 @@ extension KeyedConfiguration {
     /// This configuration with one key changed.
     ///
     /// - Parameters:
-    ///   - path: The key, exactly as the table has it; an alias is fine.
+    ///   - typed: The key or its alias, in any letter case and with any word separators.
     ///   - text: The value, as it would stand in a file without quotes. Lists are `HOST:PORT,HOST:PORT`.
     ///   - isRunning: Whether the change is for a running node or cluster; then a key that counts only from the start is refused.
-    public func setting(key path: String, to text: String, isRunning: Bool = true) throws(ConfigurationError) -> Self {
-        let setting = try Self.meaningfulSetting(path)
+    public func setting(key typed: String, to text: String, isRunning: Bool = true) throws(ConfigurationError) -> Self {
+        let setting = try Self.meaningfulSetting(typed)
+        let path = setting.key.path
         guard setting.key.change == .live || !isRunning else {
             throw ConfigurationError(
                 .fixedKey,
                 key: path,
+                summary: "\(path) cannot be changed at run time",
                 expected: "a key that can change at run time",
-                found: "one that counts only when the \(Self.document.rawValue) starts"
+                found: "a key that is read only when the \(Self.document.rawValue) starts",
+                hint: "set it in the configuration file and restart the \(Self.document.rawValue)"
             )
         }
         guard text.utf8.count <= ConfigurationLimits.standard.stringSize else {
@@ -67,7 +70,7 @@ extension KeyedConfiguration {
         }
         let value: SettingValue
         do {
-            value = try setting.key.type.value(of: text)
+            value = try setting.key.value(of: text)
         } catch {
             throw error.error(at: nil, key: path)
         }
@@ -83,8 +86,12 @@ extension KeyedConfiguration {
             let value = setting.read(self)
             let text = setting.key.type.text(of: value)
             do throws(ValueProblem) {
-                guard try setting.key.type.value(of: text) == value else {
-                    throw ValueProblem(code: .outOfRange, expected: setting.key.type.expectation, found: "a value that no text expresses")
+                guard try setting.key.value(of: text) == value else {
+                    throw ValueProblem(
+                        code: .outOfRange,
+                        expected: setting.key.type.expectation,
+                        found: "a value that cannot be written in a file"
+                    )
                 }
             } catch {
                 throw error.error(at: nil, key: setting.key.path)
@@ -126,15 +133,16 @@ extension KeyedConfiguration {
         Self.settings.filter { !$0.key.isMeaningless && $0.key.aliasOf == nil }
     }
 
-    /// The setting with exactly this path, or an error that names the nearest.
+    /// The setting with any spelling of this path, or an error that names the nearest.
     static func meaningfulSetting(_ path: String) throws(ConfigurationError) -> Setting<Self> {
         guard let setting = setting(at: path) else { throw ConfigurationKeys.unknown(path, in: document, at: nil) }
         guard !setting.key.isMeaningless else {
             throw ConfigurationError(
                 .meaninglessKey,
-                key: path,
-                expected: "a key that has a meaning here",
-                found: "one that is accepted in files and ignored",
+                key: setting.key.path,
+                summary: "\(setting.key.path) is accepted in files but has no effect",
+                expected: "a key that has an effect",
+                found: "a key that is accepted in files and ignored",
                 hint: setting.key.meaning
             )
         }

@@ -35,7 +35,7 @@ extension KeyedConfiguration {
     /// Reads a configuration from bytes.
     ///
     /// - Parameters:
-    ///   - bytes: The text, UTF-8. Any bytes are safe.
+    ///   - bytes: The text, in UTF-8 or UTF-16. Any bytes are safe.
     ///   - file: The name used in errors; includes are relative to its folder.
     ///   - environment: What `$NAME` stands for. The process environment is never read.
     ///   - fileSystem: Where included files come from.
@@ -64,6 +64,13 @@ extension KeyedConfiguration {
 
     /// Reads a configuration from a parsed document.
     public static func read(_ document: ConfigurationDocument) throws(ConfigurationError) -> ParsedConfiguration<Self> {
+        try readWithValues(document).parsed
+    }
+
+    /// Also returns the document's values by the documented paths of their keys.
+    static func readWithValues(
+        _ document: ConfigurationDocument
+    ) throws(ConfigurationError) -> (parsed: ParsedConfiguration<Self>, values: [String: ConfigurationValue]) {
         var reader = DocumentReader<Self>()
         try reader.read(document.root, prefix: "")
         do {
@@ -75,14 +82,15 @@ extension KeyedConfiguration {
         var warnings: [String] = []
         if !reader.meaningless.isEmpty {
             let list = reader.meaningless.joined(separator: ", ")
-            warnings.append("\(document.file): these keys are accepted but mean nothing here: \(list)".onOneLine)
+            warnings.append("\(document.file): these settings have no effect and are ignored: \(list)".onOneLine)
         }
-        return ParsedConfiguration(reader.configuration, givenKeys: reader.given, warnings: warnings)
+        return (ParsedConfiguration(reader.configuration, givenKeys: reader.given, warnings: warnings), reader.values)
     }
 
-    /// The setting with this path, whatever its meaning.
+    /// The setting with any spelling of this path, including settings that are ignored.
     static func setting(at path: String) -> Setting<Self>? {
-        settings.first { $0.key.path == path }
+        let folded = path.foldedName
+        return settings.first { $0.key.foldedPath == folded }
     }
 }
 
@@ -91,47 +99,64 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
     var configuration = Configuration()
     var given: [String] = []
     var meaningless: [String] = []
+    var values: [String: ConfigurationValue] = [:]
     /// Where each property was given: under an alias too, so that a key and its alias are one.
     private(set) var positions: [String: SourcePosition] = [:]
 
     mutating func read(_ block: ConfigurationBlock, prefix: String) throws(ConfigurationError) {
+        var listLine: (file: String, line: Int)?
         for statement in block.statements {
             let path = prefix + statement.key
+            let position = statement.position
             if let setting = Configuration.setting(at: path) {
                 try assign(statement, to: setting)
-            } else if Configuration.settings.contains(where: { $0.key.path.hasPrefix(path + ".") }) {
+                listLine = setting.key.type.isList && statement.value.text != nil ? (position.file, position.line) : nil
+            } else if let name = Self.blockName(path) {
                 guard case .block(let inner) = statement.value.content else {
                     throw ConfigurationError(
                         .wrongType,
                         at: statement.value.position,
-                        key: path,
+                        key: name,
                         expected: "a block { … }",
                         found: statement.value.shown
                     )
                 }
+                try read(inner, prefix: name + ".")
+            } else if case .block(let inner) = statement.value.content, Self.continuesKey(path, in: inner) {
                 try read(inner, prefix: path + ".")
             } else {
-                throw ConfigurationKeys.unknown(path, in: Configuration.document, at: statement.position)
+                var error = ConfigurationKeys.unknown(path, in: Configuration.document, at: position)
+                // In `Seeds = a:1, b:2` the second address looks like a statement.
+                if let listLine, listLine == (position.file, position.line), error.hint == nil { error.hint = ConfigurationError.listHint }
+                throw error
             }
         }
     }
 
+    /// The documented name of the block that `path` is a spelling of.
+    private static func blockName(_ path: String) -> String? {
+        let folded = path.foldedName
+        let names = Configuration.settings.compactMap { setting in setting.key.path.lastIndex(of: ".").map { setting.key.path[..<$0] } }
+        return Set(names).map { String($0) }.first { $0.foldedName == folded }
+    }
+
+    /// Whether the block holds the remaining words of a key, as it does for `log.level`.
+    private static func continuesKey(_ path: String, in block: ConfigurationBlock) -> Bool {
+        guard let first = block.statements.first else { return false }
+        let folded = (path + first.key).foldedName
+        return Configuration.settings.contains { $0.key.foldedPath.hasPrefix(folded) }
+    }
+
     private mutating func assign(_ statement: ConfigurationBlock.Statement, to setting: Setting<Configuration>) throws(ConfigurationError) {
         let key = setting.key
+        values[key.path] = statement.value
         guard !key.isMeaningless else {
             meaningless.append(key.path)
             return
         }
         let canonical = key.aliasOf ?? key.path
         if let first = positions[canonical] {
-            throw ConfigurationError(
-                .duplicateKey,
-                at: statement.position,
-                key: canonical,
-                expected: "each key once",
-                found: "\(statement.key.quotedForError) again",
-                hint: "it was first given at \(first)"
-            )
+            throw ConfigurationError.duplicate(statement, key: canonical, first: first)
         }
         positions[canonical] = statement.position
         if statement.value.text == "", key.type.emptyMeansDefault { return }
@@ -142,12 +167,12 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
     private func value(of value: ConfigurationValue, for key: ConfigurationKey) throws(ConfigurationError) -> SettingValue {
         do throws(ValueProblem) {
             switch value.content {
-            case .scalar(let scalar): return try key.type.value(of: scalar.text)
+            case .scalar(let scalar): return try key.value(of: scalar.text)
             case .array, .block:
                 guard case .array(let elements) = value.content, case .endpoints = key.type else {
                     throw ValueProblem(code: .wrongType, expected: key.type.expectation, found: value.shown)
                 }
-                return try key.type.checked(try endpoints(elements, key: key.path))
+                return try key.type.checked(try endpoints(elements, key: key))
             }
         } catch {
             throw place(error, of: value, key: key.path)
@@ -164,11 +189,11 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
         return error
     }
 
-    private func endpoints(_ elements: [ConfigurationValue], key: String) throws(ValueProblem) -> [Endpoint] {
+    private func endpoints(_ elements: [ConfigurationValue], key: ConfigurationKey) throws(ValueProblem) -> [Endpoint] {
         var endpoints: [Endpoint] = []
         for (index, element) in elements.enumerated() {
             do throws(ConfigurationError) {
-                endpoints.append(try endpoint(element, key: "\(key).\(index)"))
+                endpoints += try self.endpoints(in: element, key: "\(key.path).\(index)", defaultPort: key.defaultPort)
             } catch {
                 throw ValueProblem(placed: error)
             }
@@ -177,12 +202,17 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
     }
 
     /// `{ Host = …, Port = … }` or `"HOST:PORT"`.
-    private func endpoint(_ value: ConfigurationValue, key: String) throws(ConfigurationError) -> Endpoint {
+    private func endpoints(in value: ConfigurationValue, key: String, defaultPort: UInt16?) throws(ConfigurationError) -> [Endpoint] {
         switch value.content {
         case .scalar(let scalar):
-            if let endpoint = Endpoint(scalar.text) { return endpoint }
+            do throws(ValueProblem) {
+                let endpoints = try Endpoint.list(scalar.text, defaultPort: defaultPort)
+                if !endpoints.isEmpty { return endpoints }
+            } catch {
+                throw place(error, of: value, key: key)
+            }
         case .block(let block):
-            return try endpoint(block, at: value.position, key: key)
+            return [try endpoint(block, at: value.position, key: key, defaultPort: defaultPort)]
         case .array:
             break
         }
@@ -195,8 +225,18 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
         )
     }
 
-    private func endpoint(_ block: ConfigurationBlock, at position: SourcePosition, key: String) throws(ConfigurationError) -> Endpoint {
-        for statement in block.statements where statement.key != "Host" && statement.key != "Port" {
+    private func endpoint(
+        _ block: ConfigurationBlock,
+        at position: SourcePosition,
+        key: String,
+        defaultPort: UInt16?
+    ) throws(ConfigurationError) -> Endpoint {
+        var seen: [String: SourcePosition] = [:]
+        for statement in block.statements {
+            if let name = ["Host", "Port"].first(where: { $0.foldedName == statement.key.foldedName }) {
+                guard let first = seen.updateValue(statement.position, forKey: name) else { continue }
+                throw ConfigurationError.duplicate(statement, key: "\(key).\(name)", first: first)
+            }
             let nearest = ["Host", "Port"].first { editDistance($0.lowercased(), statement.key.lowercased().prefix(64).description) <= 2 }
             throw ConfigurationError(
                 .unknownKey,
@@ -208,6 +248,7 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
             )
         }
         let host = try part("Host", of: block, type: .host, at: position, key: key)
+        if seen["Port"] == nil, let defaultPort, case .text(let host) = host { return Endpoint(host: host, port: defaultPort) }
         let port = try part("Port", of: block, type: .port(1...65_535, optional: false), at: position, key: key)
         guard case .text(let host) = host, case .integer(let port) = port, let port = UInt16(exactly: port) else {
             throw ConfigurationError(.wrongType, at: position, key: key, expected: "Host and Port", found: "a block")
@@ -222,7 +263,7 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
         at position: SourcePosition,
         key: String
     ) throws(ConfigurationError) -> SettingValue {
-        guard let value = block[name] else {
+        guard let value = block.value(spelledLike: name) else {
             throw ConfigurationError(.syntax, at: position, key: key, expected: "Host and Port", found: "a block without \(name)")
         }
         guard let text = value.text else {

@@ -43,7 +43,8 @@ extension Setting where Root: KeyedConfiguration {
             defaultText: type.text(of: read(Root())),
             change: change,
             meaning: meaning,
-            aliasOf: aliasOf
+            aliasOf: aliasOf,
+            foldedPath: path.foldedName
         )
         self.read = read
         self.write = write

@@ -10,7 +10,7 @@ public struct ConfigurationDocument: Sendable, Hashable {
 
     /// Which document it most likely is: one with `Cluster` or `SeedServers` is the cluster's, any other the node's.
     public var likelyKind: ConfigurationDocumentKind {
-        root["Cluster"] == nil && root["SeedServers"] == nil ? .node : .cluster
+        root.statements.map(\.key.foldedName).contains { $0.hasPrefix("cluster") || $0 == "seedservers" } ? .cluster : .node
     }
 
     /// Parses a configuration text.
@@ -18,7 +18,7 @@ public struct ConfigurationDocument: Sendable, Hashable {
     /// Any bytes are safe: what is not a configuration is refused with the place where it stops being one.
     ///
     /// - Parameters:
-    ///   - bytes: The text, UTF-8.
+    ///   - bytes: The text, in UTF-8 or UTF-16.
     ///   - file: The name used in errors; includes are relative to its folder.
     ///   - environment: What `$NAME` stands for. The process environment is never read.
     ///   - fileSystem: Where included files come from.
@@ -46,8 +46,7 @@ public struct ConfigurationDocument: Sendable, Hashable {
         do {
             bytes = try fileSystem.contents(of: file, limit: limits.documentSize)
         } catch {
-            let unread = ConfigurationError(.file, expected: "a file that can be read", found: "\(error)")
-            throw unread.from(source: file)
+            throw ConfigurationError.unreadable(file, error)
         }
         return try parse(bytes, file: file, environment: environment, fileSystem: fileSystem, limits: limits)
     }
@@ -109,14 +108,7 @@ public struct ConfigurationBlock: Sendable, Hashable {
             return
         }
         guard case .block(var old) = statements[index].value.content, case .block(let new) = statement.value.content else {
-            throw ConfigurationError(
-                .duplicateKey,
-                at: statement.position,
-                key: path,
-                expected: "each key once",
-                found: "\(statement.key.quotedForError) again",
-                hint: "it was first given at \(statements[index].position)"
-            )
+            throw ConfigurationError.duplicate(statement, key: path, first: statements[index].position)
         }
         // Let go of the old block before it grows, else each of many small blocks would copy all before it.
         statements[index].value.content = .array([])
@@ -176,7 +168,7 @@ public struct ConfigurationValue: Sendable, Hashable {
     /// The value as errors show it.
     var shown: String {
         switch content {
-        case .array: return "an array"
+        case .array: return "a list"
         case .block: return "a block"
         case .scalar(let scalar):
             guard case .environment(let name) = scalar.origin else { return scalar.text.quotedForError }

@@ -55,11 +55,14 @@ public struct ConfigurationError: Error, Sendable, Hashable, CustomStringConvert
     public var found: String
     /// More that helps: the nearest key, the other place, the chain of includes.
     public var hint: String?
+    /// Replaces "expected …, found …" in ``description`` where a direct statement is clearer.
+    var summary: String?
 
     init(
         _ code: Code,
         at position: SourcePosition? = nil,
         key: String? = nil,
+        summary: String? = nil,
         expected: String,
         found: String,
         hint: String? = nil
@@ -69,6 +72,7 @@ public struct ConfigurationError: Error, Sendable, Hashable, CustomStringConvert
         self.line = position?.line
         self.column = position?.column
         self.key = key
+        self.summary = summary
         self.expected = expected
         self.found = found
         self.hint = hint
@@ -81,17 +85,41 @@ public struct ConfigurationError: Error, Sendable, Hashable, CustomStringConvert
         return "\(file):\(line):\(column)"
     }
 
-    /// One line: place, expected, found, key and hint.
+    /// One line with the place, what is wrong, and the hint.
     public var description: String {
-        var text = place.map { "\($0): " } ?? ""
-        text += "expected \(expected), found \(found)"
-        if let key {
+        // The summary for an unreadable file already names the file.
+        var text = place.map { code == .file && line == nil ? "" : "\($0): " } ?? ""
+        text += summary ?? "expected \(expected), found \(found)"
+        if let key, summary == nil {
             text += " (key \(key))"
         }
         if let hint {
             text += "; \(hint)"
         }
         return text.onOneLine
+    }
+
+    static let listHint = "a comma ends a setting; write a list in brackets, such as [a:8081, b:8081]"
+
+    static func cannotRead(_ file: String, _ error: ConfigurationFileError) -> String {
+        "cannot read \(file): \(error.description.prefix(1).lowercased())\(error.description.dropFirst())"
+    }
+
+    static func unreadable(_ file: String, _ error: ConfigurationFileError) -> ConfigurationError {
+        ConfigurationError(.file, summary: cannotRead(file, error), expected: "a file that can be read", found: "\(error)")
+            .from(source: file)
+    }
+
+    static func duplicate(_ statement: ConfigurationBlock.Statement, key: String, first: SourcePosition) -> ConfigurationError {
+        ConfigurationError(
+            .duplicateKey,
+            at: statement.position,
+            key: key,
+            summary: "\(key) is set twice",
+            expected: "each key once",
+            found: "\(statement.key.quotedForError) again",
+            hint: "it was first set at \(first)"
+        )
     }
 
     /// The same error with its place.
@@ -143,6 +171,9 @@ extension Unicode.Scalar {
         }
     }
 
+    /// Whether a reader could not see or identify this character if it were printed.
+    var needsEscape: Bool { isForbidden || isInvisible || isUnusualSpace }
+
     fileprivate var shown: String {
         switch self {
         case "\"": return "\\\""
@@ -150,7 +181,7 @@ extension Unicode.Scalar {
         case "\n": return "\\n"
         case "\r": return "\\r"
         case "\t": return "\\t"
-        default: return isForbidden ? "\\u{\(String(value, radix: 16))}" : String(self)
+        default: return needsEscape ? "\\u{\(String(value, radix: 16))}" : String(self)
         }
     }
 }

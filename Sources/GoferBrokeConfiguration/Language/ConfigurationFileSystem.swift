@@ -61,6 +61,6 @@ public struct NoConfigurationFiles: ConfigurationFileSystem {
 
     /// Always fails.
     public func contents(of path: String, limit: Int) throws(ConfigurationFileError) -> [UInt8] {
-        throw ConfigurationFileError("there are no files here")
+        throw ConfigurationFileError("reading files is not enabled")
     }
 }

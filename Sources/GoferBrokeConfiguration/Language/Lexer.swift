@@ -8,7 +8,7 @@ struct Token {
         case string(String)
         case variable(String)
         case openBrace, closeBrace, openBracket, closeBracket
-        case equals, colon, comma
+        case equals, colon, comma, semicolon
         case newline
         case end
 
@@ -24,6 +24,7 @@ struct Token {
             case .equals: return "\"=\""
             case .colon: return "\":\""
             case .comma: return "\",\""
+            case .semicolon: return "\";\""
             case .newline: return "the end of the line"
             case .end: return "the end of the file"
             }
@@ -40,6 +41,8 @@ struct Lexer {
     enum Mode {
         case key
         case value
+        /// A value in a list, where every comma is a separator.
+        case element
     }
 
     private let scalars: [Unicode.Scalar]
@@ -49,7 +52,7 @@ struct Lexer {
     private var line = 1
     private var column = 1
 
-    /// Checks the whole text first: UTF-8, size, no control characters besides tab and line ends.
+    /// Checks the size and the encoding of the whole text first.
     init(_ bytes: [UInt8], file: String, limits: ConfigurationLimits) throws(ConfigurationError) {
         self.file = file
         self.limits = limits
@@ -61,48 +64,7 @@ struct Lexer {
             )
             throw error.from(source: file)
         }
-        self.scalars = try Lexer.decode(bytes, file: file)
-        if scalars.first == "\u{FEFF}" {
-            index = 1
-        }
-    }
-
-    private static func decode(_ bytes: [UInt8], file: String) throws(ConfigurationError) -> [Unicode.Scalar] {
-        var scalars: [Unicode.Scalar] = []
-        scalars.reserveCapacity(bytes.count)
-        var line = 1
-        var column = 1
-        var decoder = UTF8()
-        var iterator = bytes.makeIterator()
-        while true {
-            switch decoder.decode(&iterator) {
-            case .emptyInput:
-                return scalars
-            case .error:
-                throw ConfigurationError(
-                    .encoding,
-                    at: SourcePosition(file: file, line: line, column: column),
-                    expected: "UTF-8 text",
-                    found: "bytes that are not UTF-8"
-                )
-            case .scalarValue(let scalar):
-                if scalar.isForbidden {
-                    throw ConfigurationError(
-                        .encoding,
-                        at: SourcePosition(file: file, line: line, column: column),
-                        expected: "text without control characters",
-                        found: "U+\(String(scalar.value, radix: 16, uppercase: true))"
-                    )
-                }
-                scalars.append(scalar)
-                if scalar == "\n" {
-                    line += 1
-                    column = 1
-                } else {
-                    column += 1
-                }
-            }
-        }
+        self.scalars = try SourceText.scalars(of: bytes, file: file)
     }
 
     var position: SourcePosition { SourcePosition(file: file, line: line, column: column) }
@@ -136,6 +98,9 @@ struct Lexer {
         case "=": punctuation = .equals
         case ",": punctuation = .comma
         case ":" where mode == .key: punctuation = .colon
+        case ";" where mode == .key || isAtFinalSemicolon:
+            try checkSemicolonIsNoComment()
+            punctuation = .semicolon
         default: punctuation = nil
         }
         if let punctuation {
@@ -152,7 +117,8 @@ struct Lexer {
     /// A comment begins where a token may begin; `//` within a word belongs to the word (`/var//lib`).
     private mutating func skipBlanks() {
         while let scalar = current {
-            if scalar == " " || scalar == "\t" || scalar == "\r" {
+            if Lexer.isSpace(scalar) || (scalar == "\u{FEFF}" && column == 1) {
+                // Concatenated files have a byte order mark at the start of a later line.
                 advance()
             } else if scalar == "#" || (scalar == "/" && following == "/") {
                 while let inner = current, inner != "\n" {
@@ -165,23 +131,60 @@ struct Lexer {
         }
     }
 
+    /// A semicolon inside a word, as in `a;b`, is part of the word.
+    private var isAtFinalSemicolon: Bool {
+        current == ";" && following.map { Lexer.endsWord($0) || $0 == ";" } ?? true
+    }
+
+    /// In INI files `;` begins a comment. Reading the text after it as a setting would turn on what was commented out.
+    private func checkSemicolonIsNoComment() throws(ConfigurationError) {
+        var rest = self
+        rest.advance()
+        rest.skipBlanks()
+        let followsSpace = column > 1 && Lexer.isSpace(scalars[index - 1])
+        guard column == 1 || followsSpace, let next = rest.current, next != "\n", next != "}" else { return }
+        throw ConfigurationError(.syntax, at: position, expected: "# or // to begin a comment", found: "\";\"")
+    }
+
+    /// Extends a number by the words after it if together they are a duration or a size, such as `500 ms` or `1m 30s`.
+    private mutating func readUnits(after word: String) -> String {
+        guard let first = word.unicodeScalars.first, first.isDigit || first == ".", let next = current, Lexer.isSpace(next) else {
+            return word
+        }
+        // No duration needs more characters than this.
+        var rest = scalars[index...].prefix(80).prefix { Lexer.isSpace($0) || $0.isDigit || $0 == "." || $0.properties.isAlphabetic }
+        while let last = rest.last, Lexer.isSpace(last) {
+            rest.removeLast()
+        }
+        let joined = word + String(String.UnicodeScalarView(rest))
+        guard Quantity.duration(joined, bareMilliseconds: false) != nil || Quantity.size(joined) != nil else { return word }
+        for _ in rest {
+            advance()
+        }
+        return joined
+    }
+
     private mutating func readWord(_ mode: Mode) throws(ConfigurationError) -> String {
         let start = position
         let limit = mode == .key ? limits.keySize : limits.stringSize
         var word = String.UnicodeScalarView()
         var size = 0
-        while let scalar = current, !Lexer.endsWord(scalar), !(mode == .key && scalar == ":") {
+        while let scalar = current, !isAtFinalSemicolon, !(mode == .key && scalar == ":") {
+            // 9,5 and 1,000 stay whole, so that the error can name the comma.
+            let isCommaInNumber = mode == .value && scalar == "," && word.last?.isDigit == true && following?.isDigit == true
+            guard !Lexer.endsWord(scalar) || isCommaInNumber else { break }
             size += UTF8.width(scalar)
             guard size <= limit else { throw tooLong(mode == .key ? "a key" : "a value", limit: limit, at: start) }
             word.append(scalar)
             advance()
         }
-        guard mode == .value else { return String(word) }
+        try String(word).checkForPastedCharacters(at: start)
+        guard mode != .key else { return String(word) }
         if word.contains("$") {
             throw ConfigurationError(
                 .syntax,
                 at: start,
-                expected: "a word without $",
+                expected: "a value without $",
                 found: String(word).quotedForError,
                 hint: Lexer.variableHint
             )
@@ -191,20 +194,24 @@ struct Lexer {
             throw ConfigurationError(
                 .syntax,
                 at: position,
-                expected: "a blank before a comment",
+                expected: "a space before a comment",
                 found: "# right after \(String(word).quotedForError)",
-                hint: "a value with # in it is quoted"
+                hint: "put a value that contains # in quotes"
             )
         }
-        return String(word)
+        return mode == .value ? readUnits(after: String(word)) : String(word)
     }
 
-    private static let variableHint = "a variable is a whole value, and $ in quotes is a dollar sign"
+    private static let variableHint = "a variable must be the whole value; use quotes for a literal $"
+
+    private static func isSpace(_ scalar: Unicode.Scalar) -> Bool {
+        scalar == " " || scalar == "\t" || scalar.isUnusualSpace
+    }
 
     private static func endsWord(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar {
-        case " ", "\t", "\r", "\n", "{", "}", "[", "]", ",", "=", "#", "\"", "'": return true
-        default: return false
+        case "\n", "{", "}", "[", "]", ",", "=", "#", "\"", "'": return true
+        default: return isSpace(scalar)
         }
     }
 
@@ -217,25 +224,34 @@ struct Lexer {
         advance()
         var text = String.UnicodeScalarView()
         var size = 0
+        // Unusual spaces at the ends are dropped unless they are written as escapes.
+        var padding = 0
+        while current?.isUnusualSpace == true {
+            advance()
+        }
         while true {
             guard let scalar = current, scalar != "\n" else {
                 throw ConfigurationError(
                     .syntax,
                     at: start,
                     expected: "a closing \(quote) on the same line",
-                    found: current == nil ? "the end of the file" : "the end of the line"
+                    found: current == nil ? "the end of the file" : "the end of the line",
+                    hint: text.contains(where: \.isCurlyQuote) ? "a curly quote does not close a string" : nil
                 )
             }
             let resolved: Unicode.Scalar
             if scalar == quote {
                 advance()
-                return String(text)
+                return String(text.dropLast(padding))
             } else if scalar == "\\" {
                 resolved = try readEscape()
+            } else if scalar.isStray(after: text.last) {
+                throw ConfigurationError(invisible: scalar, at: position)
             } else {
                 resolved = scalar
                 advance()
             }
+            padding = scalar.isUnusualSpace ? padding + 1 : 0
             size += UTF8.width(resolved)
             guard size <= limits.stringSize else { throw tooLong("a string", limit: limits.stringSize, at: start) }
             text.append(resolved)
@@ -256,6 +272,7 @@ struct Lexer {
         case "\"": return "\""
         case "'": return "'"
         case "\\": return "\\"
+        case "/": return "/"
         case "u": return try readUnicodeEscape(start)
         default:
             let found = escape.map { $0 == "\n" ? "the end of the line" : "\\\($0)".quotedForError } ?? "the end of the file"
@@ -263,7 +280,8 @@ struct Lexer {
                 .syntax,
                 at: start,
                 expected: "one of the escapes \\n \\t \\r \\\" \\' \\\\ \\u{…}",
-                found: found
+                found: found,
+                hint: "write a backslash as \\\\"
             )
         }
     }
@@ -280,6 +298,8 @@ struct Lexer {
                 advance()
                 return scalar
             }
+        } else if let scalar = readJSONEscape() {
+            return scalar
         }
         throw ConfigurationError(
             .syntax,
@@ -287,6 +307,26 @@ struct Lexer {
             expected: "a Unicode character such as \\u{e9}",
             found: "\\u{\(digits)".quotedForError
         )
+    }
+
+    /// The rest of JSON's `\u00e9`, or of a surrogate pair such as `\ud83d\ude00`.
+    private mutating func readJSONEscape() -> Unicode.Scalar? {
+        guard let first = readCodeUnit() else { return nil }
+        guard UTF16.isLeadSurrogate(first) else { return Unicode.Scalar(first) }
+        guard current == "\\", following == "u" else { return nil }
+        advance()
+        advance()
+        guard let second = readCodeUnit() else { return nil }
+        return String(validating: [first, second], as: UTF16.self)?.unicodeScalars.first
+    }
+
+    private mutating func readCodeUnit() -> UInt16? {
+        var digits = ""
+        while let digit = current, digit.properties.isASCIIHexDigit, digits.utf8.count < 4 {
+            digits.unicodeScalars.append(digit)
+            advance()
+        }
+        return digits.utf8.count == 4 ? UInt16(digits, radix: 16) : nil
     }
 
     /// `$NAME` or `${NAME}`.
@@ -303,7 +343,7 @@ struct Lexer {
             name.append(scalar)
             advance()
         }
-        let isClosed = isBraced ? current == "}" : current.map { Lexer.endsWord($0) } ?? true
+        let isClosed = isBraced ? current == "}" : current.map { Lexer.endsWord($0) || isAtFinalSemicolon } ?? true
         guard !name.isEmpty, isClosed else {
             throw ConfigurationError(
                 .syntax,

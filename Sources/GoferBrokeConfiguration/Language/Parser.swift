@@ -34,7 +34,7 @@ struct ParseSession {
         }
         chain.append((name: file, normal: normalPath(file)))
         defer { chain.removeLast() }
-        return try parser.parseBlock(&self, depth: depth, prefix: prefix, end: .end)
+        return try parser.parseFile(&self, depth: depth, prefix: prefix)
     }
 
     /// Reads and parses the file that an `include` names.
@@ -48,18 +48,19 @@ struct ParseSession {
             throw ConfigurationError(
                 .file,
                 at: position,
-                expected: "includes without a circle",
+                summary: "\(name.quotedForError) includes itself",
+                expected: "includes without a cycle",
                 found: name.quotedForError,
-                hint: "the chain is \(story)"
+                hint: "include chain: \(story)"
             )
         }
         guard chain.count <= limits.includeDepth else {
             throw ConfigurationError(
                 .limit,
                 at: position,
-                expected: "at most \(limits.includeDepth) includes deep",
+                expected: "at most \(limits.includeDepth) nested includes",
                 found: name.quotedForError,
-                hint: "the chain is \(story)"
+                hint: "include chain: \(story)"
             )
         }
         includeCount += 1
@@ -67,9 +68,9 @@ struct ParseSession {
             throw ConfigurationError(
                 .limit,
                 at: position,
-                expected: "at most \(limits.includeCount) includes in all",
+                expected: "at most \(limits.includeCount) includes in total",
                 found: "one more",
-                hint: "the chain is \(story)"
+                hint: "include chain: \(story)"
             )
         }
         let bytes: [UInt8]
@@ -79,9 +80,10 @@ struct ParseSession {
             throw ConfigurationError(
                 .file,
                 at: position,
+                summary: ConfigurationError.cannotRead(path, error),
                 expected: "a file that can be read at \(path.quotedForError)",
                 found: "\(error)",
-                hint: "the chain is \(story)"
+                hint: "include chain: \(story)"
             )
         }
         return try parseFile(bytes, file: path, depth: depth, prefix: prefix)
@@ -112,10 +114,11 @@ struct ParseSession {
 
     /// What `$name` stands for.
     func variable(_ name: String, at position: SourcePosition) throws(ConfigurationError) -> ConfigurationValue.Scalar {
-        guard let text = environment[name] else {
+        guard let text = environment[name]?.withoutStrayPadding else {
             throw ConfigurationError(
                 .environment,
                 at: position,
+                summary: "the environment variable \(name) is not set",
                 expected: "the environment variable \(name) to be set",
                 found: "no such variable"
             )
@@ -127,6 +130,13 @@ struct ParseSession {
                 expected: "a value of at most \(limits.stringSize) bytes in $\(name)",
                 found: "\(text.utf8.count) bytes"
             )
+        }
+        do {
+            try text.checkForPastedCharacters(at: position)
+        } catch {
+            var named = error
+            named.found += " from $\(name)"
+            throw named
         }
         return ConfigurationValue.Scalar(text: text, origin: .environment(name))
     }
@@ -155,6 +165,10 @@ struct ParseSession {
 /// Parses the tokens of one file.
 private struct FileParser {
     private var lexer: Lexer
+    /// Whether the whole file is in braces. Then line breaks may appear between any two tokens, and `null` means "not set".
+    private var isJSON = false
+    /// The line of the last comma that ended a statement.
+    private var commaLine = 0
 
     init(lexer: Lexer) {
         self.lexer = lexer
@@ -167,6 +181,32 @@ private struct FileParser {
         }
     }
 
+    /// The next token, after any line breaks if they are followed by one of `kinds`.
+    private mutating func next(_ mode: Lexer.Mode, skippingNewlinesBefore kinds: Token.Kind...) throws(ConfigurationError) -> Token {
+        if isJSON { return try nextIgnoringNewlines(mode) }
+        let token = try lexer.next(mode)
+        var ahead = self
+        guard token.kind == .newline, let later = try? ahead.nextIgnoringNewlines(mode), kinds.contains(later.kind) else { return token }
+        self = ahead
+        return later
+    }
+
+    /// The statements of the file, which may be enclosed in braces as in JSON.
+    mutating func parseFile(_ session: inout ParseSession, depth: Int, prefix: String) throws(ConfigurationError) -> ConfigurationBlock {
+        var ahead = self
+        guard try ahead.nextIgnoringNewlines(.key).kind == .openBrace else {
+            return try parseBlock(&session, depth: depth, prefix: prefix, end: .end)
+        }
+        self = ahead
+        isJSON = true
+        let block = try parseBlock(&session, depth: depth, prefix: prefix, end: .closeBrace)
+        let rest = try nextIgnoringNewlines(.key)
+        guard rest.kind == .end else {
+            throw ConfigurationError(.syntax, at: rest.position, expected: "the end of the file after \"}\"", found: rest.kind.shown)
+        }
+        return block
+    }
+
     /// Statements up to `end`, which is consumed: `}` for a block, the end of the file for a document.
     mutating func parseBlock(_ session: inout ParseSession, depth: Int, prefix: String, end: Token.Kind) throws(ConfigurationError)
         -> ConfigurationBlock
@@ -174,9 +214,10 @@ private struct FileParser {
         var block = ConfigurationBlock()
         var token = try nextIgnoringNewlines(.key)
         while token.kind != end {
-            let (key, isQuoted) = try keyText(token, end: end)
+            let (firstWord, isQuoted) = try keyText(token, end: end)
+            let key = isQuoted ? firstWord : readKeyWords(after: firstWord)
             let keyPosition = token.position
-            token = try lexer.next(.key)
+            token = try next(.key, skippingNewlinesBefore: .openBrace)
             if key == "include", !isQuoted, case .string(let name) = token.kind {
                 try session.countNode(at: keyPosition)
                 let included = try session.parseInclude(name, at: token.position, depth: depth, prefix: prefix)
@@ -203,6 +244,10 @@ private struct FileParser {
 
     private func keyText(_ token: Token, end: Token.Kind) throws(ConfigurationError) -> (String, isQuoted: Bool) {
         switch token.kind {
+        case .word("-"), .word("---"):
+            throw ConfigurationError(.syntax, at: token.position, expected: "a key", found: token.kind.shown, hint: FileParser.yamlHint)
+        case .word(let key) where key.hasPrefix("/*"):
+            throw ConfigurationError(.syntax, at: token.position, expected: "# or // to begin a comment", found: "\"/*\"")
         case .word(let key): return (key, false)
         case .string(let key) where !key.isEmpty: return (key, true)
         default:
@@ -210,9 +255,30 @@ private struct FileParser {
                 .syntax,
                 at: token.position,
                 expected: end == .end ? "a key" : "a key or \"}\"",
-                found: token.kind.shown
+                found: token.kind.shown,
+                hint: token.kind == .openBracket ? "TOML and INI sections are not supported; write Cluster { … }, not [Cluster]" : nil
             )
         }
+    }
+
+    private static let yamlHint = "YAML is not supported; write a block as Cluster { … } and a list as [a, b]"
+
+    /// Joins a key that is written with spaces, such as `log level`, if `=` or `:` follows it.
+    private mutating func readKeyWords(after first: String) -> String {
+        var ahead = lexer
+        var key = first
+        // The longest key has seven words.
+        for _ in 0..<8 {
+            let before = ahead
+            switch (try? ahead.next(.key))?.kind {
+            case .word(let word): key += " " + word
+            case .equals, .colon:
+                lexer = before
+                return key
+            default: return first
+            }
+        }
+        return first
     }
 
     /// `= value`, `: value` or `{ … }` after a key; `A.B = value` stands for `A { B = value }`.
@@ -237,7 +303,17 @@ private struct FileParser {
         case .openBrace:
             value = try parseBraces(&session, at: token.position, depth: innerDepth + 1, prefix: full)
         case .equals, .colon:
-            let first = try lexer.next(.value)
+            let first = try next(.value, skippingNewlinesBefore: .openBrace, .openBracket)
+            if isJSON, first.kind == .word("null") { return }
+            if token.kind == .colon, first.kind == .newline {
+                throw ConfigurationError(
+                    .syntax,
+                    at: first.position,
+                    expected: "a value",
+                    found: first.kind.shown,
+                    hint: FileParser.yamlHint
+                )
+            }
             value = try parseValue(&session, first: first, depth: innerDepth, prefix: full)
         default:
             throw ConfigurationError(
@@ -245,7 +321,8 @@ private struct FileParser {
                 at: token.position,
                 expected: "\"=\", \":\" or \"{\" after \(key.quotedForError)",
                 found: token.kind.shown,
-                hint: key == "include" ? "the name of a file to include is quoted" : nil
+                hint: key == "include"
+                    ? "put the name of the included file in quotes" : keyPosition.line == commaLine ? ConfigurationError.listHint : nil
             )
         }
         for name in path.dropFirst().reversed() {
@@ -260,7 +337,13 @@ private struct FileParser {
     private mutating func afterStatement(end: Token.Kind) throws(ConfigurationError) -> Token {
         let token = try lexer.next(.key)
         switch token.kind {
-        case .newline, .comma: return try nextIgnoringNewlines(.key)
+        case .newline:
+            let next = try nextIgnoringNewlines(.key)
+            return isJSON && next.kind == .comma ? try nextIgnoringNewlines(.key) : next
+        case .comma:
+            commaLine = token.position.line
+            return try nextIgnoringNewlines(.key)
+        case .semicolon: return try nextIgnoringNewlines(.key)
         case end: return token
         default:
             let isText =
@@ -271,9 +354,9 @@ private struct FileParser {
             throw ConfigurationError(
                 .syntax,
                 at: token.position,
-                expected: "the end of the line, \",\"\(end == .closeBrace ? " or \"}\"" : "") after the value",
+                expected: "the end of the line\(end == .closeBrace ? " or \"}\"" : "") after the value",
                 found: token.kind.shown,
-                hint: isText ? "quote strings that contain blanks" : nil
+                hint: isText ? "put a string that contains spaces in quotes, or check the number and its unit" : nil
             )
         }
     }
@@ -305,7 +388,7 @@ private struct FileParser {
             return try parseBraces(&session, at: token.position, depth: depth + 1, prefix: prefix)
         case .openBracket:
             return try parseArray(&session, at: token.position, depth: depth + 1, prefix: prefix)
-        case .closeBrace, .closeBracket, .equals, .colon, .comma, .newline, .end:
+        case .closeBrace, .closeBracket, .equals, .colon, .comma, .semicolon, .newline, .end:
             throw ConfigurationError(.syntax, at: token.position, expected: "a value", found: token.kind.shown)
         }
     }
@@ -319,18 +402,18 @@ private struct FileParser {
     ) throws(ConfigurationError) -> ConfigurationValue {
         try session.checkDepth(depth, at: position)
         var elements: [ConfigurationValue] = []
-        var token = try nextIgnoringNewlines(.value)
+        var token = try nextIgnoringNewlines(.element)
         while token.kind != .closeBracket {
             try session.countNode(at: token.position)
             elements.append(try parseValue(&session, first: token, depth: depth, prefix: "\(prefix).\(elements.count)"))
-            token = try lexer.next(.value)
+            token = try lexer.next(.element)
             switch token.kind {
             case .newline:
-                token = try nextIgnoringNewlines(.value)
+                token = try nextIgnoringNewlines(.element)
                 if token.kind == .comma {
-                    token = try nextIgnoringNewlines(.value)
+                    token = try nextIgnoringNewlines(.element)
                 }
-            case .comma: token = try nextIgnoringNewlines(.value)
+            case .comma, .semicolon: token = try nextIgnoringNewlines(.element)
             case .closeBracket: break
             default:
                 throw ConfigurationError(.syntax, at: token.position, expected: "\",\" or \"]\" after an element", found: token.kind.shown)

@@ -229,10 +229,10 @@ public struct ReplicatedConfiguration: Sendable {
             return "the key is not a path of at most \(ConfigurationLimits.standard.keySize) printable ASCII characters"
         }
         guard winners[key] != nil || winners.count < ReplicatedConfiguration.keyCountMax else {
-            return "there are \(ReplicatedConfiguration.keyCountMax) keys already"
+            return "the limit of \(ReplicatedConfiguration.keyCountMax) configuration keys is reached"
         }
         guard let row = ConfigurationKeys.key(key, in: .cluster) else { return nil }
-        guard row.isReplicated else { return "\(key) is not part of the cluster's state" }
+        guard row.isReplicated else { return "\(key) is not shared between nodes" }
         do {
             _ = try configuration.setting(key: key, to: value.text, isRunning: false)
             return nil
@@ -271,22 +271,30 @@ public struct ReplicatedConfiguration: Sendable {
         to text: String
     ) throws(ConfigurationError) -> (publish: ConfigurationPublication, events: [ConfigurationEvent]) {
         let setting = try ClusterConfiguration.meaningfulSetting(key)
-        let path = setting.key.aliasOf ?? key
+        let path = setting.key.aliasOf ?? setting.key.path
+        // Released nodes read only the documented path and the canonical text.
         let canonical = try configuration.setting(key: key, to: text).value(forKey: path)
         guard ConfigurationKeys.key(path, in: .cluster)?.isReplicated == true else {
             throw ConfigurationError(
                 .fixedKey,
                 key: path,
+                summary: "\(path) is not shared between nodes",
                 expected: "a key that all nodes share",
-                found: "one that each node has from its own file",
-                hint: "`gofer node` reads it again on SIGHUP"
+                found: "a key that each node reads from its own file",
+                hint: "change it in each node's file and send SIGHUP to `gofer node`"
             )
         }
         guard !isFromFile else {
-            throw ConfigurationError(.fixedKey, key: path, expected: "a node that is part of a cluster", found: "one that is still joining")
+            throw ConfigurationError(
+                .fixedKey,
+                key: path,
+                summary: "cannot change \(path) before this node has joined a cluster",
+                expected: "a node that is part of a cluster",
+                found: "a node that is still joining"
+            )
         }
         guard stampSeen < ConfigurationStamp.numberMax else {
-            throw ConfigurationError(.limit, key: path, expected: "stamps below \(ConfigurationStamp.numberMax)", found: "all used up")
+            throw ConfigurationError(.limit, key: path, expected: "stamps below \(ConfigurationStamp.numberMax)", found: "no unused stamp")
         }
         // 0 and 1 are of what the cluster began with.
         stampSeen = max(stampSeen, 1) + 1
@@ -360,7 +368,8 @@ public struct ReplicatedConfiguration: Sendable {
     /// Every known key was checked when its entry was merged; keys of newer versions change nothing here.
     private static func setting(_ value: StampedValue?, forKey key: String, in configuration: ClusterConfiguration) -> ClusterConfiguration
     {
-        guard let value, key != mark else { return configuration }
+        // Only the exact path counts here. Released nodes ignore other spellings, and all nodes must agree.
+        guard let value, ConfigurationKeys.key(key, in: .cluster) != nil else { return configuration }
         return (try? configuration.setting(key: key, to: value.text, isRunning: false)) ?? configuration
     }
 

@@ -28,7 +28,8 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         var providers: [any ConfigProvider] = [try Self.flagProvider(flags)]
         var sources: [@Sendable (ConfigurationKey) -> String] = [{ _ in "flag" }]
         providers.append(Root.provider(environment: environment))
-        sources.append { "environment variable \(Root.variable(of: $0, in: environment))" }
+        let variables = ConfigurationEnvironment.settings(of: Root.settings.map(\.key), in: environment)
+        sources.append { "environment variable \(variables[$0.path]?.name ?? $0.environmentName)" }
         var warnings: [String] = []
         if let file {
             let snapshot = try Self.snapshot(file, environment: environment, fileSystem: fileSystem)
@@ -55,6 +56,8 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
             guard let (text, source) = lookup(setting.key) else { continue }
             found[setting.key.path] = source
             do {
+                // The lexer has checked the file, where an escape may produce any character on purpose.
+                if source != file { try text.checkForPastedCharacters() }
                 try assembly.set(setting, to: text)
             } catch {
                 throw error.from(source: source)
@@ -87,7 +90,7 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         for (path, text) in flags.sorted(by: { $0.key < $1.key }) {
             let setting = try Root.meaningfulSetting(path)
             let key = setting.key.aliasOf.flatMap { Root.setting(at: $0)?.key } ?? setting.key
-            values[AbsoluteConfigKey(ConfigKey(key.readerPath))] = ConfigValue(.string(text), isSecret: false)
+            values[AbsoluteConfigKey(ConfigKey(key.readerPath))] = ConfigValue(.string(text.withoutStrayPadding), isSecret: false)
         }
         return InMemoryProvider(name: "flags", values: values)
     }
@@ -107,62 +110,23 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         do {
             bytes = try fileSystem.contents(of: file, limit: options.limits.documentSize)
         } catch {
-            throw ConfigurationError(.file, expected: "a file that can be read", found: "\(error)").from(source: file)
+            throw ConfigurationError.unreadable(file, error)
         }
         return try GoferBrokeSnapshot(bytes: bytes, providerName: "file", parsingOptions: options)
     }
 }
 
-/// The names that environment variables may have.
-public enum ConfigurationEnvironment {
-    /// What every variable begins with.
-    public static let prefix = "GOFERBROKE_"
-
-    /// A sentence for each variable that looks like a setting and is none.
-    public static func warnings(_ environment: [String: String]) -> [String] {
-        let keys = ConfigurationKeys.cluster + ConfigurationKeys.node
-        let known = Set(keys.filter { !$0.isMeaningless }.map(\.environmentName))
-        let meaningless = Dictionary(uniqueKeysWithValues: keys.filter(\.isMeaningless).map { ($0.environmentName, $0.meaning) })
-        // Names the C library to programs in other languages.
-        let foreign: Set<String> = ["GOFERBROKE_LIBRARY"]
-        let unknown = environment.keys.filter {
-            $0.hasPrefix(prefix) && $0.utf8.count <= 255 && !known.contains($0) && !foreign.contains($0)
-        }
-        return unknown.sorted().map { name in
-            if let reason = meaningless[name] { return "the environment variable \(name) means nothing here: \(reason)" }
-            let typed = String(name.dropFirst(prefix.count))
-            let near = known.sorted().compactMap { known in
-                ConfigurationKeys.distance(of: typed, from: String(known.dropFirst(prefix.count))).map { (name: known, distance: $0) }
-            }
-            let hint = near.min { $0.distance < $1.distance }.map { "; did you mean \($0.name)?" } ?? ""
-            return "the environment variable \(name) sets no key\(hint)".onOneLine
-        }
-    }
-}
-
 extension KeyedConfiguration {
-    /// The variable that the value of a key comes from: its own, else that of an alias.
-    fileprivate static func variable(of key: ConfigurationKey, in environment: [String: String]) -> String {
-        guard environment[key.environmentName] == nil else { return key.environmentName }
-        let alias = settings.first { $0.key.aliasOf == key.path && environment[$0.key.environmentName] != nil }
-        return alias?.key.environmentName ?? key.environmentName
-    }
-
     /// The `GOFERBROKE_…` variables as a provider for a reader of your own, before that of a file.
     ///
-    /// As `gofer` reads them: an empty one for a host, a port or a list is none, so that the next provider counts; and one for an alias is
-    /// one for its key, unless that is there too. `EnvironmentVariablesProvider` alone knows neither.
+    /// Unlike a plain `EnvironmentVariablesProvider`, it reads them as `gofer` does. Names match in any spelling, and an alias sets its
+    /// key. An empty host, port or list counts as not set, and so do the variables that Kubernetes adds for a Service.
     public static func provider(environment: [String: String]) -> some ConfigProvider {
+        let keys = settings.map(\.key)
+        let given = ConfigurationEnvironment.settings(of: keys, in: environment)
         var variables = environment
-        for setting in settings
-        where (setting.key.type.isAddress || setting.key.type.isList) && variables[setting.key.environmentName] == "" {
-            variables[setting.key.environmentName] = nil
-        }
-        for setting in settings {
-            guard let original = setting.key.aliasOf.flatMap({ Self.setting(at: $0)?.key }) else { continue }
-            if let text = variables[setting.key.environmentName], variables[original.environmentName] == nil {
-                variables[original.environmentName] = text
-            }
+        for key in keys {
+            variables[key.environmentName] = given[key.path]?.text
         }
         return EnvironmentVariablesProvider(environmentVariables: variables).prefixKeys(with: "goferbroke")
     }
@@ -211,7 +175,7 @@ private struct ConfigurationAssembly<Root: KeyedConfiguration> {
     mutating func set(_ setting: Setting<Root>, to text: String) throws(ConfigurationError) {
         if text.isEmpty, setting.key.type.emptyMeansDefault { return }
         do {
-            setting.write(&configuration, try setting.key.type.value(of: text))
+            setting.write(&configuration, try setting.key.value(of: text))
         } catch {
             throw error.error(at: nil, key: setting.key.path)
         }

@@ -13,7 +13,7 @@ public import SystemPackage
 ///     let reader = ConfigReader(providers: [ClusterConfiguration.provider(environment: environment), file])
 ///     reader.string(forKey: "cluster.gossipInterval")     // Cluster { GossipInterval = … }
 ///
-/// A reader key is the path in the file with the first letter of each part in lower case; nothing else is folded. Every scalar
+/// A reader key is the documented path with the first letter of each part in lower case, however the file spells it. Every scalar
 /// reads as a string; as another type where its text is of that type. Elements of arrays have their index in the path.
 public struct GoferBrokeSnapshot: Sendable {
     /// What the parser needs to know besides the bytes.
@@ -63,11 +63,14 @@ public struct GoferBrokeSnapshot: Sendable {
         let document = try Self.document(bytes, options)
         let kind = options.document ?? document.likelyKind
         self.providerName = providerName
+        let given: [String: ConfigurationValue]
         switch kind {
-        case .cluster: (self.givenKeys, self.warnings) = try Self.check(document, as: ClusterConfiguration.self)
-        case .node: (self.givenKeys, self.warnings) = try Self.check(document, as: NodeConfiguration.self)
+        case .cluster: (self.givenKeys, self.warnings, given) = try Self.check(document, as: ClusterConfiguration.self)
+        case .node: (self.givenKeys, self.warnings, given) = try Self.check(document, as: NodeConfiguration.self)
         }
-        add(document.root, prefix: "")
+        for (path, value) in given {
+            add(value, path: ConfigurationKey.readerPath(path))
+        }
         for key in ConfigurationKeys.keys(of: kind) {
             let plain = ConfigurationKey.readerPath(key.path)
             if let original = key.aliasOf, let value = values[plain] {
@@ -102,14 +105,18 @@ public struct GoferBrokeSnapshot: Sendable {
     private static func check<Root: KeyedConfiguration>(
         _ document: ConfigurationDocument,
         as type: Root.Type
-    ) throws(ConfigurationError) -> (givenKeys: [String], warnings: [String]) {
-        let parsed = try Root.read(document)
-        return (parsed.givenKeys, parsed.warnings)
+    ) throws(ConfigurationError) -> (givenKeys: [String], warnings: [String], values: [String: ConfigurationValue]) {
+        let (parsed, values) = try Root.readWithValues(document)
+        return (parsed.givenKeys, parsed.warnings, values)
     }
 
     private mutating func add(_ block: ConfigurationBlock, prefix: String) {
         for statement in block.statements {
-            add(statement.value, path: prefix + ConfigurationKey.readerPath(statement.key))
+            let folded = statement.key.foldedName
+            add(
+                statement.value,
+                path: prefix + (folded == "host" || folded == "port" ? folded : ConfigurationKey.readerPath(statement.key))
+            )
         }
     }
 
@@ -183,8 +190,11 @@ extension GoferBrokeSnapshot: FileConfigSnapshot {
             switch element.content {
             case .scalar(let scalar): texts.append(scalar.text)
             case .block(let block):
-                guard let host = block["Host"]?.text, let port = block["Port"]?.text.flatMap({ Endpoint.port($0) }) else { return nil }
-                texts.append(Endpoint(host: host, port: port).description)
+                let portText = block.value(spelledLike: "Port")?.text ?? "\(Endpoint.defaultPort)"
+                guard let host = block.value(spelledLike: "Host")?.text, let port = Endpoint.port(Quantity.plainNumber(portText)) else {
+                    return nil
+                }
+                texts.append(Endpoint(host: Endpoint.withoutBrackets(host.unwrapped), port: port).description)
             case .array: return nil
             }
         }

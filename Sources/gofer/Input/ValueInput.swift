@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Values, keys and durations as they are written on the command line.
 
+internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 
@@ -16,13 +17,13 @@ enum ValueInput {
         let type = try self.type(typeName ?? (isHex ? "bytes" : "string"))
         if isHex || type == .bytes {
             guard type == .bytes || type == .string else {
-                throw .usage("--hex goes with --type bytes or string, not \(type)")
+                throw .usage("--hex requires --type bytes or string, not \(type)")
             }
             guard isHex else {
-                throw .usage("bytes are given as hexadecimal digits: add --hex")
+                throw .usage("--type bytes requires --hex with hexadecimal digits, or --file")
             }
             guard let bytes = [UInt8](hex: text) else {
-                throw .usage("\(text.quoted) is not hexadecimal: two digits a byte are expected, such as 00ff")
+                throw .usage("\(text.quoted) is not hexadecimal; write two digits per byte, such as 00ff")
             }
             guard type == .bytes || String(validating: bytes, as: UTF8.self) != nil else {
                 throw .usage("these bytes are not UTF-8; use --type bytes")
@@ -35,7 +36,7 @@ enum ValueInput {
     private static func type(_ name: String) throws(CommandFailure) -> DeltaValueType {
         guard let type = DeltaValueType(name: name) else {
             let list = DeltaValueType.all.map(\.description).joined(separator: ", ")
-            throw .usage("unknown type \(name.quoted); there are \(list)")
+            throw .usage("unknown type \(name.quoted); use one of \(list)")
         }
         return type
     }
@@ -44,16 +45,18 @@ enum ValueInput {
         switch type {
         case .string: return .text(text)
         case .bool:
-            guard text == "true" || text == "false" else {
-                throw .usage("\(text.quoted) is not a bool: true or false is expected")
+            guard let value = Quantity.boolean(text) else {
+                throw .usage("\(text.quoted) is not a bool; write true or false (or yes, no, on, off, 1, 0)")
             }
-            return .bool(text == "true")
+            return .bool(value)
         case .float64:
-            if ["NaN", "Infinity", "-Infinity"].contains(text) { return .text(text) }
-            guard let value = Quantity.float(text) else {
-                throw .usage("\(text.quoted) is not a float64: a number such as 1.5e3, NaN, Infinity or -Infinity is expected")
+            let number = Quantity.plainNumber(text)
+            if let name = self.specialFloats[number.lowercased()] { return .text(name) }
+            guard let value = Quantity.float(number) else {
+                let advice = Quantity.numberHint(text) ?? "write a number such as 1.5e3, or NaN, Infinity or -Infinity"
+                throw .usage("\(text.quoted) is not a float64; \(advice)")
             }
-            guard self.isExact(value, text) else {
+            guard self.isExact(value, number) else {
                 throw .usage("\(text.quoted) has no exact float64: it would be stored as \(value)")
             }
             return .number(value)
@@ -65,9 +68,15 @@ enum ValueInput {
         case .uint16: return try self.integer(text, type, UInt16.self)
         case .uint32: return try self.integer(text, type, UInt32.self)
         case .uint64: return try self.integer(text, type, UInt64.self)
-        default: throw .usage("there is no value type \(type)")
+        default: throw .usage("the type \(type) cannot be given on the command line")
         }
     }
+
+    /// The names that the client protocol uses for the values that JSON has no number for.
+    private static let specialFloats = [
+        "nan": "NaN", "inf": "Infinity", "+inf": "Infinity", "infinity": "Infinity", "+infinity": "Infinity", "-inf": "-Infinity",
+        "-infinity": "-Infinity",
+    ]
 
     /// Nothing is rounded that was written as a whole number, and nothing vanishes.
     private static func isExact(_ value: Double, _ text: String) -> Bool {
@@ -83,9 +92,10 @@ enum ValueInput {
         _ type: DeltaValueType,
         _ number: Number.Type
     ) throws(CommandFailure) -> ClientValue {
-        guard let value = Number(text, radix: 10) else {
+        guard let value = Number(Quantity.plainNumber(text), radix: 10) else {
             let kind = type == .int || type == .int8 || type == .int16 || type == .int32 || type == .int64 ? "an" : "a"
-            throw .usage("\(text.quoted) is not \(kind) \(type): an integer from \(Number.min) to \(Number.max) is expected")
+            let advice = Quantity.numberHint(text) ?? "write an integer from \(Number.min) to \(Number.max)"
+            throw .usage("\(text.quoted) is not \(kind) \(type); \(advice)")
         }
         return value < 0 ? .signed(Int64(value)) : .unsigned(UInt64(value))
     }
@@ -101,14 +111,14 @@ enum ValueInput {
     ) throws(CommandFailure) -> (type: DeltaValueType, value: ClientValue) {
         let type = try self.type(typeName ?? "string")
         guard type == .string || type == .bytes, !isHex else {
-            throw .usage("--file goes with --type string or bytes, and not with --hex")
+            throw .usage("--file requires --type string or bytes, and cannot be combined with --hex")
         }
         let bytes = try InputFile.bytes(of: file, limit: self.fileSizeMax)
         guard bytes.count <= self.fileSizeMax else {
             throw CommandFailure(
                 .failed,
                 .valueSize,
-                "the value in \(file.quoted) has more than \(self.fileSizeMax) bytes, and MaxValueSize is at most that"
+                "the value in \(file.quoted) is larger than \(self.fileSizeMax) bytes, the highest possible MaxValueSize"
             )
         }
         guard type == .bytes || String(validating: bytes, as: UTF8.self) != nil else {
@@ -121,20 +131,35 @@ enum ValueInput {
     static func label(_ text: String, isHex: Bool, _ what: String) throws(CommandFailure) -> DeltaLabel {
         guard isHex else { return DeltaLabel(text) }
         guard let bytes = [UInt8](hex: text) else {
-            throw .usage("the \(what) \(text.quoted) is not hexadecimal: two digits a byte are expected, such as 00ff")
+            throw .usage("the \(what) \(text.quoted) is not hexadecimal; write two digits per byte, such as 00ff")
         }
         return DeltaLabel(bytes: bytes)
     }
 
-    /// A duration such as `500ms`, `1.5s`, `10m`, `1h`, `2d`, in whole milliseconds.
+    /// A duration such as `500ms`, `1.5 s` or `1h30m`, in whole milliseconds.
     static func milliseconds(_ text: String, _ option: String) throws(CommandFailure) -> UInt64 {
         guard let micros = Quantity.duration(text, bareMilliseconds: false).map(Quantity.microseconds) else {
-            throw .usage("\(option) \(text.quoted) is not a duration: a number with ms, s, m, h or d is expected, such as 500ms or 10m")
+            let advice = Quantity.durationHint(text) ?? "write a number and a unit, such as 500ms, 10m or 1h30m"
+            throw .usage("\(option) \(text.quoted) is not a duration; \(advice)")
         }
         guard micros > 0, micros.isMultiple(of: 1_000) else {
-            throw .usage("\(option) \(text.quoted) is refused: at least 1ms, and whole milliseconds, are expected")
+            throw .usage("\(option) \(text.quoted) must be at least 1ms and a whole number of milliseconds")
         }
         return UInt64(micros / 1_000)
+    }
+
+    /// The value of an integer option, such as `100000` or `100_000`. Pass it as the option's `transform`.
+    @Sendable static func count(_ text: String) throws -> Int {
+        guard let value = Quantity.integer(text) else { throw ValidationError(Quantity.numberHint(text) ?? "expected a whole number") }
+        return value
+    }
+
+    /// The value of an option in whole seconds: a number, or a duration such as `1m30s`. Pass it as the option's `transform`.
+    @Sendable static func seconds(_ text: String) throws -> Int {
+        if let value = Quantity.integer(text) { return value }
+        guard let micros = Quantity.duration(text, bareMilliseconds: false).map(Quantity.microseconds), micros.isMultiple(of: 1_000_000)
+        else { throw ValidationError(Quantity.numberHint(text) ?? "expected whole seconds, such as 90 or 1m30s") }
+        return Int(clamping: micros / 1_000_000)
     }
 }
 
