@@ -64,7 +64,7 @@ enum Main {
             Console.complain(problem.line(isJSON: CommandLineFixes.wantsJSON(given)))
             exit(problem.status.rawValue)
         }
-        await end(with: CommandLineFixes.withDashedTextApart(given))
+        await end(with: CommandLineFixes.withDashedTextApart(NodeArguments.normalized(given)))
     }
 
     /// Runs a command line, and ends the process with its exit code.

@@ -99,7 +99,7 @@ struct NodeSettingsTests {
 
     @Test func wrongFlagIsUsageAndNamesItself() throws {
         for (arguments, word) in [
-            (["--node-port", "70000"], "--node-port"), (["--seed", "nowhere"], "--seed"), (["--log-level", "loud"], "--log-level"),
+            (["--node-port", "70000"], "--node-port"), (["--seed", "nowhere:0"], "--seed"), (["--log-level", "loud"], "--log-level"),
             (["--cluster-network", "MOON"], "--cluster-network"), (["--cluster", "a\u{1}b"], "--cluster"),
         ] {
             let flags = try NodeCommand.parse(arguments).flags
@@ -158,7 +158,7 @@ struct NodeSettingsTests {
             let flags = try self.command(option, "/dev/null")
             _ = try NodeSettings.load(flags, environment: [:])
             let failure = #expect(throws: CommandFailure.self) { try NodeSettings.reload(flags, environment: [:]) }
-            #expect(failure?.failure.message == "\"/dev/null\" is no regular file, and can't be read again")
+            #expect(failure?.failure.message == "cannot read \"/dev/null\" again: it is not a regular file")
         }
     }
 
@@ -171,8 +171,8 @@ struct NodeSettingsTests {
         let node = try NodeCommand.makeNode(settings, folder: folder, logger: logger)
         let failure = #expect(throws: CommandFailure.self) { try NodeCommand.makeNode(settings, folder: folder, logger: logger) }
         #expect(failure?.failure.code.rawValue == "name_in_use" && failure?.status == .failed)
-        let sentence = "start node n1: the name is in use in the cluster \"shop\" on this machine: a node called so answers on "
-        #expect(failure?.failure.message == sentence + "\(folder.path)/shop.n1.sock")
+        let sentence = "start node n1: the name is in use in the cluster \"shop\" on this machine by the node at "
+        #expect(failure?.failure.message == sentence + "\(folder.path)/shop.n1.sock; use another --name or --id")
         await node.shutdown()
     }
 }

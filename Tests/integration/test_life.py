@@ -209,7 +209,7 @@ class ReloadTests(Case):
         self.place.file("node.conf", f"LogLevel = debug\nDataDirectory = '{self.place.folder}/data'\n")
         node.send(signal.SIGHUP)
         node.expect(r"configuration key changed.*LogLevel", after=begun)
-        node.expect(r"counts from the next start.*DataDirectory", after=begun)
+        node.expect(r"takes effect after a restart.*DataDirectory", after=begun)
         begun = time.monotonic()
         self.place.file("node.conf", "LogLevel = louder\n")
         node.send(signal.SIGHUP)
@@ -220,7 +220,7 @@ class ReloadTests(Case):
         shell = ["bash", "-c", 'exec "$0" "$@" --config <(echo "LogLevel = debug")']
         node = self.place.found("n1", within=shell)
         node.send(signal.SIGHUP)
-        node.expect(r"configuration not reloaded.*no regular file")
+        node.expect(r"configuration not reloaded.*not a regular file")
 
     def test_a_seed_named_later_joins_two_clusters(self):
         first = self.place.found("n1")

@@ -77,7 +77,7 @@ class StartTests(Case):
     def test_flags_that_are_wrong(self):
         for arguments, word in (
             (["--node-port", "70000"], "--node-port"),
-            (["--seed", "nowhere"], "--seed"),
+            (["--seed", "nowhere:0"], "--seed"),
             (["--cluster-network", "MOON"], "--cluster-network"),
             (["--log-level", "loud"], "--log-level"),
             (["--no-such-flag"], "no-such-flag"),

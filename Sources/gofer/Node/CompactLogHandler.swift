@@ -88,7 +88,7 @@ final class LogSink: Sendable {
             defer { dropped = 0 }
             return dropped
         }
-        if lost > 0, !self.put(.warning, "log lines were dropped: nobody read them", ["count": "\(lost)"]) {
+        if lost > 0, !self.put(.warning, "log lines were dropped because the output was not being read", ["count": "\(lost)"]) {
             return self.dropped.withLock { $0 += lost + 1 }
         }
         if !self.put(level, message, metadata) {

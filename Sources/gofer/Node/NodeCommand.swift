@@ -21,42 +21,66 @@ internal import UnixSignals
 struct NodeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
-        abstract: "Runs a node until it is told to leave.",
+        abstract: "Runs a node until it receives a signal or a request to leave.",
         discussion: """
-            A flag wins over the environment (GOFERBROKE_…), that over the configuration file, that over the default.
-            SIGTERM and SIGINT leave the cluster and end; SIGHUP reads the files again and says what has changed.
+            Flags override GOFERBROKE_* environment variables, which override the configuration files. \
+            docs/CONFIGURATION.md lists every setting.
+
+            SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files.
 
             Examples:
 
-              gofer node --name test --id 1 --cluster-network LOCAL \\
-                --node-ip localhost --node-port 8081
-              gofer node --name test --id 2 --cluster-network LOCAL \\
-                --node-ip localhost --node-port 8082
-              gofer node --config node.conf --cluster-config cluster.conf
-              gofer node --config node.conf --show-config
-              gofer node --name web-1 --cluster shop --cluster-network PRIVATE \\
-                --node-ip 10.0.0.8 --seed 10.0.0.7:8081 --client-port 9081
-              gofer members --node 10.0.0.8:9081
+              Two nodes on this machine (the second joins localhost:8081):
+                gofer node --name test --id 1 --node-port 8081
+                gofer node --name test --id 2 --node-port 8082
+
+              A node in a cluster of several machines:
+                gofer node --name web-1 --cluster shop --cluster-network PRIVATE \\
+                  --node-ip 10.0.0.8 --seed 10.0.0.7:8081
+
+              A node that others reach at another address, as in a container:
+                gofer node --name web-2 --cluster shop --cluster-network PRIVATE \\
+                  --node-ip 0.0.0.0 --advertise 10.0.0.9:18081 --seed 10.0.0.7
+
+              Settings from files, and a check of the result:
+                gofer node --config node.conf --cluster-config cluster.conf
+                gofer node --config node.conf --show-config
+
+              The original Go program's flags also work, with or without "node":
+                gofer -name=test -ID=1 -clusterNetwork=LOCAL -nodePort=8081
+                gofer -mode=node -name=b -nodeAddr=localhost:8082 \\
+                  -routes=localhost:8081
             """
     )
 
-    @Option(name: .long, help: "First part of the node's name, or all of it without --id.") var name: String?
-    @Option(name: .long, help: "Second part: the node is called NAME-ID.") var id: String?
-    @Option(name: .long, help: "The cluster's name.") var cluster: String?
+    @Option(name: .long, help: "The node's name, which must be unique in the cluster (default: node).") var name: String?
+    @Option(name: .long, help: "A suffix for the name: the node is named NAME-ID.") var id: String?
+    @Option(name: .long, help: "The cluster's name, which must be the same on all nodes.") var cluster: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("The networks of the cluster: LOCAL, PRIVATE, PUBLIC or DYNAMIC.", valueName: "type"),
+        help: ArgumentHelp("LOCAL for one machine (the default), or PRIVATE, PUBLIC or DYNAMIC.", valueName: "type"),
         completion: .list(["LOCAL", "PRIVATE", "PUBLIC", "DYNAMIC"])
     )
     var clusterNetwork: String?
-    @Option(name: .customLong("node-ip"), help: ArgumentHelp("The address to listen on.", valueName: "host")) var nodeIP: String?
-    @Option(name: .long, help: ArgumentHelp("The port to listen on; 0 lets the system choose.", valueName: "port")) var nodePort: String?
-    @Option(name: .long, help: ArgumentHelp("The node document.", valueName: "file"), completion: .file()) var config: String?
-    @Option(name: .long, help: ArgumentHelp("The cluster document.", valueName: "file"), completion: .file()) var clusterConfig: String?
+    @Option(name: .customLong("node-ip"), help: ArgumentHelp("The address to listen on (default: localhost).", valueName: "host"))
+    var nodeIP: String?
+    @Option(name: .long, help: ArgumentHelp("The gossip port (default: 8081). 0 picks a free port.", valueName: "port")) var nodePort:
+        String?
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "A node to join through, or the name of SRV records (_goferbroke._tcp.DOMAIN); may be given several times.",
+            "The address that other nodes connect to, if it is not the listen address. Can be repeated.",
+            valueName: "host:port"
+        )
+    )
+    var advertise: [String] = []
+    @Option(name: .long, help: ArgumentHelp("The node configuration file.", valueName: "file"), completion: .file()) var config: String?
+    @Option(name: .long, help: ArgumentHelp("The cluster configuration file.", valueName: "file"), completion: .file()) var clusterConfig:
+        String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "A node to join through (default port: 8081), or an SRV name such as _goferbroke._tcp.DOMAIN. Can be repeated.",
             valueName: "host:port"
         )
     )
@@ -64,56 +88,62 @@ struct NodeCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The port for clients, at the address of --node-ip and open to whoever reaches it; 0 lets the system choose.",
+            "Opens a TCP port for clients on --node-ip, without authentication. 0 picks a free port.",
             valueName: "port"
         )
     )
     var clientPort: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("The Unix socket for clients, or `off`; by default one in the user's runtime folder.", valueName: "path"),
+        help: ArgumentHelp("The Unix socket for clients, or off (default: in your runtime directory).", valueName: "path"),
         completion: .file()
     )
     var clientSocket: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("Where generation, own deltas and known addresses survive a restart.", valueName: "folder"),
+        help: ArgumentHelp("Keeps this node's values and known addresses across restarts.", valueName: "directory"),
         completion: .directory
     )
     var dataDirectory: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("How much is logged.", valueName: "level"),
+        help: ArgumentHelp("trace, debug, info (the default), notice, warning, error or critical.", valueName: "level"),
         completion: .list(ConfigurationLogLevel.allCases.map(\.rawValue))
     )
     var logLevel: String?
-    @Flag(name: .long, help: "Print the configuration that the node would begin with, and where each value is from, and end.")
+    @Flag(name: .long, help: "Print every setting and its source, then exit without starting a node.")
     var showConfig = false
-    @Flag(name: .long, help: "Print errors, and what --show-config shows, as JSON.") var json = false
+    @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
+    @OptionGroup(title: "Options of the original Go program") var go: GoOptions
 
     /// The flags that were given.
     var flags: NodeFlags {
-        NodeFlags(
-            name: self.name,
-            id: self.id,
-            cluster: self.cluster,
-            clusterNetwork: self.clusterNetwork,
-            nodeIP: self.nodeIP,
-            nodePort: self.nodePort,
-            seeds: self.seed,
-            clientPort: self.clientPort,
-            clientSocket: self.clientSocket,
-            dataDirectory: self.dataDirectory,
-            logLevel: self.logLevel,
-            configFile: self.config,
-            clusterConfigFile: self.clusterConfig
-        )
+        get throws(CommandFailure) {
+            var flags = NodeFlags(
+                name: self.name,
+                id: self.id,
+                cluster: self.cluster,
+                clusterNetwork: self.clusterNetwork,
+                nodeIP: self.nodeIP,
+                nodePort: self.nodePort,
+                seeds: self.seed,
+                clientPort: self.clientPort,
+                clientSocket: self.clientSocket,
+                dataDirectory: self.dataDirectory,
+                logLevel: self.logLevel,
+                configFile: self.config,
+                clusterConfigFile: self.clusterConfig,
+                advertise: self.advertise
+            )
+            try self.go.apply(to: &flags)
+            return flags
+        }
     }
 
     func run() async throws {
         // A log that nobody reads any more is no reason to drop out of the cluster without a word.
         signal(SIGPIPE, SIG_IGN)
-        let flags = self.flags
+        let flags = try self.flags
         let environment = Environment.all
         let settings = try NodeSettings.load(flags, environment: environment)
         if self.showConfig {
@@ -127,7 +157,7 @@ struct NodeCommand: AsyncParsableCommand {
         defer { sink.flush() }
         let logger = sink.logger(label: "gofer")
         for warning in settings.warnings {
-            logger.warning("configuration", metadata: ["warning": "\(warning)"])
+            logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         let node = try NodeCommand.makeNode(settings, logger: logger)
         NodeCommand.logDoors(node, logger)
@@ -158,7 +188,7 @@ struct NodeCommand: AsyncParsableCommand {
         let isUnnamed = settings.node.configuration.seeds.isEmpty && settings.cluster.configuration.seedServers.isEmpty
         guard error.code == .clusterMismatch, isUnnamed, let seed = settings.seeds.first else { return error }
         var explained = error
-        explained.reason += "; without --seed \(seed) is asked: to begin a cluster here, give this node's own address as --seed"
+        explained.reason += "; no --seed given, so \(seed) was tried; to start a new cluster, give this node's own address as --seed"
         return explained
     }
 
@@ -190,7 +220,8 @@ struct NodeCommand: AsyncParsableCommand {
         guard let path, let other = try? ClientConnection(door: path, timeout: .seconds(1)),
             other.cluster.utf8.elementsEqual(cluster.utf8), other.node.utf8.elementsEqual(name.utf8)
         else { return CommandFailure(error) }
-        let reason = "the name is in use in the cluster \(cluster.quoted) on this machine: a node called so answers on \(path)"
+        let reason =
+            "the name is in use in the cluster \(cluster.quoted) on this machine by the node at \(path); use another --name or --id"
         return CommandFailure(GoferBrokeError(code: .nameInUse, operation: "start node \(name)", reason: reason))
     }
 
@@ -260,7 +291,7 @@ extension NodeSettings {
         for file in [flags.configFile, flags.clusterConfigFile] {
             var status = stat()
             guard let file, stat(file, &status) == 0, status.st_mode & S_IFMT != S_IFREG else { continue }
-            throw CommandFailure(.configuration, .configuration, "\(file.quoted) is no regular file, and can't be read again")
+            throw CommandFailure(.configuration, .configuration, "cannot read \(file.quoted) again: it is not a regular file")
         }
         return try self.load(flags, environment: environment)
     }
@@ -293,7 +324,7 @@ struct ReloadService: Service {
 
     private func apply(_ reload: SettingsReload, _ new: NodeSettings) {
         for warning in new.warnings {
-            self.logger.warning("configuration", metadata: ["warning": "\(warning)"])
+            self.logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         let applied = reload.applied.filter { difference in
             do {
@@ -305,10 +336,10 @@ struct ReloadService: Service {
             }
         }
         self.say("configuration key changed", applied)
-        self.say("configuration key counts from the next start", reload.postponed)
+        self.say("configuration key takes effect after a restart", reload.postponed)
         let (live, fixed) = (reload.clusters.filter { $0.key.change == .live }, reload.clusters.filter { $0.key.change == .restart })
-        self.say("configuration key is the cluster's, and changes with gofer config set alone", live)
-        self.say("configuration key is the cluster's, and counts for a new cluster", fixed)
+        self.say("configuration key is shared by the cluster; change it with gofer config set", live)
+        self.say("configuration key is shared by the cluster; it takes effect when a new cluster starts", fixed)
         let count = applied.count + reload.postponed.count + reload.clusters.count
         self.logger.info("configuration reloaded", metadata: ["differences": "\(count)"])
     }
@@ -318,7 +349,7 @@ struct ReloadService: Service {
         case .seeds, .seedServers: try self.node.setSeeds(new.seeds)
         case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
         case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
-        case nil: throw GoferBrokeError(code: .configuration, operation: "change \(key.path)", reason: "it counts from the next start")
+        case nil: throw GoferBrokeError(code: .configuration, operation: "change \(key.path)", reason: "it takes effect after a restart")
         }
     }
 

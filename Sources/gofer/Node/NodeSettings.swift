@@ -20,6 +20,8 @@ struct NodeFlags: Sendable, Equatable {
     var logLevel: String?
     var configFile: String?
     var clusterConfigFile: String?
+    var advertise: [String] = []
+    var isSeed: String?
 
     /// What the flags say of the node document: flag, key, value.
     private var nodeSettings: [(flag: String, key: String, value: String?)] {
@@ -29,6 +31,8 @@ struct NodeFlags: Sendable, Equatable {
             ("--node-ip", "Host", self.nodeIP),
             ("--node-port", "Port", self.nodePort),
             ("--seed", "Seeds", self.seeds.isEmpty ? nil : self.seeds.joined(separator: ",")),
+            ("--advertise", "AdvertiseAddresses", self.advertise.isEmpty ? nil : self.advertise.joined(separator: ",")),
+            ("--mode", "IsSeed", self.isSeed),
             ("--client-port", "ClientPort", self.clientPort),
             ("--client-socket", "ClientSocket", self.clientSocket),
             ("--data-directory", "DataDirectory", self.dataDirectory),
@@ -43,8 +47,9 @@ struct NodeFlags: Sendable, Equatable {
 
     /// Values by key of the node document, each checked.
     func nodeValues() throws(CommandFailure) -> [String: String] {
-        for seed in self.seeds where Endpoint(seed) == nil {
-            throw .usage("--seed \(seed.quoted) is not an address: HOST:PORT is expected")
+        for (flag, addresses) in [("--seed", self.seeds), ("--advertise", self.advertise)]
+        where addresses.contains(where: { $0.allSatisfy { $0.isWhitespace || $0 == "," } }) {
+            throw .usage("\(flag): expected HOST:PORT, found an empty value")
         }
         return try NodeFlags.checked(self.nodeSettings, NodeConfiguration.self)
     }
@@ -54,7 +59,8 @@ struct NodeFlags: Sendable, Equatable {
         try NodeFlags.checked(self.clusterSettings, ClusterConfiguration.self)
     }
 
-    private static func checked<Root: KeyedConfiguration>(
+    /// Checks the flags one at a time, so that an error names its flag.
+    static func checked<Root: KeyedConfiguration>(
         _ settings: [(flag: String, key: String, value: String?)],
         _ root: Root.Type
     ) throws(CommandFailure) -> [String: String] {
@@ -62,15 +68,15 @@ struct NodeFlags: Sendable, Equatable {
         for (flag, key, value) in settings {
             guard let value else { continue }
             // A port or host that a script left empty is no wish for the default.
-            if value.isEmpty, flag == "--node-ip" || flag == "--node-port" {
-                throw .usage("\(flag): expected \(flag == "--node-ip" ? "a host name or address" : "a port number"), found nothing")
-            }
-            do {
-                _ = try Root().setting(key: key, to: value, isRunning: false)
-            } catch {
-                throw .usage("\(flag): expected \(error.expected), found \(error.found)")
+            if value.allSatisfy(\.isWhitespace), key == "Host" || key == "Port" {
+                throw .usage("\(flag): expected \(key == "Host" ? "a host name or address" : "a port number"), found an empty value")
             }
             values[key] = value
+            do {
+                _ = try ConfigurationLayers<Root>(flags: [key: value]).resolved()
+            } catch {
+                throw .usage("\(flag): expected \(error.expected), found \(error.found)\(error.hint.map { "; \($0)" } ?? "")")
+            }
         }
         return values
     }

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// Rewrites the command lines of the original Go program into those of `gofer node`.
+
+internal import GoferBrokeConfiguration
+
+/// Accepts the options of `gofer node` in Go's syntax: one or two dashes, any letter case and any word separator.
+enum NodeArguments {
+    /// The options of `gofer node` that take a value.
+    static let options = [
+        "name", "id", "cluster", "cluster-network", "node-ip", "node-port", "advertise", "config", "cluster-config", "seed", "client-port",
+        "client-socket", "data-directory", "log-level", "mode", "node-addr", "cluster-ip", "cluster-port",
+    ]
+    /// The options of `gofer node` that take no value.
+    static let switches = ["show-config", "json", "help"]
+    /// The Go program's flags that have another name here.
+    private static let renamed = ["routes": "seed", "nodeconfig": "config"]
+
+    /// The arguments with each option of `gofer node` in its documented spelling. Other commands are returned unchanged.
+    ///
+    /// The Go program has no subcommands, so a command line that begins with a node option runs `gofer node`.
+    static func normalized(_ arguments: [String]) -> [String] {
+        guard let first = arguments.first else { return arguments }
+        guard first == "node" || self.option(first).map({ self.options.contains($0.name) }) == true else { return arguments }
+        var result = ["node"]
+        var rest = arguments.dropFirst(first == "node" ? 1 : 0)
+        while let argument = rest.popFirst() {
+            guard argument != "--" else { return result + [argument] + rest }
+            guard let (name, attached) = self.option(argument) else {
+                result.append(argument)
+                continue
+            }
+            if let attached {
+                // The argument parser reads `--name=` as an option whose value is still to come.
+                result += attached.isEmpty ? ["--\(name)", ""] : ["--\(name)=\(attached)"]
+            } else if self.options.contains(name), let value = rest.first, value.hasPrefix("-"), Int(value) != nil {
+                result.append("--\(name)=\(value)")
+                rest.removeFirst()
+            } else {
+                result.append("--\(name)")
+            }
+        }
+        return result
+    }
+
+    /// The documented name of the option that an argument spells, and the value after its `=`.
+    private static func option(_ argument: String) -> (name: String, value: String?)? {
+        let dashes = argument.utf8.prefix { $0 == UInt8(ascii: "-") }.count
+        guard dashes == 1 || dashes == 2 else { return nil }
+        let parts = argument.unicodeScalars.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map { String($0) }
+        let typed = parts[0].foldedName
+        guard let name = self.renamed[typed] ?? (self.options + self.switches).first(where: { $0.foldedName == typed }) else { return nil }
+        return (name, parts.count > 1 ? parts[1] : nil)
+    }
+}
