@@ -26,7 +26,8 @@ struct NodeCommand: AsyncParsableCommand {
             Flags override GOFERBROKE_* environment variables, which override the configuration files. \
             docs/CONFIGURATION.md lists every setting.
 
-            SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files.
+            SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files. \
+            The exit status is 1 if changes could not be written to the data directory.
 
             Examples:
 
@@ -114,7 +115,7 @@ struct NodeCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Print every setting and its source, then exit without starting a node.")
     var showConfig = false
     @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
-    @OptionGroup(title: "Options of the original Go program") var go: GoOptions
+    @OptionGroup var go: GoOptions
 
     /// The flags that were given.
     var flags: NodeFlags {
@@ -181,6 +182,7 @@ struct NodeCommand: AsyncParsableCommand {
         } catch let error as GoferBrokeError {
             throw CommandFailure(NodeCommand.explained(error, settings))
         }
+        if let loss = node.storageFailure { throw CommandFailure(.failed, ClientFailure(loss).code, loss.description) }
     }
 
     /// Who named no seed does not know whose refusal that is.
