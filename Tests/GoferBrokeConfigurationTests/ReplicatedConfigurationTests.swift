@@ -145,7 +145,7 @@ import Testing
         #expect(node.entries.isEmpty)
         var joining = try self.node("c")
         #expect(
-            configurationError { () throws(ConfigurationError) in try joining.change(phi, to: "9") }?.found == "one that is still joining"
+            configurationError { () throws(ConfigurationError) in try joining.change(phi, to: "9") }?.found == "a node that is still joining"
         )
         _ = node.merge(publisher: "a", key: push, value: value(ConfigurationStamp.numberMax, "a", "false"))
         #expect(configurationError { () throws(ConfigurationError) in try node.change(phi, to: "9") }?.code == .limit)
@@ -270,9 +270,9 @@ import Testing
         }
         #expect(reason(phi, [1, 2, 3])?.hasPrefix("configuration entry: expected 10 to ") == true)
         #expect(reason(phi, try value(9, "e", "1000").encoded())?.contains("1.0 to 100.0") == true)
-        #expect(reason("Name", try value(9, "e", "x").encoded()) == "Name is not part of the cluster's state")
+        #expect(reason("Name", try value(9, "e", "x").encoded()) == "Name is not shared between nodes")
         #expect(
-            reason("Cluster.ProbeTimeout", try value(9, "e", "1s").encoded()) == "Cluster.ProbeTimeout is not part of the cluster's state"
+            reason("Cluster.ProbeTimeout", try value(9, "e", "1s").encoded()) == "Cluster.ProbeTimeout is not shared between nodes"
         )
         #expect(reason("", try value(9, "e", "x").encoded()) != nil)
         #expect(reason("a\nb", try value(9, "e", "x").encoded()) != nil)

@@ -34,7 +34,10 @@ class CommandLineTests(Case):
 
     def assert_cluster(self, command, lines, hosts, names):
         """Runs each line on its host, waits until every node sees all names alive, and returns the last node's members."""
-        nodes = [self.place.run([*self.network.inside(h), GOFER, *command, *shlex.split(line)]) for line, h in zip(lines, hosts)]
+        nodes = [
+            self.place.run([*self.network.inside(host), GOFER, *command, *shlex.split(line)])
+            for line, host in zip(lines, hosts, strict=True)
+        ]
         for node in nodes:
             socket = node.expect(r"client-socket=(\S+)")[1][1]
 

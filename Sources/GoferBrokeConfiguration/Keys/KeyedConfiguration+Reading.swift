@@ -127,7 +127,7 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
             } else {
                 var error = ConfigurationKeys.unknown(path, in: Configuration.document, at: position)
                 // In `Seeds = a:1, b:2` the second address looks like a statement.
-                if let listLine, listLine == (position.file, position.line), error.hint == nil { error.hint = ConfigurationError.listHint }
+                if let listLine, listLine == (position.file, position.line) { error.hint = ConfigurationError.listHint }
                 throw error
             }
         }
