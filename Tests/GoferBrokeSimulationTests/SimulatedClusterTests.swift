@@ -320,7 +320,8 @@ import Testing
         cluster.cutPower(nodes[1])
         #expect(try await cluster.run(until: { nodes[0].member(named: "b")?.status == .dead }, within: .seconds(20)))
         #expect(nodes[0].explain("b").first?.hasPrefix("b is dead") == true)
-        #expect(nodes[0].explainSummary("b").first?.hasPrefix("b is dead: its heartbeats stopped") == true)
+        let conclusion = try #require(nodes[0].explainSummary("b").first)
+        #expect(conclusion.contains("does not answer probes; ") && conclusion.contains("of 3 observers reported this"), "\(conclusion)")
         #expect(nodes[0].explain("b").contains { $0.hasPrefix("suspected by: ") && $0 != "suspected by: none" })
         let deaths = nodes[0].events.filter { if case .memberDied(let member) = $0.event { member.name == "b" } else { false } }
         #expect(deaths.count == 1)

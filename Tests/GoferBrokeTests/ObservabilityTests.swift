@@ -106,6 +106,10 @@ import Tracing
         await other.leave()
         try await eventually("the leave is seen") { node.member(named: "n2")?.status == .left }
         await node.leave()
-        #expect(lines.withLock { $0 } == ["node listens", "joined", "member joined n2", "member left n2", "left"])
+        let expected = [
+            "node listens", "an embedded node opens no client socket by default, so gofer cannot connect to it", "joined the cluster",
+            "member joined n2", "member left n2", "left the cluster",
+        ]
+        #expect(lines.withLock { $0 } == expected)
     }
 }
