@@ -43,7 +43,8 @@ extension Scenario {
         run.report("payload_bytes_per_node_s_max", rates.max())
     }
 
-    static let startStorm = Scenario("start-storm", "all start within 10 s and join through 3 seeds", nodes: 2_000, atLeast: 4) { run in
+    static let startStorm = Scenario("start-storm", "all nodes start within 10 s and join through 3 seeds", nodes: 2_000, atLeast: 4) {
+        run in
         let simulation = run.makeSimulation()
         let sizes = run.nodeCount <= 256 ? StormSizes(simulation) : nil
         let joined = simulation.buildCluster(run.nodeCount, spread: .seconds(10), within: .seconds(60))
@@ -69,7 +70,7 @@ extension Scenario {
 
     static let splitHeal = Scenario(
         "split-heal",
-        "the cluster splits for 10 min, some restart meanwhile, it heals; with --nodes one split of that many in halves",
+        "a 10 min partition heals after some nodes restarted; with --nodes, that many nodes are split in half once",
         nodes: 1_000,
         takesDuration: true
     ) { run in
@@ -112,11 +113,11 @@ extension Scenario {
                 let live = Set(engine.members.filter { $0.status < .dead }.map(\.name))
                 // Nobody finds the other side dead at once.
                 if duration >= .seconds(30), !live.isDisjoint(with: others) {
-                    let text = "split \(label): holds \(live.intersection(others).count) of the other side for alive"
+                    let text = "split \(label): considers \(live.intersection(others).count) nodes of the other side alive"
                     simulation.violate(.membership, at: place, text)
                 }
                 if !live.isSuperset(of: own) {
-                    let text = "split \(label): has buried \(own.subtracting(live).count) of its own side"
+                    let text = "split \(label): considers \(own.subtracting(live).count) nodes of its own side dead"
                     simulation.violate(.membership, at: place, text)
                 }
             }
@@ -134,7 +135,7 @@ extension Scenario {
 
     static let ghosts = Scenario(
         "ghosts",
-        "deaths and restarts over 26 hours: the dead are forgotten on time and none comes back",
+        "deaths and restarts over 26 hours: dead members are removed on time and none reappears",
         nodes: 16
     ) { run in
         let simulation = run.makeSimulation()

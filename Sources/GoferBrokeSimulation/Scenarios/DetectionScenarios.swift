@@ -5,7 +5,7 @@ internal import GoferBroke
 extension Scenario {
     static let idle = Scenario(
         "idle",
-        "a quiet cluster: what it costs to simulate, and to be there",
+        "an idle cluster: its traffic, and the cost of simulating it",
         nodes: 64,
         atLeast: 1,
         takesDuration: true
@@ -27,11 +27,12 @@ extension Scenario {
         run.finish(simulation)
     }
 
-    static let killedProcess = Scenario("killed-process", "one process is killed; its host goes on", nodes: 1_000, atLeast: 3) { run in
+    static let killedProcess = Scenario("killed-process", "one process is killed; its host keeps running", nodes: 1_000, atLeast: 3) {
+        run in
         Scenario.endOfOne(run, bound: 1) { $0.kill($1) }
     }
 
-    static let silentHost = Scenario("silent-host", "one host loses its power: nobody hears anything of it", nodes: 128, atLeast: 3) {
+    static let silentHost = Scenario("silent-host", "one host loses power and goes silent", nodes: 128, atLeast: 3) {
         run in
         // A few judges confirm each other later: the figure is for clusters from 16 nodes on.
         Scenario.endOfOne(run, bound: 8, medianBound: run.nodeCount >= 16 ? 5 : 8) { $0.cutPower($1) }

@@ -44,7 +44,7 @@ extension Scenario {
 
     static let lossyMinority = Scenario(
         "lossy-minority",
-        "1 % of the nodes send through 80 % loss: only they may be declared dead",
+        "1 % of the nodes lose 80 % of the packets they send: only they may be declared dead",
         nodes: 1_000,
         atLeast: 10,
         takesDuration: true
@@ -59,7 +59,7 @@ extension Scenario {
 
     static let flipFlop = Scenario(
         "flip-flop",
-        "1 % of the nodes hear nothing for 20 s of each 40 s: only they may be declared dead",
+        "1 % of the nodes receive nothing for 20 s of every 40 s: only they may be declared dead",
         nodes: 1_000,
         atLeast: 10,
         takesDuration: true
@@ -108,7 +108,7 @@ extension Scenario {
 
     static let sickAccuser = Scenario(
         "sick-accuser",
-        "nodes that accuse everybody, alone and 5 % of all, and links open one way only: nobody dies of it",
+        "one node or 5 % of the nodes suspect all others, and links work one way only: no healthy node may be declared dead",
         nodes: 1_000,
         atLeast: 10,
         takesDuration: true

@@ -7,7 +7,7 @@ internal import GoferBrokeMembership
 extension Scenario {
     static let freezes = Scenario(
         "freezes",
-        "members freeze for D, run for I, again and again (Lifeguard, section 5), with plain phi accrual beside it",
+        "members repeatedly freeze for D and run for I (Lifeguard, section 5), compared with plain phi accrual",
         nodes: 128,
         atLeast: 16,
         takesDuration: true
@@ -98,7 +98,7 @@ extension Scenario {
 
     static let loss = Scenario(
         "loss",
-        "packets lost on every link, 25 % and 50 %, for 30 s and 5 min: nobody may die at 25 %",
+        "packets lost on every link, 25 % and 50 %, for 30 s and 5 min: no node may be declared dead at 25 %",
         nodes: 100,
         takesDuration: true
     ) { run in

@@ -36,7 +36,7 @@ extension Scenario {
 
     static let paperFlowControl = Scenario(
         "paper-flow-control",
-        "all want more than they get, and the limit halves (LADIS 2008, figure 5); --keys --limit --order",
+        "every node writes faster than flow control admits, then the message limit halves (LADIS 2008, figure 5); --keys --limit --order",
         nodes: 128,
         atLeast: 16,
         isOfPaper: true

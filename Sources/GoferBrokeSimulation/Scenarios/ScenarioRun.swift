@@ -99,7 +99,7 @@ final class ScenarioRun {
     private func report(_ name: String, _ value: Double?, within range: ClosedRange<Double>, _ words: String) {
         self.report(name, value)
         guard !(value.map(range.contains) ?? false) else { return }
-        let text = "\(name) is \(value.map { "\($0)" } ?? "not reached"), and must be \(words)"
+        let text = "\(name) is \(value.map { "\($0)" } ?? "not reached"), but must be \(words)"
         self.violations.append(Violation(kind: .figure, time: self.virtualSeconds, observer: "scenario", text: text))
     }
 
@@ -132,10 +132,10 @@ final class ScenarioRun {
         return simulation
     }
 
-    /// Builds the cluster of a part of the scenario. False: it did not come together, which is noted and ends the part.
+    /// Builds the cluster of a part of the scenario. False: it did not converge, which is noted and ends the part.
     func build(_ simulation: Simulation, _ part: String = "scenario", nodes: Int? = nil) -> Bool {
         if simulation.buildCluster(nodes ?? self.nodeCount) != nil { return true }
-        simulation.violate(Violation(kind: .disagreement, observer: part, text: "the cluster did not come together"))
+        simulation.violate(Violation(kind: .disagreement, observer: part, text: "the cluster did not converge"))
         self.finish(simulation)
         return false
     }
@@ -160,7 +160,7 @@ final class ScenarioRun {
         for death in simulation.deaths.falseDeaths.prefix(3) {
             let (observer, target) = (simulation.places[Int(death.observer)].name, simulation.places[Int(death.target)].name)
             let seconds = Double(death.time - 1_000_000) / 1e6
-            let text = "\(target)@\(death.generation) runs and can be reached"
+            let text = "\(target)@\(death.generation) was declared dead, but is running and reachable"
             self.violations.append(Violation(kind: .falseDeath, time: seconds, observer: observer, text: text))
         }
     }
@@ -168,7 +168,7 @@ final class ScenarioRun {
 
 extension Simulation {
     /// Starts `count` nodes within `spread`, which join through the first `seedCount`, and runs until all know all.
-    /// Nil: they did not come together within `bound`.
+    /// Nil: they did not converge within `bound`.
     func buildCluster(
         _ count: Int,
         seedCount: Int = 3,

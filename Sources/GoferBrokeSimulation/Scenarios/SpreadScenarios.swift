@@ -62,7 +62,7 @@ extension Scenario {
 
     static let bigJoiner = Scenario(
         "big-joiner",
-        "a node joins a cluster that holds 100 MB: who is there and the configuration come first",
+        "a node joins a cluster that holds 100 MB: membership and configuration must arrive first",
         nodes: 16
     ) { run in
         let simulation = run.makeSimulation { $0.hasConfiguration = true }
