@@ -6,13 +6,17 @@ import PackageDescription
 /// Builds for scripts/planted have bugs that can be switched on (csrc/platform/planted.h).
 let hasPlantedBugs = Context.environment["GOFERBROKE_PLANTED_BUGS"] != nil
 
+/// scripts/lib.sh sets this for the project's own builds. It must be off for consumers: Xcode suppresses warnings in dependencies,
+/// which conflicts with this option, and a newer compiler may add warnings.
+let treatsWarningsAsErrors = Context.environment["GOFERBROKE_WARNINGS_AS_ERRORS"] == "1"
+let cWarningSettings: [CSetting] = treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : []
+
 let swiftSettings: [SwiftSetting] =
     [
         .enableUpcomingFeature("InternalImportsByDefault"),
         .enableUpcomingFeature("MemberImportVisibility"),
         .enableUpcomingFeature("ExistentialAny"),
-        .treatAllWarnings(as: .error),
-    ] + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : [])
+    ] + (treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : []) + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : [])
 
 let package = Package(
     name: "goferbroke",
@@ -28,7 +32,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-collections", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-log", from: "1.11.0"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.7.0"),
         .package(url: "https://github.com/apple/swift-service-context", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.6.0"),
@@ -45,14 +49,13 @@ let package = Package(
             cSettings: [
                 .headerSearchPath("csrc"),
                 .define("_GNU_SOURCE"),
-                .treatAllWarnings(as: .error),
-            ] + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : []),
+            ] + cWarningSettings + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : []),
             linkerSettings: [.linkedLibrary("uv")]
         ),
         .target(
             name: "CGoferBrokeBench",
             dependencies: ["CGoferBroke", "CLibuv"],
-            cSettings: [.headerSearchPath("../../csrc"), .define("_GNU_SOURCE"), .treatAllWarnings(as: .error)]
+            cSettings: [.headerSearchPath("../../csrc"), .define("_GNU_SOURCE")] + cWarningSettings
         ),
         .target(
             name: "GoferBrokeConfiguration",
