@@ -29,14 +29,14 @@ struct ProblemKind: Sendable {
     static let dataDirectoryFull = Self(
         code: .dataDirectoryFull,
         severity: .error,
-        message: "cannot write to the data directory: disk full; some changes are in memory only",
+        message: "the disk is full; some changes are in memory only",
         advice: "free disk space or delete large values before you stop this node"
     )
 
     static let dataDirectoryUnwritable = Self(
         code: .dataDirectoryUnwritable,
         severity: .error,
-        message: "cannot write to the data directory; some changes are in memory only",
+        message: "disk writes are failing; some changes are in memory only",
         advice: "check the directory's permissions and its file system before you stop this node"
     )
 
