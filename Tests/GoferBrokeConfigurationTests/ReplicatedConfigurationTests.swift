@@ -145,7 +145,8 @@ import Testing
         #expect(node.entries.isEmpty)
         var joining = try self.node("c")
         #expect(
-            configurationError { () throws(ConfigurationError) in try joining.change(phi, to: "9") }?.found == "a node that is still joining"
+            configurationError { () throws(ConfigurationError) in try joining.change(phi, to: "9") }?.found
+                == "a node that is still joining"
         )
         _ = node.merge(publisher: "a", key: push, value: value(ConfigurationStamp.numberMax, "a", "false"))
         #expect(configurationError { () throws(ConfigurationError) in try node.change(phi, to: "9") }?.code == .limit)
