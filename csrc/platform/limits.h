@@ -149,6 +149,9 @@
 
 /* Payloads posted for one client and not yet taken by its link, bytes. */
 #define GB_CLIENT_BACKLOG_MAX (4 * GB_MIB)
+/* The same limit for stream items. It is lower because a stream always has more to send, so every
+ * stalled reader fills it. */
+#define GB_CLIENT_STREAM_BACKLOG_MAX (256 * GB_KIB)
 
 /* Members up to which each change is published in its turn; above it a picture costs enough to be
  * taken every GB_MEMBERS_PAUSE_MS at most. */

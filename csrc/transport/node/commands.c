@@ -173,7 +173,8 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
  * ------------------------------------------------------------------------------------- */
 
 /* Count `size` bytes as queued for the client of `link`. */
-static gb_err client_reserve(gb_node *node, uint64_t link, size_t size, uint32_t *slot)
+static gb_err client_reserve(gb_node *node, uint64_t link, size_t size, size_t limit,
+                             uint32_t *slot)
 {
     for (uint32_t i = 0; i < node->client_count_max && link != 0; i++) {
         gb_client_slot *at = &node->clients[i];
@@ -182,7 +183,7 @@ static gb_err client_reserve(gb_node *node, uint64_t link, size_t size, uint32_t
         }
         size_t before = atomic_fetch_add(&at->queued, size);
         /* One answer always fits, however large. */
-        if (before > 0 && before + size > GB_CLIENT_BACKLOG_MAX) {
+        if (before > 0 && before + size > limit) {
             (void)atomic_fetch_sub(&at->queued, size);
             return GB_EFULL;
         }
@@ -205,8 +206,11 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
     if (command == NULL) {
         return GB_ENOMEM;
     }
+    size_t limit =
+        frame_type == GB_FRAME_CLIENT_ITEM ? GB_CLIENT_STREAM_BACKLOG_MAX : GB_CLIENT_BACKLOG_MAX;
     /* An empty answer costs memory too. */
-    gb_err err = client_reserve(node, link, sizeof *command + payload.len, &command->as.send.slot);
+    gb_err err =
+        client_reserve(node, link, sizeof *command + payload.len, limit, &command->as.send.slot);
     if (err != GB_OK) {
         gb_free(node->allocator, command);
         return err;

@@ -67,6 +67,13 @@ static void client_forget(gb_node *node, uint64_t link)
 /* Takes the answer; false: the link is full, and it stays. */
 static bool client_send(gb_node *node, gb_command *command, gb_time_us now)
 {
+    gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
+    /* While the socket is full, stream items stay in the backlog. The link would queue megabytes.
+     */
+    if (command->as.send.frame_type == GB_FRAME_CLIENT_ITEM && conn != NULL &&
+        conn->state == GB_CONN_OPEN && conn->is_in_flight) {
+        return false;
+    }
     gb_err err =
         gb_engine_client_send(node->engine, now, command->as.send.link, command->as.send.frame_type,
                               command->as.send.request_id, command->as.send.payload);
@@ -75,7 +82,6 @@ static bool client_send(gb_node *node, gb_command *command, gb_time_us now)
     }
     if (err == GB_ENOMEM) {
         /* An answer that is missing in the middle would be worse than an end. */
-        gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
         if (conn != NULL) {
             gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
         }

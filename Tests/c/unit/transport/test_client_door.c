@@ -205,6 +205,8 @@ GB_TEST(client_door, a_client_that_does_not_read_fills_its_own_queue_alone)
         sent += err == GB_OK ? 1 : 0;
     }
     expect_err(err, GB_EFULL);
+    /* The socket's buffer, the write in flight and the backlog. */
+    expect_true(sent <= 8);
     expect_ok(gb_client_open(path, TIMEOUT_US, &quick, NULL));
     expect_ok(
         gb_client_send(quick, GB_FRAME_CLIENT_REQUEST, 7, gb_slice_from_str("?"), TIMEOUT_US));
