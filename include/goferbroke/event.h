@@ -37,6 +37,8 @@ enum {
                              rho_micro, count (changes that wait) */
     GB_EVENT_LIMIT = 11,  /* code, text, name (may be empty): something was refused for a bound */
     GB_EVENT_EXCHANGE = 12, /* name, duration_us, count (lanes asked for): an exchange has ended */
+    GB_EVENT_SEED_ANSWERED = 13, /* address, name: this seed leads to that member, which may be this
+                                    node itself */
     /* --- facts for the host's detector (only where has_detector was given) --- */
     GB_EVENT_LINK_OPENED = 20, /* name, generation */
     GB_EVENT_LINK_CLOSED = 21, /* name, generation, cause */

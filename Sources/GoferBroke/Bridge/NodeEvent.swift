@@ -26,6 +26,7 @@ package struct DeltaNews: Sendable {
 package enum NodeEvent: Sendable {
     case joined(memberCount: Int, isNewCluster: Bool)
     case seedFailed(Endpoint, GoferBrokeError, areOthersUntried: Bool)
+    case seedAnswered(Endpoint, member: String)
     case stopped(GoferBrokeError)
     case left
     case generation(UInt64)
@@ -81,6 +82,8 @@ extension NodeEvent {
             let seed = Endpoint(host: event.host.text, port: event.port)
             let error = GoferBrokeError(code: event.code, operation: "join through \(seed)", reason: event.text.text)
             self = .seedFailed(seed, error, areOthersUntried: event.flags & UInt32(GB_SEED_OTHERS_UNTRIED) != 0)
+        case GB_EVENT_SEED_ANSWERED:
+            self = .seedAnswered(Endpoint(host: event.host.text, port: event.port), member: name)
         case GB_EVENT_REJECTED:
             let seed = Endpoint(host: event.host.text, port: event.port)
             let advice = event.code == GB_EREJECTED_NAME_IN_USE.rawValue ? "; choose another name, or stop the other node" : ""

@@ -64,6 +64,7 @@ package struct NodeLogic: Sendable {
             // The update that a restarted member waits for may be among the dropped events.
             self.newLives = NewLives()
             self.commands.append(.lagged(count))
+        case .seedAnswered: break
         case .seedFailed(let seed, let error, _): self.commands.append(.emit(.seedFailed(seed, error)))
         case .load(let load): self.commands.append(.emit(.load(load)))
         case .limit(let error, let participant): self.commands.append(.emit(.limitReached(error, participant: participant)))

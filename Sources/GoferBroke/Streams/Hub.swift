@@ -74,6 +74,8 @@ final class Hub: Sendable {
         }
     }
 
+    let watchFeeds = WatchFeeds()
+    let seedAttempts = SeedAttempts()
     private let state = Mutex(State())
     private let backlog = Mutex(Backlog())
     private let queue = DispatchQueue(label: "goferbroke.changes")
@@ -152,7 +154,8 @@ final class Hub: Sendable {
         return (id, mailbox)
     }
 
-    private func add(_ filter: ChangeFilter, _ make: (UInt64) -> ChangeConsumer) -> UInt64 {
+    /// Registers a consumer of changes, until ``unsubscribe(_:)``.
+    func add(_ filter: ChangeFilter, _ make: (UInt64) -> ChangeConsumer) -> UInt64 {
         let (consumer, isFinished) = self.state.withLock { state in
             state.nextID += 1
             let consumer = make(state.nextID)
@@ -316,6 +319,7 @@ final class Hub: Sendable {
 
     /// The end of all sequences, behind what was told before.
     func finish() {
+        self.seedAttempts.finish()
         let mailboxes = self.state.withLock { state in
             state.isFinished = true
             state.onWatched = nil

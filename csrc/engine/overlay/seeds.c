@@ -154,6 +154,15 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     effect_notify(e, &event);
 }
 
+void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
+{
+    gb_event event = event_make(e, GB_EVENT_SEED_ANSWERED);
+    event.host = gb_slice_from_str(e->join.seeds[index].host);
+    event.port = e->join.seeds[index].port;
+    event.name = name;
+    effect_notify(e, &event);
+}
+
 static void dial_seed(gb_engine *e, uint32_t index)
 {
     gb_seed *seed = &e->join.seeds[index];
@@ -350,6 +359,9 @@ static gb_time_us dial_new_seeds(gb_engine *e)
         seed->is_new = false;
         if (!is_needless) {
             dial_seed(e, i);
+        } else if (seed->link == 0) {
+            gb_slice name = seed->is_self ? engine_name(e) : peer_name(e, peer_at(e, seed->slot));
+            join_seed_answered(e, i, name);
         }
     }
     e->join.has_new_seeds = false;

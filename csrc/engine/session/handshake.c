@@ -495,6 +495,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
             /* From then on it is tried now and then, and the pauses grow from the shortest. */
             seed->failures = is_self && !seed->is_self ? 0 : seed->failures;
             seed->is_self = is_self;
+            join_seed_answered(e, link->dial.seed_index, engine_name(e));
         }
         return;
     case GB_EREJECTED_GENERATION:

@@ -305,6 +305,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
         seed->self_answers = 0;
         seed->slot = peer->slot;
         seed->met_generation = peer->generation;
+        join_seed_answered(e, link->dial.seed_index, peer_name(e, peer));
     }
     probe_helper_linked(e, link);
     e->join.is_established = e->join.is_established || e->join.is_joining || e->join.is_joined;

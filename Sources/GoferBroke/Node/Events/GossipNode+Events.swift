@@ -27,6 +27,8 @@ extension GossipNode: NodeEventSink {
         case .joined(let memberCount, let isNewCluster): self.onJoined(memberCount: memberCount, isNewCluster: isNewCluster)
         case .seedFailed(let seed, let error, let areOthersUntried):
             self.onSeedFailed(seed, error, mayFound: !areOthersUntried && self.nodeConfiguration.isSeed)
+            self.hub.seedAttempts.report(seed, .failure(error))
+        case .seedAnswered(let seed, let member): self.hub.seedAttempts.report(seed, .success(member))
         case .stopped(let error):
             self.logger.error(
                 error.code == .replaced

@@ -359,8 +359,10 @@ GB_TEST(engine, a_seed_that_is_not_there_yet_is_retried)
     world_run(w, 30 * WORLD_S);
     expect_true(w->nodes[1].events[GB_EVENT_SEED_FAILED] >= 3);
     expect_uint(w->nodes[1].events[GB_EVENT_JOINED], 0);
+    expect_uint(w->nodes[1].events[GB_EVENT_SEED_ANSWERED], 0);
     world_start(w, 0, 0);
     expect_true(world_run_until(w, world_is_converged, NULL, 15 * WORLD_S));
+    expect_uint(w->nodes[1].events[GB_EVENT_SEED_ANSWERED], 1);
     expect_uint(w->nodes[1].events[GB_EVENT_JOINED], 1);
     world_close(w);
 }

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+// Adding seeds to a running node, and waiting for members.
+
+public import GoferBrokeConfiguration
+
+/// The result of ``GossipNode/join(_:timeout:)`` for one seed.
+public struct JoinOutcome: Sendable, Hashable {
+    /// The address that was tried.
+    public var seed: Endpoint
+    /// The name of the member that answered there, or why the attempt failed.
+    public var result: Result<String, GoferBrokeError>
+
+    /// Creates an outcome, for example for a test.
+    public init(seed: Endpoint, result: Result<String, GoferBrokeError>) {
+        self.seed = seed
+        self.result = result
+    }
+}
+
+extension GossipNode {
+    /// Adds seeds, tries each of them at once, and reports the results in the given order. It starts the node if necessary.
+    ///
+    /// A seed succeeds when the member at that address is in ``members`` and is not dead. Two separate clusters with the same name merge.
+    /// A seed that fails stays in the list and is tried again, until ``setSeeds(_:)`` replaces the list.
+    ///
+    /// - Parameters:
+    ///   - seeds: Gossip addresses of other nodes. Duplicates are reported once.
+    ///   - timeout: A seed that has no result after this time fails with the code `timedOut`.
+    /// - Throws: ``GoferBrokeError`` with the code `configuration` if the node would have more than 64 seeds, `invalidArgument` for an
+    ///   address without a host or port, `closed` or `cancelled`.
+    public func join(_ seeds: [Endpoint], timeout: Duration = .seconds(10)) async throws(GoferBrokeError) -> [JoinOutcome] {
+        var seen = Set<Endpoint>()
+        let seeds = try Self.checked(seeds.filter { seen.insert($0).inserted })
+        let attempts = seeds.map { (seed: $0, answers: self.hub.seedAttempts.expect($0)) }
+        defer {
+            for attempt in attempts {
+                self.hub.seedAttempts.remove(attempt.answers)
+            }
+        }
+        try self.addSeeds(seeds)
+        // The clock cannot represent every duration, and no dial lasts a day.
+        let timeout = min(max(timeout, .zero), .seconds(86_400))
+        let deadline = ContinuousClock.now + timeout
+        let outcomes = await withTaskGroup(of: JoinOutcome.self) { group in
+            for attempt in attempts {
+                group.addTask { await self.outcome(of: attempt.seed, answers: attempt.answers, deadline: deadline) }
+            }
+            var outcomes: [JoinOutcome] = []
+            for await outcome in group {
+                outcomes.append(outcome)
+            }
+            return outcomes
+        }
+        if self.hasStopped || Task.isCancelled { throw self.interruption(of: "join the cluster") }
+        return seeds.compactMap { seed in outcomes.first { $0.seed == seed } }
+    }
+
+    /// Waits until the node has joined and at least `count` members are alive, including this node.
+    ///
+    /// It has no timeout. Cancel the task to stop waiting.
+    ///
+    /// - Throws: ``GoferBrokeError``: the reason why the node has stopped, or `cancelled`.
+    public func waitForMembers(atLeast count: Int) async throws(GoferBrokeError) {
+        let isReached = await self.waitUntilJoined { members in members.count { $0.status == .alive } >= count }
+        guard isReached else { throw self.interruption(of: "wait for \(count) members") }
+    }
+
+    private func addSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
+        try self.hub.seedAttempts.adding.withLock { _ throws(GoferBrokeError) in
+            let (current, isJoined) = self.state.withLock { ($0.seeds, $0.isJoined) }
+            let others = current.filter { !seeds.contains($0) }
+            let all = try Self.checked(others + seeds)
+            // A node that has joined dials only new seeds at once, so known ones are removed first.
+            if isJoined, others.count < current.count { try self.handle.setSeeds(others) }
+            try self.setSeeds(all)
+        }
+        if !self.state.withLock({ $0.isStarted }) { try self.start() }
+    }
+
+    private func outcome(of seed: Endpoint, answers: Mailbox<Once<SeedAttempts.Answer>>, deadline: ContinuousClock.Instant) async
+        -> JoinOutcome
+    {
+        let answer = await withTaskGroup(of: SeedAttempts.Answer?.self) { group -> SeedAttempts.Answer? in
+            group.addTask { await self.answer(of: seed, answers: answers) }
+            group.addTask {
+                try? await Task.sleep(until: deadline)
+                return nil
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
+        let timedOut = GoferBrokeError(code: .timedOut, operation: "join through \(seed)", reason: "no answer before the timeout")
+        return JoinOutcome(seed: seed, result: answer ?? .failure(timedOut))
+    }
+
+    private func answer(of seed: Endpoint, answers: Mailbox<Once<SeedAttempts.Answer>>) async -> SeedAttempts.Answer? {
+        let answer = await answers.next()
+        guard case .success(let name)? = answer else { return answer }
+        guard NodeName(name) != NodeName(self.name) else {
+            let reason = "this is the node's own address; give the address of another node"
+            return .failure(GoferBrokeError(code: .invalidArgument, operation: "join through \(seed)", reason: reason))
+        }
+        let isMember = await self.waitUntilJoined { members in
+            members.contains { NodeName($0.name) == NodeName(name) && $0.status < .dead }
+        }
+        return isMember ? answer : nil
+    }
+
+    /// Returns false if the node stops or the task is cancelled first.
+    private func waitUntilJoined(and condition: ([Member]) -> Bool) async -> Bool {
+        for await _ in self.events where self.state.withLock({ $0.isJoined }) {
+            await self.waitForPicture()
+            if condition(self.handle.members()), !self.hasStopped { return true }
+        }
+        return false
+    }
+
+    private func interruption(of operation: String) -> GoferBrokeError {
+        if let end = self.state.withLock({ $0.end }) { return Self.error(of: end, operation: operation) }
+        return GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled")
+    }
+}
