@@ -10,15 +10,16 @@ internal import Histogram
 struct BenchAPI: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "api",
-        abstract: "How often a Swift program can read and set values.",
+        abstract: "Measures how fast a Swift program can read and set values.",
         discussion: """
-            Meanwhile the node takes over 100,000 changes a second of another process. An application that listens to events and does not read \
-            them is there too.
+            During the measurement the node receives 100,000 changes a second from another process. It also has an event \
+            subscriber that never reads.
             """
     )
 
-    @Option(name: .long, help: "For how long each, 1 to 3600.") var seconds = 3
-    @Flag(name: .long, help: "Without the application that does not read its events, for comparison.") var noSleeper = false
+    @Option(name: .long, help: "Seconds for each measurement, 1 to 3600. (default: 3)", transform: ValueInput.seconds)
+    var seconds = 3
+    @Flag(name: .long, help: "Omit the subscriber that never reads.") var noSleeper = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     private static let rate = 100_000
@@ -51,7 +52,7 @@ struct BenchAPI: AsyncParsableCommand {
                 throw CommandFailure(
                     .failed,
                     .failed,
-                    "only \(count) changes of the other process came within 30 s, and \(Self.rate) are waited for"
+                    "only \(count) of \(Self.rate) changes arrived from the other process within 30 s"
                 )
             }
             try await Task.sleep(for: .milliseconds(50))
@@ -88,9 +89,9 @@ struct BenchAPI: AsyncParsableCommand {
         var report = BenchReport(bench: "api", title: "one thread, \(self.seconds) s each\(company)")
         let (readsPerSecond, setsPerSecond) = (Double(reads) / readSeconds, Double(sets) / setSeconds)
         report.add("value_of_per_s", readsPerSecond, beside: BenchReport.perRoundTrip(readsPerSecond, roundTrip))
-        report.add("value_of_other_per_s", othersPerSecond, beside: "16 bytes each, of the node whose changes come")
+        report.add("value_of_other_per_s", othersPerSecond, beside: "16 bytes each, from the node that sends changes")
         report.add("set_per_s", setsPerSecond, beside: BenchReport.perRoundTrip(setsPerSecond, roundTrip))
-        report.add("value_of_ns_p99", Double(times.valueAtPercentile(99)), beside: "with the clock's own time")
+        report.add("value_of_ns_p99", Double(times.valueAtPercentile(99)), beside: "including the time to read the clock")
         report.add("applied_per_s", applied, beside: "changes of the other process, meanwhile")
         report.addYardstick(roundTrip: roundTrip)
         return report

@@ -9,11 +9,10 @@ internal import GoferBroke
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Measures what this program costs on this machine.",
+        abstract: "Measures the performance of GoferBroke on this machine.",
         discussion: """
-            Each command runs the code that nodes run, with real TCP on this machine where there is a network at all. Compare \
-            figures of one run alone, and figures with the yardstick beside them: machines differ, and so does one machine from \
-            hour to hour.
+            The benchmarks run the same code as a node, over real TCP on this machine. Timings vary between machines and over \
+            time, so compare only figures from the same run, or a figure with the baseline (yardstick_*) printed with it.
 
             Examples:
 
@@ -30,7 +29,7 @@ struct BenchCommand: AsyncParsableCommand {
     /// A number of the command line within its bounds.
     static func check(_ value: Int, _ range: ClosedRange<Int>, _ option: String) throws(CommandFailure) {
         guard range.contains(value) else {
-            throw CommandFailure.usage("\(option) must be from \(range.lowerBound) to \(range.upperBound), and \(value) is not")
+            throw CommandFailure.usage("\(option) must be from \(range.lowerBound) to \(range.upperBound), not \(value)")
         }
     }
 }
@@ -39,15 +38,17 @@ struct BenchCommand: AsyncParsableCommand {
 struct BenchCodec: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "codec",
-        abstract: "Encoding, decoding and applying, without a network.",
+        abstract: "Measures encoding, decoding and applying messages, without a network.",
         discussion: """
-            Digests name participants and versions, deltas are keys of 32 bytes with values of 64. Bytes and allocations are exact; \
-            times are those of the fastest of many rounds.
+            A digest lists participants and their versions. Each delta has a 32-byte key and a 64-byte value. Byte and allocation \
+            counts are exact. Each time is the fastest of many rounds.
             """
     )
 
-    @Option(name: .long, help: "How many participants two nodes have agreed on, 1 to 16000.") var participants = 1_000
-    @Option(name: .long, help: "How many of them have changed since. (default: 10, or all of fewer)") var changed: Int?
+    @Option(name: .long, help: "The number of participants that both nodes know, 1 to 16000. (default: 1000)", transform: ValueInput.count)
+    var participants = 1_000
+    @Option(name: .long, help: "How many of them have changed. (default: 10, or all if there are fewer)", transform: ValueInput.count)
+    var changed: Int?
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     func run() async throws {
@@ -70,7 +71,7 @@ struct BenchCodec: AsyncParsableCommand {
         report.add("digest_encode_ns_per_entry", codec.digest_encode_ns_per_entry)
         report.add("digest_decode_ns_per_entry", codec.digest_decode_ns_per_entry)
         report.add("digest_bytes_per_entry", codec.digest_bytes_per_entry)
-        report.add("digest_exchange_bytes", Double(codec.digest_exchange_bytes), beside: "all digests until both know the same")
+        report.add("digest_exchange_bytes", Double(codec.digest_exchange_bytes), beside: "all digests until both nodes agree")
         let scattered = "participants far apart, versions of two bytes"
         report.add("digest_bytes_per_entry_scattered", codec.digest_bytes_per_entry_scattered, beside: scattered)
         report.add("digest_exchange_bytes_scattered", Double(codec.digest_exchange_bytes_scattered), beside: scattered)
@@ -78,7 +79,7 @@ struct BenchCodec: AsyncParsableCommand {
         report.add("delta_encode_ns_per_kv", codec.delta_encode_ns_per_kv, beside: speed(codec.delta_encode_ns_per_kv))
         report.add("delta_decode_ns_per_kv", codec.delta_decode_ns_per_kv, beside: speed(codec.delta_decode_ns_per_kv))
         report.add("delta_apply_ns_per_kv", codec.delta_apply_ns_per_kv, beside: "new keys")
-        report.add("delta_apply_known_ns_per_kv", codec.delta_apply_known_ns_per_kv, beside: "keys that are there")
+        report.add("delta_apply_known_ns_per_kv", codec.delta_apply_known_ns_per_kv, beside: "existing keys")
         report.add("delta_bytes_per_kv", codec.delta_bytes_per_kv, beside: "96 of them are key and value")
         report.add("frame_parse_ns", codec.frame_parse_ns)
         report.add("allocations_per_message", codec.allocations_per_message)
@@ -91,10 +92,10 @@ struct BenchCodec: AsyncParsableCommand {
 struct BenchAll: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "all",
-        abstract: "Each of the others once, as it is without options; some four minutes."
+        abstract: "Runs every benchmark with its defaults. This takes about four minutes."
     )
 
-    @Flag(name: .long, help: "Print JSON, an object a line.") var json = false
+    @Flag(name: .long, help: "Print one JSON object for each benchmark.") var json = false
 
     func run() async throws {
         var failed: [String] = []

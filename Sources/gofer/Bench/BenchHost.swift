@@ -22,7 +22,7 @@ final class BenchHost: @unchecked Sendable {
         }
         self.host = host
         self.landlord = landlord
-        guard gb_bench_host_join(host) else { throw CommandFailure(.failed, .failed, "the node \(name) can't join") }
+        guard gb_bench_host_join(host) else { throw CommandFailure(.failed, .failed, "the node \(name) cannot join") }
     }
 
     deinit {

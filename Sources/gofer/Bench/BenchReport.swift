@@ -49,7 +49,7 @@ struct BenchReport {
 
     /// A table.
     func text(for terminal: Terminal) -> String {
-        var table = Table(columns: [.fixed("MEASURE"), .fixed("FOUND", right: true), .flexible("BESIDE IT", least: 12)])
+        var table = Table(columns: [.fixed("MEASURE"), .fixed("RESULT", right: true), .flexible("NOTE", least: 12)])
         for figure in self.figures {
             let value = figure.value.map { SimulationText.number($0) } ?? "none"
             table.rows.append([Table.Cell(figure.name), Table.Cell(value), Table.Cell(figure.beside)])

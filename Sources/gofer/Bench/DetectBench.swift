@@ -10,10 +10,10 @@ internal import Histogram
 struct BenchDetect: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "detect",
-        abstract: "How long a crash, or a host that falls silent, takes to be known everywhere.",
+        abstract: "Measures how long all nodes take to detect a crashed or silent node.",
         discussion: """
-            Each node is a process, `gofer node`. One is killed (crash), or stopped as a host that hangs would be (silence); what counts is when \
-            the last of the others says that it is dead. Then it comes back.
+            Each node is a `gofer node` process. One of them is killed (crash) or paused like a hung host (silence). A trial ends \
+            when the last other node has declared it dead. The node then returns for the next trial.
             """
     )
 
@@ -22,9 +22,11 @@ struct BenchDetect: AsyncParsableCommand {
         case crash, silence
     }
 
-    @Option(name: .long, help: "How many nodes, 3 to 64.") var nodes = 16
-    @Option(name: .long, help: "How many times, 1 to 1000.") var trials = 5
-    @Option(name: .long, help: "What befalls a node: crash or silence.") var mode = Mode.crash
+    @Option(name: .long, help: "The number of nodes, 3 to 64. (default: 16)", transform: ValueInput.count)
+    var nodes = 16
+    @Option(name: .long, help: "The number of trials, 1 to 1000. (default: 5)", transform: ValueInput.count)
+    var trials = 5
+    @Option(name: .long, help: "The kind of failure: crash or silence.") var mode = Mode.crash
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// A death that nobody has heard of by then is missing.
@@ -50,9 +52,9 @@ struct BenchDetect: AsyncParsableCommand {
         var report = BenchReport(bench: "detect", title: "\(self.mode.rawValue), \(self.nodes) processes, \(self.trials) trials")
         let median = Double(times.valueAtPercentile(50))
         let roundTrips = BenchReport.inRoundTrips(microseconds: median, roundTrip)
-        report.add("detect_ms_median", median / 1_000, beside: "until the last of the others knew; \(roundTrips)")
+        report.add("detect_ms_median", median / 1_000, beside: "until the last node detected it; \(roundTrips)")
         report.add("detect_ms_max", Double(times.max) / 1_000)
-        report.add("false_positives", Double(cluster.wrongDeaths), beside: "deaths told of nodes that ran")
+        report.add("false_positives", Double(cluster.wrongDeaths), beside: "running nodes that were declared dead")
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)
     }

@@ -17,18 +17,21 @@ internal import GoferBroke
 struct BenchIdle: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "idle",
-        abstract: "What a node costs while nothing happens: processor, network, memory.",
+        abstract: "Measures the CPU, network and memory use of an idle node.",
         discussion: """
-            Nodes of one process, linked by TCP, that watch each other and have nothing to tell. Bytes are counted on the loopback \
-            interface, TCP and IP included: on one that only this command uses where the system allows that (root), else on the \
-            machine's, and the output says which.
+            The nodes run in one process, are linked by TCP and change no values. Bytes are counted on the loopback interface, \
+            including TCP and IP headers. As root the command uses a private interface. Otherwise the count includes the traffic \
+            of other programs, and the output says so.
             """
     )
 
-    @Option(name: .long, help: "How many nodes, 2 to 1000.") var nodes = 64
-    @Option(name: .long, help: "For how long, 1 to 3600.") var seconds = 30
-    @Option(name: .long, help: "User keys of each node, 0 to 100000.") var keys = 10
-    @Flag(name: .long, help: "Nodes tell nothing of their machine.") var noFacts = false
+    @Option(name: .long, help: "The number of nodes, 2 to 1000. (default: 64)", transform: ValueInput.count)
+    var nodes = 64
+    @Option(name: .long, help: "The duration in seconds, 1 to 3600. (default: 30)", transform: ValueInput.seconds)
+    var seconds = 30
+    @Option(name: .long, help: "User keys of each node, 0 to 100000. (default: 10)", transform: ValueInput.count)
+    var keys = 10
+    @Flag(name: .long, help: "Do not publish host facts.") var noFacts = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// What is counted.

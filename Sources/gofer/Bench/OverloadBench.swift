@@ -9,16 +9,19 @@ internal import GoferBroke
 struct BenchOverload: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "overload",
-        abstract: "Whether a cluster holds that is offered far more changes than it can carry.",
+        abstract: "Checks that a cluster stays stable under more changes than it can replicate.",
         discussion: """
-            Nodes of one process, on two loops, whose keys are set through the C library as fast as a processor can. Then that ends, and all \
-            nodes must come to the newest values.
+            The nodes run in one process on two event loops. Their keys are set through the C library as fast as one CPU allows. \
+            When the load ends, every node must reach the newest values.
             """
     )
 
-    @Option(name: .long, help: "How many nodes, 2 to 1000.") var nodes = 64
-    @Option(name: .long, help: "For how long, 1 to 3600.") var seconds = 60
-    @Option(name: .long, help: "Keys of each node, 1 to 100000.") var keys = 1_000
+    @Option(name: .long, help: "The number of nodes, 2 to 1000. (default: 64)", transform: ValueInput.count)
+    var nodes = 64
+    @Option(name: .long, help: "The duration in seconds, 1 to 3600. (default: 60)", transform: ValueInput.seconds)
+    var seconds = 60
+    @Option(name: .long, help: "Keys of each node, 1 to 100000. (default: 1000)", transform: ValueInput.count)
+    var keys = 1_000
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// Who writes leaves one processor to the network, and both when it ends.
@@ -78,13 +81,13 @@ struct BenchOverload: AsyncParsableCommand {
         )
         report.add("rss_growth_mb", (memory - memoryAtHalf) / 1_000, beside: "of that, what came after half of the time")
         report.add("false_deaths", Double(falseDeaths))
-        report.add("settle_ms", settled / .milliseconds(1), beside: "until everybody had the newest values")
+        report.add("settle_ms", settled / .milliseconds(1), beside: "until every node had the newest values")
         report.add(
             "offered_per_s",
             Double(offered) / Double(self.seconds),
             beside: "changes, all nodes; \(offered / max(Int(admitted), 1)) times what was admitted"
         )
-        report.add("admitted_per_s", Double(admitted) / Double(self.seconds), beside: "those that others heard of")
+        report.add("admitted_per_s", Double(admitted) / Double(self.seconds), beside: "changes that reached other nodes")
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)
     }

@@ -136,7 +136,7 @@ final class ProcessCluster {
         }
         let end = ContinuousClock.now.advanced(by: Self.joinPatience)
         while !self.news.withLock({ $0.heard.contains(place) }) {
-            guard ContinuousClock.now < end else { throw CommandFailure(.failed, .failed, "\(self.nodeName(place)) tells no events") }
+            guard ContinuousClock.now < end else { throw CommandFailure(.failed, .failed, "\(self.nodeName(place)) sends no events") }
             try await Task.sleep(for: .milliseconds(2))
         }
     }

@@ -10,16 +10,18 @@ internal import Histogram
 struct BenchPropagation: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "propagation",
-        abstract: "How long a change takes to reach an application on every node.",
+        abstract: "Measures how long a change takes to reach an application on every node.",
         discussion: """
-            Nodes of one process, linked by TCP. One after the other sets a value; an application on each other node waits for it, \
-            and the last one to see it counts. With --processes each node is a process, `gofer node`, and its client waits.
+            The nodes run in one process and are linked by TCP. They take turns setting a value. A trial ends when an application \
+            on every other node has seen it. With --processes, each node is a `gofer node` process with a client.
             """
     )
 
-    @Option(name: .long, help: "How many nodes, 2 to 1000.") var nodes = 64
-    @Option(name: .long, help: "How many changes, 1 to 100000.") var trials = 200
-    @Flag(name: .long, help: "A process for each node, 64 at most.") var processes = false
+    @Option(name: .long, help: "The number of nodes, 2 to 1000. (default: 64)", transform: ValueInput.count)
+    var nodes = 64
+    @Option(name: .long, help: "The number of changes, 1 to 100000. (default: 200)", transform: ValueInput.count)
+    var trials = 200
+    @Flag(name: .long, help: "Run each node in its own process (at most 64).") var processes = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// A cluster that has just formed closes its links to seeds, and changes take other ways for a moment.

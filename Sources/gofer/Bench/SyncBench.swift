@@ -9,12 +9,14 @@ internal import GoferBroke
 struct BenchSync: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync",
-        abstract: "How long a node that joins takes to have everything.",
-        discussion: "One process holds the keys; a node in another one joins and waits for the last of them, which has 16 bytes."
+        abstract: "Measures how long a joining node takes to receive all values.",
+        discussion: "One process holds the keys, which have 16 bytes each. A node in another process joins and waits for the last one."
     )
 
-    @Option(name: .long, help: "How many keys there are, 2 to 1000000.") var keys = 100_000
-    @Option(name: .long, help: "Bytes of each value, 8 to 4194304.") var valueBytes = 100
+    @Option(name: .long, help: "The number of keys, 2 to 1000000. (default: 100000)", transform: ValueInput.count)
+    var keys = 100_000
+    @Option(name: .long, help: "Bytes of each value, 8 to 4194304. (default: 100)", transform: ValueInput.count)
+    var valueBytes = 100
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     func run() async throws {
@@ -72,7 +74,7 @@ struct BenchJoiner: AsyncParsableCommand {
         let begin = clock.now
         let joiner = try BenchHost("joiner", seedPort: self.port)
         guard BenchHost.hear([joiner], within: .seconds(120)) != nil else {
-            throw CommandFailure(.failed, .failed, "the last value did not come within two minutes")
+            throw CommandFailure(.failed, .failed, "the last value did not arrive within two minutes")
         }
         let seconds = (clock.now - begin) / .seconds(1)
         let peak = OwnMemory.peakKilobytes

@@ -10,18 +10,26 @@ internal import Histogram
 struct BenchThroughput: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "throughput",
-        abstract: "How many changes a second reach other nodes.",
+        abstract: "Measures how many changes a second reach other nodes.",
         discussion: """
-            One node changes its keys as fast as it takes that, one after the other. Of two nodes each has a process; more run in one. Only \
-            values that arrive in the map of another node count, each once: where a node is too slow it skips to the newest. Values have \
-            16 bytes. An application there is told of up to 256 of the keys, evenly spread: the lag is that of their changes.
+            One node changes its keys in turn, as fast as it accepts changes. Two nodes run in separate processes, and more nodes \
+            share one. Only values that arrive at another node count; a slow node skips to the newest. Values have 16 bytes. The \
+            lag is measured by an application that watches up to 256 evenly spread keys.
             """
     )
 
-    @Option(name: .long, help: "For how long, 1 to 3600.") var seconds = 10
-    @Option(name: .long, help: "How many keys are changed in turn, 1 to 999000.") var keys = 100_000
-    @Option(name: .long, help: "How many nodes, the writer included, 2 to 64.") var nodes = 2
-    @Option(name: .long, help: "Changes a second that are asked for, 0 to 10000000; 0: as many as the node takes.") var rate = 0
+    @Option(name: .long, help: "The duration in seconds, 1 to 3600. (default: 10)", transform: ValueInput.seconds)
+    var seconds = 10
+    @Option(name: .long, help: "How many keys are changed in turn, 1 to 999000. (default: 100000)", transform: ValueInput.count)
+    var keys = 100_000
+    @Option(name: .long, help: "The number of nodes, the writer included, 2 to 64. (default: 2)", transform: ValueInput.count)
+    var nodes = 2
+    @Option(
+        name: .long,
+        help: "Changes a second, 0 to 10000000. 0 means as many as the node accepts. (default: 0)",
+        transform: ValueInput.count
+    )
+    var rate = 0
     @Flag(name: .long, help: "Cut a link of a random node each second.") var cutLinks = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
@@ -45,8 +53,8 @@ struct BenchThroughput: AsyncParsableCommand {
         let updates = figures["updates_per_s", default: 0]
         report.add("updates_per_s", updates, beside: "distinct values, mean of the nodes; \(BenchReport.perRoundTrip(updates, roundTrip))")
         report.add("updates_per_s_min_node", figures["updates_per_s_min_node", default: 0])
-        report.add("offered_per_s", figures["offered_per_s", default: 0], beside: "that the writing node took")
-        report.add("lag_ms_p99", figures["lag_ms_p99"], beside: "from a change until it, or a later one, is heard elsewhere")
+        report.add("offered_per_s", figures["offered_per_s", default: 0], beside: "accepted by the writing node")
+        report.add("lag_ms_p99", figures["lag_ms_p99"], beside: "from a change until it, or a later one, reaches another node")
         report.add("rss_growth_mb", figures["rss_growth_mb", default: 0], beside: "of all nodes, while it lasted")
         report.addYardstick(roundTrip: roundTrip)
         try report.show(isJSON: self.json)

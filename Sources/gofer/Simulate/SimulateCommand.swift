@@ -9,10 +9,10 @@ internal import GoferBrokeSimulation
 struct SimulateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Runs clusters in a made-up network and time, from a seed.",
+        abstract: "Runs clusters on a simulated network and clock.",
         discussion: """
-            The nodes are real: engines and failure detectors of this program. Network and clock are not, so hours of faults \
-            in a small cluster take seconds, a thousand nodes take minutes, and the same seed gives the same run.
+            The simulation runs the real protocol engine and failure detector. Hours of faults in a small cluster take seconds, \
+            and a thousand nodes take minutes. The same seed gives the same run.
 
             Examples:
 
@@ -23,7 +23,7 @@ struct SimulateCommand: ParsableCommand {
               gofer simulate swarm --seeds 17..17 --trace
               gofer simulate replay failed.scenario --trace
 
-            The exit code is 1 where a rule was broken or a figure missed.
+            The exit status is 1 if an invariant was violated or a target was missed.
             """,
         subcommands: [SimulateScenario.self, SimulateList.self, SimulateSwarm.self, SimulateReplay.self],
         defaultSubcommand: SimulateScenario.self
@@ -32,7 +32,7 @@ struct SimulateCommand: ParsableCommand {
 
 /// `gofer simulate list`
 struct SimulateList: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "list", abstract: "Shows the scenarios.")
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "Lists the scenarios.")
 
     @Flag(name: .long, help: "Print JSON.") var json = false
 
@@ -58,35 +58,42 @@ struct SimulateList: ParsableCommand {
 struct SimulateScenario: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Runs a scenario by its name; the word run can be left out."
+        abstract: "Runs a named scenario. The word run is optional."
     )
 
-    @Argument(help: "The scenario; `gofer simulate list` shows them.") var name: String
-    @Option(name: .long, help: "How many nodes, 1 to 16384; the scenario's own number without it.") var nodes: Int?
-    @Option(name: .long, help: "The seed of all that is random.") var seed: UInt64 = 1
+    @Argument(help: "The scenario. `gofer simulate list` shows the names.") var name: String
+    @Option(name: .long, help: "The number of nodes, 1 to 16384. The default depends on the scenario.", transform: ValueInput.count)
+    var nodes: Int?
+    @Option(name: .long, help: "The seed for random numbers.") var seed: UInt64 = 1
     @Option(name: .long, help: ArgumentHelp(Self.durationHelp, valueName: "duration")) var duration: String?
-    @Option(name: .long, help: ArgumentHelp("Keys of each node (scenarios of the paper).", valueName: "n")) var keys: Int?
-    @Option(name: .long, help: ArgumentHelp("Deltas in a message at most (scenarios of the paper).", valueName: "n")) var limit: Int?
-    @Option(name: .long, help: ArgumentHelp("depth or breadth (scenarios of the paper).", valueName: "order")) var order: String?
-    @Flag(name: .long, help: "Push changes eagerly instead of the paper's mode (paper-reconciliation).") var push = false
+    @Option(name: .long, help: ArgumentHelp("Keys for each node (paper-* scenarios).", valueName: "n"), transform: ValueInput.count)
+    var keys: Int?
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Maximum deltas in a message (paper-* scenarios).", valueName: "n"),
+        transform: ValueInput.count
+    )
+    var limit: Int?
+    @Option(name: .long, help: ArgumentHelp("depth or breadth (paper-* scenarios).", valueName: "order")) var order: String?
+    @Flag(name: .long, help: "Push changes instead of using classic Scuttlebutt mode (paper-reconciliation).") var push = false
     @Option(name: .long, help: ArgumentHelp("Sizes of the two sides of one split, such as 4/8 (split-heal).", valueName: "a/b"))
     var split: String?
     @Flag(name: .long, help: "Print JSON.") var json = false
-    @Flag(name: .long, help: "Print what happens on standard error, line by line.") var trace = false
+    @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
 
     private static let durationHelp: String = {
         let names = Scenario.all.filter { !$0.takesDuration }.map(\.name).joined(separator: ", ")
         return
-            "How long the main part lasts in the simulation. Those that end by themselves are watched for that long afterwards (\(names))."
+            "The simulated duration of the main phase. These scenarios end by themselves and are then observed for that long: \(names)."
     }()
 
     func run() throws {
         guard let scenario = Scenario.named(self.name) else {
             let known = Scenario.all.map(\.name).joined(separator: ", ")
-            throw CommandFailure.usage("there is no scenario \(self.name.shown()); there are \(known)")
+            throw CommandFailure.usage("there is no scenario \(self.name.shown()); the scenarios are \(known)")
         }
         if let nodes = self.nodes, !(1...16_384).contains(nodes) {
-            throw CommandFailure.usage("--nodes must be 1 to 16384, and \(nodes) is not")
+            throw CommandFailure.usage("--nodes must be 1 to 16384, not \(nodes)")
         }
         try self.refuseWhatMeansNothing(to: scenario)
         let progress = ProgressBar(isShown: !self.trace)
@@ -110,22 +117,22 @@ struct SimulateScenario: ParsableCommand {
 
     private func refuseWhatMeansNothing(to scenario: Scenario) throws {
         if let nodes = self.nodes, nodes < scenario.leastNodes {
-            throw CommandFailure.usage("\(self.name) needs at least \(scenario.leastNodes) nodes to show anything, and \(nodes) are fewer")
+            throw CommandFailure.usage("\(self.name) needs at least \(scenario.leastNodes) nodes, not \(nodes)")
         }
         if self.push, self.name != "paper-reconciliation" {
-            throw CommandFailure.usage("--push is for paper-reconciliation, and means nothing to \(self.name)")
+            throw CommandFailure.usage("--push applies only to paper-reconciliation, not to \(self.name)")
         }
         if let split = self.split {
             let sides = split.split(separator: "/", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
             guard self.name == "split-heal", self.nodes == nil else {
-                throw CommandFailure.usage("--split is for split-heal, and not with --nodes")
+                throw CommandFailure.usage("--split applies only to split-heal and cannot be combined with --nodes")
             }
             guard sides.count == 2, sides.allSatisfy({ (1...8_192).contains($0) }) else {
-                throw CommandFailure.usage("--split must be two numbers such as 4/8, and \(split.shown()) is not")
+                throw CommandFailure.usage("--split must be two numbers such as 4/8, not \(split.quoted)")
             }
         }
         if self.keys != nil || self.limit != nil || self.order != nil, !scenario.isOfPaper {
-            throw CommandFailure.usage("--keys, --limit and --order are for the scenarios of the paper, and \(self.name) is none")
+            throw CommandFailure.usage("--keys, --limit and --order apply only to the paper-* scenarios, not to \(self.name)")
         }
     }
 
@@ -136,12 +143,12 @@ struct SimulateScenario: ParsableCommand {
             options.duration = .milliseconds(Int64(clamping: try ValueInput.milliseconds(duration, "--duration")))
         }
         if let order = self.order, order != "depth", order != "breadth" {
-            throw CommandFailure.usage("--order must be depth or breadth, and \(order.shown()) is neither")
+            throw CommandFailure.usage("--order must be depth or breadth, not \(order.quoted)")
         }
         // The limit is halved in one of them.
         for (name, value, range) in [("--keys", self.keys, 1...10_000), ("--limit", self.limit, 2...1_000_000)] {
             if let value, !range.contains(value) {
-                throw CommandFailure.usage("\(name) must be from \(range.lowerBound) to \(range.upperBound), and \(value) is not")
+                throw CommandFailure.usage("\(name) must be from \(range.lowerBound) to \(range.upperBound), not \(value)")
             }
         }
         options.extra["keys"] = self.keys.map(String.init)
@@ -162,9 +169,9 @@ struct SimulateScenario: ParsableCommand {
 struct SimulateSwarm: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "swarm",
-        abstract: "Runs random clusters with random faults, each followed by a calm in which all must agree.",
+        abstract: "Runs random clusters with random faults, and checks that all nodes agree afterwards.",
         discussion: """
-            The first seed that fails is printed with its scenario, which `gofer simulate replay` runs again as it is printed.
+            The first seed that fails is printed with its scenario. Save that text to run it again with `gofer simulate replay`.
 
             Examples:
 
@@ -173,10 +180,10 @@ struct SimulateSwarm: ParsableCommand {
             """
     )
 
-    @Option(name: .long, help: ArgumentHelp("Which seeds, first and last.", valueName: "a..b")) var seeds: String
+    @Option(name: .long, help: ArgumentHelp("The first and the last seed.", valueName: "a..b")) var seeds: String
     @Flag(name: .long, help: "Print JSON.") var json = false
-    @Flag(name: .long, help: "Print what happens on standard error, line by line.") var trace = false
-    @Flag(name: .long, help: "Go on after a seed has failed.") var keepGoing = false
+    @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
+    @Flag(name: .long, help: "Continue after a seed has failed.") var keepGoing = false
 
     func run() throws {
         let range = try self.range()
@@ -209,7 +216,7 @@ struct SimulateSwarm: ParsableCommand {
         guard let first = parts.first.flatMap({ UInt64($0) }), let last = parts.last.flatMap({ UInt64($0) }),
             isSingle || (parts.count == 2 && self.seeds == "\(first)..\(last)"), first <= last, last - first < 10_000_000
         else {
-            throw CommandFailure.usage("--seeds must be two numbers as 1..300, and \(self.seeds.shown()) is not")
+            throw CommandFailure.usage("--seeds must be a range such as 1..300, not \(self.seeds.quoted)")
         }
         return first...last
     }
@@ -219,13 +226,13 @@ struct SimulateSwarm: ParsableCommand {
 struct SimulateReplay: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay",
-        abstract: "Runs a scenario of faults as it was printed.",
+        abstract: "Runs a fault scenario from a file.",
         discussion: "The file holds what a failed swarm printed: one line for each setting and each fault."
     )
 
-    @Argument(help: "The file; - is standard input.") var file: String
+    @Argument(help: "The file. Use - for standard input.") var file: String
     @Flag(name: .long, help: "Print JSON.") var json = false
-    @Flag(name: .long, help: "Print what happens on standard error, line by line.") var trace = false
+    @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
 
     func run() throws {
         let text = try self.text()
@@ -252,7 +259,7 @@ struct SimulateReplay: ParsableCommand {
     private func text() throws(CommandFailure) -> String {
         let bytes = try InputFile.bytes(of: self.file, limit: Self.fileSizeMax)
         guard bytes.count <= Self.fileSizeMax, let text = String(validating: bytes, as: UTF8.self) else {
-            throw CommandFailure(.failed, .failed, "\(self.file.quoted) is no scenario: it is too long, or not UTF-8")
+            throw CommandFailure(.failed, .failed, "\(self.file.quoted) is not a scenario: the file is too long or is not UTF-8")
         }
         return text
     }
