@@ -18,38 +18,40 @@ internal import GoferBrokeConfiguration
 struct Gofer: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gofer",
-        abstract: "Runs and asks nodes of a GoferBroke cluster.",
+        abstract: "Runs and inspects the nodes of a GoferBroke cluster.",
         discussion: """
-            Start a cluster of two nodes on this machine:
+            Start a cluster of two nodes on this machine, each in its own terminal:
 
               gofer node --name test --id 1 --node-port 8081
               gofer node --name test --id 2 --node-port 8082
 
-            Ask one of them, in another terminal:
+            Use it from a third terminal:
 
-              gofer members --node /path/to/socket
-              gofer set limits max_connections 1000 --type int --node HOST:PORT
-              gofer get test-1 limits max_connections --json
+              gofer members --node test-1
+              gofer set limits max_connections 1000 --type int --node test-1
+              gofer list limits --node test-2
 
-            Without --node the only node of this user on this machine answers.
+            --node takes a node's name, the path of its socket, or HOST:PORT of its client port. The default is $GOFER_NODE, or \
+            else the only node that you run on this machine.
 
             Shell completion: gofer --generate-completion-script bash|zsh|fish
 
-            Exit codes:
+            Exit statuses:
 
-              0   done
-              1   failed
-              2   no such key or node
-              3   replaced by a later life of this node: don't start this one again
-              64  wrong command line
+              0   success
+              1   failure
+              2   no such key or member
+              3   a newer process with the same name took over; do not restart this one
+              64  invalid command line
               69  no node answers
-              78  wrong configuration
+              78  invalid configuration
             """,
         version: CoreVersion.text,
         subcommands: [
-            NodeCommand.self, MembersCommand.self, GetCommand.self, SetCommand.self, DeleteCommand.self, WatchCommand.self,
-            EventsCommand.self, InfoCommand.self, ExplainCommand.self, ConfigCommand.self, LeaveCommand.self, SimulateCommand.self,
-            BenchCommand.self,
+            NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
+            WatchCommand.self, EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
+            JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, SimulateCommand.self, BenchCommand.self,
+            VersionCommand.self,
         ]
     )
 }
@@ -104,7 +106,7 @@ enum Main {
             try? Console.write(Gofer.fullMessage(for: error) + "\n")
             return .done
         }
-        let parsers = Gofer.message(for: error).split(separator: "\n").first.map(String.init) ?? "the command line is wrong"
+        let parsers = Gofer.message(for: error).split(separator: "\n").first.map(String.init) ?? "invalid command line"
         let sentence = CommandLineFixes.unknownCommand(in: arguments) ?? parsers
         let hint = sentence.hasSuffix(".") || sentence.hasSuffix("?") ? " See gofer help." : "; see gofer help"
         Console.complain(CommandFailure.usage(isJSON ? sentence : sentence + hint).line(isJSON: isJSON))
@@ -125,7 +127,7 @@ enum CommandLineFixes {
         for index in 0..<Int(CommandLine.argc) {
             guard let argument = CommandLine.unsafeArgv[index], String(validatingCString: argument) == nil else { continue }
             return .usage(
-                "argument \(index) is not UTF-8; give such a group or key as hexadecimal digits with --hex-keys, such a value with --hex or --file"
+                "argument \(index) is not UTF-8; use --hex-keys for such a group or key, and --hex or --file for such a value"
             )
         }
         return nil
@@ -141,8 +143,8 @@ enum CommandLineFixes {
             let shown = zip(names, configuration.subcommands).filter { $1.configuration.shouldDisplay }.map(\.0)
             guard !word.hasPrefix("-"), !names.isEmpty, configuration.defaultSubcommand == nil else { return nil }
             guard let place = names.firstIndex(of: word) else {
-                let nearest = shown.min { editDistance($0, word) < editDistance($1, word) } ?? ""
-                let hint = editDistance(nearest, word) <= 2 ? "; did you mean \(nearest)?" : ": there are \(shown.joined(separator: ", "))"
+                let suggestion = CommandSuggestion.best(for: word, among: shown)
+                let hint = suggestion.map { "; did you mean \($0)?" } ?? "; the commands are \(shown.joined(separator: ", "))"
                 return "there is no command \((path + [word]).joined(separator: " ").quoted)\(hint)"
             }
             path.append(word)
@@ -153,14 +155,14 @@ enum CommandLineFixes {
 
     /// Puts what is no option behind `--` where something else begins with a dash, so that `gofer set limits low -5 --type int` needs no care.
     static func withDashedTextApart(_ arguments: [String]) -> [String] {
-        let commands = [["set"], ["get"], ["delete"], ["watch"], ["config", "set"]]
+        let commands = [["set"], ["get"], ["delete"], ["list"], ["watch"], ["config", "set"]]
         guard let command = commands.first(where: { arguments.starts(with: $0) }), !arguments.contains("--") else { return arguments }
         var options: [String] = []
         var others: [String] = []
         var awaitsValue = false
         for argument in arguments.dropFirst(command.count) {
             let isOption = awaitsValue || self.isLongOption(argument) || argument == "-h"
-            awaitsValue = !awaitsValue && ["--type", "--ttl", "--node", "--timeout", "--file"].contains(argument)
+            awaitsValue = !awaitsValue && ["--type", "--ttl", "--node", "--timeout", "--file", "--owner"].contains(argument)
             if isOption {
                 options.append(argument)
             } else {

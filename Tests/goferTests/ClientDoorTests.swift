@@ -138,6 +138,29 @@ private final class FakeNode: ClientBackend {
         self.clientEvents()
     }
 
+    func clientList(owner: String?, group: DeltaLabel?, key: DeltaLabel?) -> ClientItems {
+        guard owner == nil else { return { () throws(ClientFailure) in throw ClientFailure(.unknownNode, "no such member") } }
+        return self.clientEvents()
+    }
+
+    func clientLog(level: String?) throws(ClientFailure) -> ClientItems {
+        self.clientEvents()
+    }
+
+    func clientJoin(addresses: [String], timeout: Duration) async throws(ClientFailure) -> JoinAnswer {
+        JoinAnswer(node: "n", seeds: [])
+    }
+
+    func clientForget(_ node: String) async throws(ClientFailure) -> ForgetAnswer {
+        ForgetAnswer(node: node)
+    }
+
+    var clientHasDataDirectory: Bool { true }
+
+    func clientSync() async throws(ClientFailure) {
+        throw ClientFailure(.dataDirectory, "the disk is full")
+    }
+
     func clientEvents() -> ClientItems {
         let items = self.items.stream
         return {
@@ -221,6 +244,22 @@ struct ClientDoorTests {
         self.door.handle(.cancel(link: 1, requestID: 1))
         sent = await self.node.sent(3)
         #expect(sent[2] == FakeNode.Sent(link: 1, requestID: 1, text: #"{"reason":"cancelled"}"#, isLast: true))
+    }
+
+    @Test func listEndsAsCompleteOrWithItsError() async {
+        self.ask(1, #"{"verb":"list","node":"nobody"}"#)
+        #expect(await self.node.sent(1)[0].text.contains(#""code":"unknown_node""#))
+        self.node.items.continuation.finish()
+        self.ask(2, #"{"verb":"list"}"#)
+        #expect(await self.node.sent(2)[1].text == #"{"reason":"complete"}"#)
+    }
+
+    @Test func onlyChangesWithSyncReportAFailedWrite() async {
+        self.ask(1, #"{"verb":"set","group":"g","key":"k","value":"v","sync":true}"#)
+        self.ask(2, #"{"verb":"delete","group":"g","key":"k","sync":true}"#)
+        self.ask(3, #"{"verb":"set","group":"g","key":"k","value":"v","sync":false}"#)
+        self.ask(4, #"{"verb":"delete","group":"g","key":"k"}"#)
+        #expect(await self.node.sent(4).map { $0.text.contains("the disk is full") } == [true, true, false, false])
     }
 
     @Test func slowClientGetsEverythingLater() async {

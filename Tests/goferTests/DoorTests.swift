@@ -123,8 +123,31 @@ struct DoorFinderTests {
         #expect(try self.finder("/nowhere", answering: ["./s"]).find("./s").door == "./s")
     }
 
-    @Test func nameWithoutColonOrSlashIsUsage() {
-        let failure = #expect(throws: CommandFailure.self) { try self.finder("/nowhere", answering: ["x"]).find("x") }
+    @Test func nodeIsFoundByItsName() throws {
+        let folder = try TemporaryFolder()
+        let nodes = [
+            try folder.socket("shop.web.sock"): "web", try folder.socket("shop.db.web.sock"): "db.web",
+            try folder.socket("0123abcd.sock"): "hashed", try folder.socket("shop.twin.sock"): "twin",
+            try folder.socket("4567abcd.sock"): "twin",
+        ]
+        var asked: [String] = []
+        let finder = DoorFinder<Found>(folders: [SocketFolder(path: folder.path)]) { (door: String) throws(GoferBrokeError) in
+            asked.append(door)
+            return Found(door: door, node: nodes[door] ?? "")
+        }
+        for name in ["web", "db.web", "hashed"] {
+            #expect(try nodes[finder.find(name).door] == name)
+        }
+        #expect(!asked.contains { $0.hasSuffix("shop.twin.sock") })
+        let ambiguous = #expect(throws: CommandFailure.self) { try finder.find("twin") }
+        #expect(ambiguous?.status == .usage)
+        let failure = #expect(throws: CommandFailure.self) { try finder.find("x") }
+        #expect(failure?.status == .noNode)
+        #expect(failure?.failure.message.contains("running nodes: db.web, hashed, twin, twin, web") == true)
+    }
+
+    @Test func emptyNodeIsUsage() {
+        let failure = #expect(throws: CommandFailure.self) { try self.finder("/nowhere", answering: []).find("") }
         #expect(failure?.status == .usage)
     }
 

@@ -164,7 +164,7 @@ struct ExitStatusTests {
         #expect(report.document == "node")
         #expect(report.keys == ["Internal.LogOutput"])
         #expect(report.warnings.count == 1)
-        #expect(report.text.contains("a valid node document with 1 key\nwarning: "))
+        #expect(report.text.contains("a valid node configuration with 1 key\nwarning: "))
         let failure = #expect(throws: CommandFailure.self) {
             try ConfigurationCheck.report(file: cluster, document: "moon", environment: [:])
         }

@@ -100,7 +100,7 @@ struct TableTests {
         #expect(lines[2].contains("suspect (2)"))
         #expect(lines[2].contains("9.2"))
         #expect(lines[3] == "2 members (1 alive, 1 suspect) in cluster shop")
-        #expect(lines[4].contains("Only one node judges b"))
+        #expect(lines[4] == "With 2 nodes, either one can declare the other dead. Run 3 or more.")
     }
 }
 

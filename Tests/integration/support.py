@@ -162,6 +162,7 @@ class Place:
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="gb-"))
         (self.folder / "run").mkdir(mode=0o700)
         self.environment = {k: v for k, v in os.environ.items() if not k.startswith("GOFERBROKE_") or k == "GOFERBROKE_LIBRARY"}
+        self.environment.pop("GOFER_NODE", None)
         self.environment.update(XDG_RUNTIME_DIR=str(self.folder / "run"), LC_ALL="C.UTF-8", PYTHONDONTWRITEBYTECODE="1")
         self.processes = []
 

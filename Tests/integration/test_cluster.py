@@ -351,7 +351,7 @@ class ClusterOfFive(unittest.TestCase):
             self.assertEqual(client.ask(verb="info")["node"], "n1")
 
     def test_usage_errors(self):
-        for arguments in (("dance",), ("get", "n1"), ("set", "g", "k", "v", "--ttl", "soon"), ("members", "--node", "nowhere")):
+        for arguments in (("dance",), ("get", "n1"), ("set", "g", "k", "v", "--ttl", "soon"), ("members", "--node", "")):
             answer = self.place.gofer(*arguments)
             self.assertEqual(answer.code, 64, answer)
 

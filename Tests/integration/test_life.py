@@ -63,7 +63,7 @@ class KillTests(Case):
         first, second = self.place.cluster(2)
         stream = self.place.stream(first, "events")
         stream.expect_item(lambda i: i["event"] == "snapshot", "the stream is live")
-        self.assertIn("its word alone decides", first.ask("members").output)
+        self.assertIn("either one can declare the other dead", first.ask("members").output)
         killed = time.monotonic()
         second.kill()
         self.assertLess(stream.expect_item(dead("n2"), "n2 is dead")[0] - killed, 1.0)

@@ -274,6 +274,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var load: LoadAnswer
     /// Counters.
     package var traffic: Traffic
+    /// The node's current problems. Nodes of release 0.1 do not send them.
+    package var problems: [ProblemAnswer]?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -331,7 +333,7 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
         case cluster, node, generation, addresses, started
         case uptimeMilliseconds = "uptime_ms"
         case isJoined = "joined"
-        case version, members, links, clients, map, load, traffic
+        case version, members, links, clients, map, load, traffic, problems
     }
 }
 
@@ -341,6 +343,8 @@ package struct ExplainAnswer: Codable, Sendable, Hashable {
     package var member: MemberAnswer
     /// Why, and what was noticed about it: a line each, for people.
     package var story: [String]
+    /// The conclusion and its cause. Nodes of release 0.1 do not send it.
+    package var summary: [String]?
 
     /// Makes an answer.
     package init(member: Member, story: [String]) {
@@ -427,7 +431,10 @@ package struct LeaveAnswer: Codable, Sendable, Hashable {
 
 /// The last answer of a stream.
 package struct EndAnswer: Codable, Sendable, Hashable {
-    /// `cancelled` or `closed`.
+    /// The reason of a `list` that has sent every value.
+    package static let complete = "complete"
+
+    /// `cancelled`, `closed` or `complete`.
     package var reason: String
 
     /// Makes an answer.

@@ -97,7 +97,7 @@ extension GossipNode: ClientBackend {
             let host = self.nodeConfiguration.host
             addresses = [self.member(named: self.name)?.address ?? Endpoint(host: host, port: self.port)].map(\.description)
         }
-        return InfoAnswer(
+        var answer = InfoAnswer(
             cluster: self.cluster,
             node: self.name,
             generation: self.generation,
@@ -108,15 +108,19 @@ extension GossipNode: ClientBackend {
             version: CoreVersion.text,
             statistics: self.statistics
         )
+        answer.problems = self.problems.map { ProblemAnswer($0) }
+        return answer
     }
 
     package func clientExplanation(of node: String) throws(ClientFailure) -> ExplainAnswer {
         guard let member = self.member(named: node) else { throw GossipNode.unknown(node) }
-        return ExplainAnswer(member: member, story: self.explain(node))
+        var answer = ExplainAnswer(member: member, story: self.explain(node))
+        answer.summary = self.explainSummary(node)
+        return answer
     }
 
-    private static func unknown(_ node: String) -> ClientFailure {
-        ClientFailure(.unknownNode, "no member is called \(node.clientQuoted)")
+    static func unknown(_ node: String) -> ClientFailure {
+        ClientFailure(.unknownNode, "no member is named \(node.clientQuoted)")
     }
 
     package func clientConfiguration() -> ConfigurationAnswer {
@@ -138,7 +142,7 @@ extension GossipNode: ClientBackend {
         guard self.state.withLock({ $0.isJoined }) else {
             throw ClientFailure(
                 .notJoined,
-                "\(self.name.clientQuoted) is not part of a cluster yet: no seed has answered; a node that may begin one then has IsSeed"
+                "\(self.name.clientQuoted) has not joined a cluster yet because no seed has answered; check its seeds, or set IsSeed"
             )
         }
         let old = self.configuration
@@ -154,7 +158,7 @@ extension GossipNode: ClientBackend {
         let value = try? configuration.value(forKey: path)
         if let winner, !winner.utf8.elementsEqual(self.name.utf8) {
             let other =
-                "\(winner.clientQuoted) changed \(path) at the same time, to \(value ?? "another value"), and that is the newer change"
+                "\(winner.clientQuoted) changed \(path) to \(value ?? "another value") at the same time, and its change won"
             throw ClientFailure(.configuration, other)
         }
         return ConfigurationSetAnswer(key: path, value: value ?? text, before: (try? old.value(forKey: path)) ?? "")
@@ -169,21 +173,8 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientWatch(group: DeltaLabel?, key: DeltaLabel?) -> ClientItems {
-        let filter = ChangeFilter(group: group, key: key)
-        let (id, mailbox) = self.hub.subscribeToChanges(filter)
-        return { [subscription = Subscription(id, of: self.hub), node = WeakNode(self)] in
-            defer { withExtendedLifetime(subscription) {} }
-            while let step = await mailbox.next() {
-                switch step {
-                case .change(let change):
-                    return ClientItem(change)
-                case .list(let mark):
-                    guard let deltas = await node.node?.deltas(matching: filter) else { return nil }
-                    mailbox.update { $0.merge(deltas, mark: mark) }
-                }
-            }
-            return nil
-        }
+        let watcher = Watcher(ChangeFilter(group: group, key: key), of: self)
+        return { await watcher.next().map { ClientItem($0) } }
     }
 
     package func clientEvents() -> ClientItems {

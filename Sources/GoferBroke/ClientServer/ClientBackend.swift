@@ -2,7 +2,7 @@
 // What the client door asks of a node: a protocol, so that the door can be tested without one.
 
 /// Waits for the next element of a stream; nil when the task is cancelled or the node stops. The node is not kept alive.
-package typealias ClientItems = @Sendable () async -> ClientItem?
+package typealias ClientItems = @Sendable () async throws(ClientFailure) -> ClientItem?
 
 /// What the client door asks of a node.
 package protocol ClientBackend: AnyObject, Sendable {
@@ -36,6 +36,18 @@ package protocol ClientBackend: AnyObject, Sendable {
     func clientWatch(group: DeltaLabel?, key: DeltaLabel?) -> ClientItems
     /// The same for what happens in the cluster.
     func clientEvents() -> ClientItems
+    /// The current values, sorted. The stream ends after the last one.
+    func clientList(owner: String?, group: DeltaLabel?, key: DeltaLabel?) -> ClientItems
+    /// The node's log from `level` up.
+    func clientLog(level: String?) throws(ClientFailure) -> ClientItems
+    /// Adds seeds and waits for the outcome of each.
+    func clientJoin(addresses: [String], timeout: Duration) async throws(ClientFailure) -> JoinAnswer
+    /// Removes a dead or departed member from every node.
+    func clientForget(_ node: String) async throws(ClientFailure) -> ForgetAnswer
+    /// Whether the node stores its own values.
+    var clientHasDataDirectory: Bool { get }
+    /// Returns when all earlier own changes are on disk.
+    func clientSync() async throws(ClientFailure)
     /// Sends an answer. Never waits: throws `queueFull` where the client reads too slowly, `closed` where it has gone.
     func sendToClient(link: UInt64, requestID: UInt32, payload: [UInt8], isLast: Bool) throws(GoferBrokeError)
 }

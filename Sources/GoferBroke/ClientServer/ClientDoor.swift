@@ -80,11 +80,13 @@ package final class ClientDoor: Sendable {
             }
             let count = client.waiting.count + (client.current == nil ? 0 : 1)
             guard count < ClientDoor.requestCountMax else {
-                return .refused(ClientFailure(.busy, "more than \(ClientDoor.requestCountMax) requests of this client wait for an answer"))
+                return .refused(ClientFailure(.busy, "more than \(ClientDoor.requestCountMax) requests are waiting on this connection"))
             }
             let bytes = client.waiting.reduce(request.payload.count) { $0 + $1.payload.count }
             guard bytes <= ClientDoor.requestBytesMax else {
-                return .refused(ClientFailure(.busy, "more than \(ClientDoor.requestBytesMax) bytes of requests of this client wait"))
+                return .refused(
+                    ClientFailure(.busy, "more than \(ClientDoor.requestBytesMax) bytes of requests are waiting on this connection")
+                )
             }
             client.waiting.append(request)
             let starts = !client.isServed
@@ -150,7 +152,7 @@ package final class ClientDoor: Sendable {
     private func answer(_ request: ClientRequest) async {
         guard let backend = self.state.withLock({ $0.backend }) else { return }
         do throws(ClientFailure) {
-            let message = try ClientJSON.decode(ClientRequestMessage.self, from: request.payload)
+            let message = try ClientRequestMessage(payload: request.payload)
             if message.verb.isStream {
                 try self.openStream(message, for: Asker(request))
             } else {
@@ -189,9 +191,21 @@ package final class ClientDoor: Sendable {
             return try ClientJSON.encode(try backend.clientValue(node: message.node, group: group, key: key))
         case .delete:
             let (group, key) = try message.groupAndKey()
-            return try ClientJSON.encode(try await backend.clientDelete(group: group, key: key))
+            try ClientDoor.checkSync(message, on: backend)
+            let answer = try await backend.clientDelete(group: group, key: key)
+            if message.sync == true { try await backend.clientSync() }
+            return try ClientJSON.encode(answer)
         case .set:
-            return try ClientJSON.encode(try await ClientDoor.set(message, on: backend))
+            try ClientDoor.checkSync(message, on: backend)
+            let answer = try await ClientDoor.set(message, on: backend)
+            if message.sync == true { try await backend.clientSync() }
+            return try ClientJSON.encode(answer)
+        case .join:
+            let timeout = try ClientDoor.duration(message.timeoutMilliseconds, field: "timeout_ms") ?? .seconds(10)
+            return try ClientJSON.encode(try await backend.clientJoin(addresses: message.addresses ?? [], timeout: timeout))
+        case .forget:
+            guard let node = message.node else { throw ClientFailure(.badRequest, "forget needs the field \"node\"") }
+            return try ClientJSON.encode(try await backend.clientForget(node))
         case .explain:
             guard let node = message.node else { throw ClientFailure(.badRequest, "explain needs the field \"node\"") }
             return try ClientJSON.encode(try backend.clientExplanation(of: node))
@@ -200,7 +214,7 @@ package final class ClientDoor: Sendable {
                 throw ClientFailure(.badRequest, "config_set takes its key and value as strings")
             }
             return try ClientJSON.encode(try await backend.clientConfigure(key: key, text: text))
-        case .watch, .events:
+        case .watch, .events, .list, .monitor:
             throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream")
         }
     }
@@ -210,14 +224,22 @@ package final class ClientDoor: Sendable {
         let type = try message.valueType()
         guard let value = message.value else { throw ClientFailure(.badRequest, "set needs the field \"value\"") }
         let bytes = try value.bytes(of: type)
-        var timeToLive: Duration?
-        if let milliseconds = message.ttlMilliseconds {
-            guard (1...UInt64(UInt32.max)).contains(milliseconds) else {
-                throw ClientFailure(.badRequest, "the field \"ttl_ms\" must be from 1 to \(UInt32.max)")
-            }
-            timeToLive = .milliseconds(Int64(milliseconds))
-        }
+        let timeToLive = try self.duration(message.ttlMilliseconds, field: "ttl_ms")
         return try await backend.clientSet(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
+    }
+
+    private static func duration(_ milliseconds: UInt64?, field: String) throws(ClientFailure) -> Duration? {
+        guard let milliseconds else { return nil }
+        guard (1...UInt64(UInt32.max)).contains(milliseconds) else {
+            throw ClientFailure(.badRequest, "the field \"\(field)\" must be from 1 to \(UInt32.max)")
+        }
+        return .milliseconds(Int64(milliseconds))
+    }
+
+    /// Refuses a change that could never be stored before it is made.
+    private static func checkSync(_ message: ClientRequestMessage, on backend: any ClientBackend) throws(ClientFailure) {
+        guard message.sync == true, !backend.clientHasDataDirectory else { return }
+        throw ClientFailure(.dataDirectory, "nothing was changed: sync needs a data directory; start the node with --data-directory")
     }
 
     // MARK: Streams
@@ -228,7 +250,7 @@ package final class ClientDoor: Sendable {
             guard var client = state.clients[asker.link] else { return nil }
             guard !Task.isCancelled else { return ClientFailure(.cancelled, "the request was cancelled") }
             guard client.streams.count < ClientDoor.streamCountMax else {
-                return ClientFailure(.busy, "this client has \(ClientDoor.streamCountMax) streams already")
+                return ClientFailure(.busy, "this connection has reached the limit of \(ClientDoor.streamCountMax) streams")
             }
             client.streams[asker.requestID] = Task { await self.stream(message, for: asker) }
             state.clients[asker.link] = client
@@ -238,16 +260,32 @@ package final class ClientDoor: Sendable {
     }
 
     private func stream(_ message: ClientRequestMessage, for asker: Asker) async {
-        let items = self.state.withLock { $0.backend }.map { backend in
-            message.verb == .watch
-                ? backend.clientWatch(group: message.group?.label, key: message.key?.label) : backend.clientEvents()
+        do throws(ClientFailure) {
+            let items = try self.items(for: message)
+            var isComplete = items != nil && message.verb == .list
+            while !Task.isCancelled, let item = try await items?() {
+                guard await self.deliver(asker, payload: try item.payload(), isLast: false) else {
+                    isComplete = false
+                    break
+                }
+            }
+            self.free(asker)
+            await self.finish(asker, with: EndAnswer(reason: Task.isCancelled ? "cancelled" : isComplete ? EndAnswer.complete : "closed"))
+        } catch {
+            self.free(asker)
+            await self.finish(asker, with: error)
         }
-        while let item = await items?() {
-            guard let payload = try? item.payload() else { continue }
-            guard await self.deliver(asker, payload: payload, isLast: false) else { break }
+    }
+
+    /// Returns nil if the node is gone.
+    private func items(for message: ClientRequestMessage) throws(ClientFailure) -> ClientItems? {
+        guard let backend = self.state.withLock({ $0.backend }) else { return nil }
+        switch message.verb {
+        case .watch: return backend.clientWatch(group: message.group?.label, key: message.key?.label)
+        case .list: return backend.clientList(owner: message.node, group: message.group?.label, key: message.key?.label)
+        case .monitor: return try backend.clientLog(level: message.level)
+        default: return backend.clientEvents()
         }
-        self.free(asker)
-        await self.finish(asker, with: EndAnswer(reason: Task.isCancelled ? "cancelled" : "closed"))
     }
 
     // MARK: Answers

@@ -41,6 +41,10 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         package static let noNode = Code(rawValue: "no_node")
         /// The command line is wrong.
         package static let usage = Code(rawValue: "usage")
+        /// A condition was not met in time.
+        package static let timedOut = Code(rawValue: "timed_out")
+        /// The change cannot be stored on disk.
+        package static let dataDirectory = Code(rawValue: "data_directory")
         /// Anything else.
         package static let failed = Code(rawValue: "failed")
         /// The answer of the node can't be understood.

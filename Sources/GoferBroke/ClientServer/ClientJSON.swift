@@ -16,7 +16,7 @@ package enum ClientJSON {
         do {
             return Array(try encoder.encode(message))
         } catch {
-            throw ClientFailure(.failed, "the answer can't be written as JSON")
+            throw ClientFailure(.failed, "cannot encode the answer as JSON")
         }
     }
 
@@ -38,11 +38,11 @@ package enum ClientJSON {
         } catch DecodingError.keyNotFound(let key, _) {
             throw ClientFailure(.badRequest, "the field \(key.stringValue.clientQuoted) is missing")
         } catch DecodingError.typeMismatch(_, let context) {
-            throw ClientFailure(.badRequest, "the field \(path(context)) is of another type than expected")
+            throw ClientFailure(.badRequest, "the field \(path(context)) has the wrong type")
         } catch DecodingError.valueNotFound(_, let context) {
             throw ClientFailure(.badRequest, "the field \(path(context)) is null")
         } catch {
-            throw ClientFailure(.badRequest, "that is not valid JSON")
+            throw ClientFailure(.badRequest, "the message is not valid JSON")
         }
     }
 

@@ -25,19 +25,30 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case configSet = "config_set"
     /// Leave the cluster and stop.
     case leave
+    /// A stream of the current values, sorted.
+    case list
+    /// Add seeds and report the outcome of each.
+    case join
+    /// Remove a dead or departed member from every node.
+    case forget
+    /// A stream of the node's log.
+    case monitor
 
     /// Whether the answer is a stream.
-    package var isStream: Bool { self == .watch || self == .events }
+    package var isStream: Bool { self == .watch || self == .events || self == .list || self == .monitor }
 
     /// The fields that a request may have beside `verb`, and whether each must be there.
     fileprivate var fields: [(name: String, isRequired: Bool)] {
         switch self {
         case .members, .events, .info, .configShow, .leave: return []
         case .get: return [("node", false), ("group", true), ("key", true)]
-        case .set: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false)]
-        case .delete: return [("group", true), ("key", true)]
+        case .set: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("sync", false)]
+        case .delete: return [("group", true), ("key", true), ("sync", false)]
         case .watch: return [("group", false), ("key", false)]
-        case .explain: return [("node", true)]
+        case .list: return [("node", false), ("group", false), ("key", false)]
+        case .join: return [("addresses", true), ("timeout_ms", false)]
+        case .monitor: return [("level", false)]
+        case .explain, .forget: return [("node", true)]
         case .configSet: return [("key", true), ("value", true)]
         }
     }
@@ -59,6 +70,14 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var value: ClientValue?
     /// How long a value lives.
     package var ttlMilliseconds: UInt64?
+    /// Whether the answer waits until the change is on disk. Released nodes refuse the field, so it is nil unless it is wanted.
+    package var sync: Bool?
+    /// The seeds to add.
+    package var addresses: [String]?
+    /// How long to wait for the seeds.
+    package var timeoutMilliseconds: UInt64?
+    /// The lowest log level to send.
+    package var level: String?
 
     /// Makes a request.
     package init(
@@ -115,11 +134,15 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.type = try container.field("type", "a string")
         self.value = try container.field("value", "a string, a number, true, false or {\"base64\": …}")
         self.ttlMilliseconds = try container.field("ttl_ms", "a number of milliseconds")
-        if self.verb == .watch, self.key != nil, self.group == nil {
-            throw ClientFailure(.badRequest, "watch takes a key only together with a group")
+        self.sync = try container.field("sync", "true or false")
+        self.addresses = try container.field("addresses", "an array of strings")
+        self.timeoutMilliseconds = try container.field("timeout_ms", "a number of milliseconds")
+        self.level = try container.field("level", "a string")
+        if self.verb.isStream, self.key != nil, self.group == nil {
+            throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes a key only together with a group")
         }
-        if self.verb == .watch, self.group?.label.bytes.isEmpty == true {
-            throw ClientFailure(.badRequest, "no key group is empty, so nothing would ever come; without the field all are watched")
+        if self.verb.isStream, self.group?.label.bytes.isEmpty == true {
+            throw ClientFailure(.badRequest, "the field \"group\" is empty; omit it to \(self.verb.rawValue) all groups")
         }
     }
 
@@ -129,7 +152,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
             throw ClientFailure(.badRequest, "a request needs the field \"verb\", one of \(list)")
         }
         guard let verb = ClientVerb(rawValue: word) else {
-            throw ClientFailure(.unknownVerb, "unknown verb \(word.clientQuoted); there are \(list)")
+            throw ClientFailure(.unknownVerb, "unknown verb \(word.clientQuoted); the verbs are \(list)")
         }
         return verb
     }
@@ -144,6 +167,10 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.type, forKey: Field(stringValue: "type"))
         try container.encodeIfPresent(self.value, forKey: Field(stringValue: "value"))
         try container.encodeIfPresent(self.ttlMilliseconds, forKey: Field(stringValue: "ttl_ms"))
+        try container.encodeIfPresent(self.sync, forKey: Field(stringValue: "sync"))
+        try container.encodeIfPresent(self.addresses, forKey: Field(stringValue: "addresses"))
+        try container.encodeIfPresent(self.timeoutMilliseconds, forKey: Field(stringValue: "timeout_ms"))
+        try container.encodeIfPresent(self.level, forKey: Field(stringValue: "level"))
     }
 
     /// The type of the value, by its name.
@@ -151,7 +178,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         guard let type else { return .string }
         guard let known = DeltaValueType(name: type) else {
             let list = DeltaValueType.all.map(\.description).joined(separator: ", ")
-            throw ClientFailure(.badRequest, "unknown type \(type.clientQuoted); there are \(list)")
+            throw ClientFailure(.badRequest, "unknown type \(type.clientQuoted); the types are \(list)")
         }
         return known
     }

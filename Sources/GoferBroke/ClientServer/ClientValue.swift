@@ -81,7 +81,7 @@ package enum ClientValue: Codable, Sendable, Hashable {
         } else if let value = try? container.decode(Double.self) {
             self = .number(value)
         } else if let box = try? container.decode(Box.self) {
-            guard let data = Data(base64Encoded: box.base64) else { throw ClientFailure(.badRequest, "that is not base64") }
+            guard let data = Data(base64Encoded: box.base64) else { throw ClientFailure(.badRequest, "the text is not valid base64") }
             self = .base64(Array(data))
         } else {
             throw ClientFailure(.badRequest, "a value must be a string, a number, true, false or {\"base64\": …}")
@@ -163,7 +163,7 @@ extension ClientValue {
         case .bool:
             if case .bool(let value) = self { return value.deltaBytes() }
         default:
-            throw ClientFailure(.badRequest, "there is no value type \(type)")
+            throw ClientFailure(.badRequest, "unknown value type \(type)")
         }
         throw ClientFailure(.wrongType, "the value is not of type \(type)")
     }
@@ -194,7 +194,7 @@ extension ClientValue {
 
     /// A whole number as the double that it is, or whose shortest digits it has: 2^57 + 32 is written 1.441151880758559e+17, which is
     /// another whole number.
-    private static func double(_ whole: some FixedWidthInteger) -> Double? {
+    static func double(_ whole: some FixedWidthInteger) -> Double? {
         if let exact = Double(exactly: whole) { return exact }
         let value = Double(whole)
         let shortest = "\(value)".prefix { $0 != "e" }.filter(\.isNumber)

@@ -8,20 +8,42 @@ internal import GoferBroke
 struct ClientOptions: ParsableArguments {
     @Option(
         name: .long,
-        help: ArgumentHelp("The door of the node: HOST:PORT of its client port, or the path of its socket.", valueName: "door"),
+        help: ArgumentHelp(
+            "The node to ask: its name, the path of its socket, or HOST:PORT of its client port. (default: $GOFER_NODE)",
+            valueName: "node"
+        ),
         completion: .file()
     )
     var node: String?
 
-    @Option(name: .long, help: ArgumentHelp("How long to wait for an answer, such as 500ms or 10s; as a rule 5s.", valueName: "duration"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp("How long to wait, such as 500ms or 10s. (default: 5s, unless stated above)", valueName: "duration")
+    )
     var timeout: String?
 
-    @Flag(name: .long, help: "Print JSON, errors too.")
+    @Flag(name: .long, help: "Print results and errors as JSON.")
     var json = false
 
+    /// The node that `--node` or `GOFER_NODE` names.
+    var target: String? {
+        self.node ?? Environment.all["GOFER_NODE"].flatMap { $0.isEmpty ? nil : $0 }
+    }
+
     /// A conversation with the node that is meant.
-    func session() throws(CommandFailure) -> NodeSession {
-        try NodeSession(door: self.node, timeout: try self.patience(.seconds(5)))
+    func session(defaultTimeout: Duration = .seconds(5)) throws(CommandFailure) -> NodeSession {
+        try self.session(timeout: try self.patience(defaultTimeout))
+    }
+
+    /// A conversation that ignores `--timeout`, for commands that give the option another meaning.
+    func session(timeout: Duration) throws(CommandFailure) -> NodeSession {
+        do {
+            return try NodeSession(door: self.target, timeout: timeout)
+        } catch {
+            var failure = error
+            if self.node == nil, self.target != nil { failure.failure.message += " (the node was chosen by GOFER_NODE)" }
+            throw failure
+        }
     }
 
     /// How long to wait: as given, else by default.
@@ -39,6 +61,32 @@ struct ClientOptions: ParsableArguments {
 
 /// How group and key are written.
 struct LabelOptions: ParsableArguments {
-    @Flag(name: .long, help: "GROUP and KEY are hexadecimal digits, two a byte.")
+    @Flag(name: .long, help: "GROUP and KEY are hexadecimal, with two digits for each byte.")
     var hexKeys = false
+
+    /// A `watch` or `list` request for an optional group and key.
+    func request(_ verb: ClientVerb, group: String?, key: String?) throws(CommandFailure) -> ClientRequestMessage {
+        guard group?.isEmpty != true else { throw .usage("GROUP is empty; omit it to \(verb.rawValue) all groups") }
+        return ClientRequestMessage(
+            verb,
+            group: try group.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "group") },
+            key: try key.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "key") }
+        )
+    }
+}
+
+/// Whether a change waits for the disk.
+struct SyncOptions: ParsableArguments {
+    @Flag(name: .long, help: "Return only when the change is on disk, and exit with 1 if it cannot be stored. Waits up to 30s.")
+    var sync = false
+
+    /// Sends a `set` or `delete`.
+    func ask<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type, through client: ClientOptions) throws(CommandFailure)
+        -> (answer: Answer, payload: [UInt8])
+    {
+        guard self.sync else { return try client.session().ask(message, type) }
+        var message = message
+        message.sync = true
+        return try client.session(defaultTimeout: .seconds(30)).ask(message, type)
+    }
 }

@@ -9,7 +9,7 @@ internal import GoferBrokeConfiguration
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
-        abstract: "Checks a configuration file, shows or changes the cluster's configuration.",
+        abstract: "Checks a configuration file, or shows or changes the cluster's configuration.",
         discussion: """
             Examples:
 
@@ -24,10 +24,10 @@ struct ConfigCommand: ParsableCommand {
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "check",
-            abstract: "Checks a configuration file; needs no node.",
+            abstract: "Checks a configuration file without starting a node.",
             discussion: """
-                A file with SeedServers or a block Cluster is taken for a cluster document, any other for a node document, unless \
-                --document says which it is. Exit code 78 and FILE:LINE:COLUMN where it is wrong.
+                A file with SeedServers or a Cluster block is read as a cluster configuration, and any other file as a node \
+                configuration. --document overrides this. An error is reported as FILE:LINE:COLUMN, with exit status 78.
 
                 Examples:
 
@@ -36,10 +36,10 @@ struct ConfigCommand: ParsableCommand {
                 """
         )
 
-        @Argument(help: "The file; - is standard input.", completion: .file()) var file: String
-        @Option(name: .long, help: "Which document it is: cluster or node.", completion: .list(["cluster", "node"]))
+        @Argument(help: "The file. Use - for standard input.", completion: .file()) var file: String
+        @Option(name: .long, help: "The kind of file: cluster or node.", completion: .list(["cluster", "node"]))
         var document: String?
-        @Flag(name: .long, help: "Print JSON, errors too.") var json = false
+        @Flag(name: .long, help: "Print results and errors as JSON.") var json = false
 
         func run() throws {
             let report = try ConfigurationCheck.report(file: self.file, document: self.document, environment: Environment.all)
@@ -51,9 +51,9 @@ struct ConfigCommand: ParsableCommand {
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
-            abstract: "Shows the cluster's configuration in force, and who set what.",
+            abstract: "Shows the cluster's current configuration and which node set each value.",
             discussion: """
-                What a node's own flags, environment and files come to shows `gofer node … --show-config`.
+                To see the result of a node's own flags, environment and files, run `gofer node … --show-config`.
 
                 Examples:
 
@@ -63,7 +63,7 @@ struct ConfigCommand: ParsableCommand {
                 """
         )
 
-        @Flag(name: .long, help: "Only what differs from the defaults.") var changed = false
+        @Flag(name: .long, help: "Show only the values that differ from the defaults.") var changed = false
         @OptionGroup var client: ClientOptions
 
         func run() throws {
@@ -91,14 +91,14 @@ struct ConfigCommand: ParsableCommand {
         )
 
         @Argument(help: "The key, such as Cluster.PhiThreshold.", completion: .list(ConfigurationText.changeableKeys)) var key: String
-        @Argument(help: "The value, as it would stand in a file.") var value: String
+        @Argument(help: "The value, written as in a configuration file.") var value: String
         @OptionGroup var client: ClientOptions
 
         func run() throws {
             let message = ClientRequestMessage(.configSet, key: DeltaLabel(self.key), value: .text(self.value))
             let (answer, payload) = try self.client.session().ask(message, ConfigurationSetAnswer.self)
             try self.client.print(payload) { _ in
-                "\(answer.key.shown()) = \(answer.value.shown()), before \(answer.before.shown())\n"
+                "\(answer.key.shown()) = \(answer.value.shown()), was \(answer.before.shown())\n"
             }
         }
     }
@@ -143,7 +143,7 @@ struct ConfigurationCheck: Codable {
     private static func kind(_ document: String?) throws(CommandFailure) -> ConfigurationDocumentKind? {
         guard let document else { return nil }
         guard let kind = ConfigurationDocumentKind(rawValue: document) else {
-            throw CommandFailure.usage("--document \(document.quoted) is unknown: cluster or node is expected")
+            throw CommandFailure.usage("unknown --document \(document.quoted); expected cluster or node")
         }
         return kind
     }
@@ -152,7 +152,7 @@ struct ConfigurationCheck: Codable {
     var text: String {
         let count = "\(self.keys.count) \(self.keys.count == 1 ? "key" : "keys")"
         let warnings = self.warnings.map { "warning: \($0.shown())\n" }.joined()
-        return "\(self.file.shown()): a valid \(self.document) document with \(count)\n\(warnings)"
+        return "\(self.file.shown()): a valid \(self.document) configuration with \(count)\n\(warnings)"
     }
 }
 
@@ -186,6 +186,6 @@ enum ConfigurationText {
     private static func writer(_ entry: ConfigurationAnswer.Entry) -> String {
         guard let writer = entry.writer else { return "-" }
         // What the cluster began with: flags, environment or file of that node.
-        return entry.stamp ?? 0 <= 1 ? "start of \(writer)" : writer
+        return entry.stamp ?? 0 <= 1 ? "\(writer) (at start)" : writer
     }
 }

@@ -8,28 +8,54 @@ internal import GoferBroke
 struct MembersCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members",
-        abstract: "Shows who is in the cluster, as one node sees it.",
+        abstract: "Lists the members of the cluster, as one node sees them.",
         discussion: """
+            INC is the incarnation, which grows each time a member refutes a suspicion. PHI is the failure detector's suspicion \
+            level for members that this node has a link to.
+
             Examples:
 
               gofer members
-              gofer members --node localhost:9081
-              gofer members --json
+              gofer members --node web-1
+              gofer members --status dead,left --json
             """
     )
 
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Only members with this status: alive, suspect, dead or left. Separate several by commas.", valueName: "status"),
+        completion: .list(Member.Status.allCases.map(\.description))
+    )
+    var status: [String] = []
     @OptionGroup var client: ClientOptions
 
     func run() throws {
+        let statuses = try self.statuses()
         let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.members), MembersAnswer.self)
-        try self.client.print(payload) { MembersText.text(answer, for: $0) }
+        var shown = answer
+        shown.members.removeAll { !statuses.isEmpty && !statuses.contains($0.status) }
+        try self.client.print(statuses.isEmpty ? payload : try ClientJSON.encode(shown)) {
+            MembersText.text(answer, showing: shown.members, for: $0)
+        }
+    }
+
+    private func statuses() throws(CommandFailure) -> [String] {
+        let known = Member.Status.allCases.map(\.description)
+        let given = self.status.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
+        return try given.map { word throws(CommandFailure) in
+            let status = word.filter { !$0.isWhitespace }.lowercased()
+            guard known.contains(status) else {
+                throw .usage("unknown --status \(String(word).quoted); the statuses are \(known.joined(separator: ", "))")
+            }
+            return status
+        }
     }
 }
 
 /// The members as people read them.
 enum MembersText {
-    /// A table and a line that counts.
-    static func text(_ answer: MembersAnswer, for terminal: Terminal) -> String {
+    /// A table of the members, or of those in `shown`, and a line that counts all of them.
+    static func text(_ answer: MembersAnswer, showing shown: [MemberAnswer]? = nil, for terminal: Terminal) -> String {
         var table = Table(columns: [
             .name("NAME"),
             .fixed("STATUS"),
@@ -39,7 +65,7 @@ enum MembersText {
             .fixed("PHI", right: true, sacrifice: 2, isExtra: true),
             .fixed("LINKS", right: true, sacrifice: 4, isExtra: true),
         ])
-        for member in answer.members {
+        for member in shown ?? answer.members {
             table.rows.append([
                 Table.Cell(member.name.utf8.elementsEqual(answer.selfName.utf8) ? "\(member.name) (self)" : member.name),
                 Table.Cell(self.status(member), self.look(member.status)),
@@ -53,9 +79,12 @@ enum MembersText {
         var text = table.rendered(for: terminal)
         let place = answer.isJoined ? "in cluster \(answer.cluster.shown())" : "known; cluster \(answer.cluster.shown()) not joined yet"
         text += "\(self.counts(answer)) \(place)".wrapped(to: terminal.width ?? .max).joined(separator: "\n") + "\n"
-        let soleJudged = answer.members.filter { $0.soleJudge && $0.status != "dead" && $0.status != "left" }
+        let soleJudged = (shown ?? answer.members).filter { $0.soleJudge && $0.status != "dead" && $0.status != "left" }
         if !soleJudged.isEmpty {
-            let note = "Only one node judges \(self.list(soleJudged.map(\.name))): its word alone decides."
+            let note =
+                answer.members.count { $0.status == "alive" || $0.status == "suspect" } == 2
+                ? "With 2 nodes, either one can declare the other dead. Run 3 or more."
+                : "Only one node observes \(self.list(soleJudged.map(\.name))), so a single report is enough to declare a death."
             for line in note.wrapped(to: terminal.width ?? .max) {
                 text += terminal.styled(line, .faint) + "\n"
             }

@@ -8,12 +8,12 @@ internal import GoferBroke
 struct InfoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "info",
-        abstract: "Shows the node that answers: addresses, uptime, counts, traffic.",
+        abstract: "Shows a node's addresses, uptime, counters and current problems.",
         discussion: """
             Examples:
 
               gofer info
-              gofer info --node localhost:9081 --json
+              gofer info --node web-1 --json
             """
     )
 
@@ -31,7 +31,7 @@ enum InfoText {
     static func text(_ info: InfoAnswer, for terminal: Terminal) -> String {
         let members = info.members
         let traffic = info.traffic
-        let facts: [(String, String)] = [
+        var facts: [(String, String)] = [
             ("node", info.node),
             ("cluster", info.isJoined ? info.cluster : "\(info.cluster), not joined yet: no seed has answered"),
             ("generation", "\(info.generation)"),
@@ -47,19 +47,28 @@ enum InfoText {
             (
                 "received",
                 "\(self.size(traffic.bytesReceived)) in \(traffic.framesReceived) frames, \(traffic.deltasReceived) deltas "
-                    + "(\(traffic.deltasApplied) news)"
+                    + "(\(traffic.deltasApplied) new)"
             ),
             ("queued", self.size(traffic.queuedBytes)),
             ("own changes", self.load(info.load)),
-            ("rounds", "\(traffic.rounds), \(traffic.exchanges) exchanges begun"),
+            ("rounds", "\(traffic.rounds), \(traffic.exchanges) exchanges started"),
             ("dials", "\(traffic.dials), \(traffic.dialsFailed) failed"),
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
+        if let problems = info.problems { facts.append(("problems", problems.isEmpty ? "none" : "\(problems.count)")) }
         let width = facts.map(\.0.columns).max() ?? 0
-        return facts.map { name, value in
+        let lines = facts.map { name, value in
             let room = terminal.width.map { max(1, $0 - width - 2) } ?? .max
             return terminal.styled(name.padded(to: width), .heading) + "  " + value.shown().elided(to: room) + "\n"
-        }.joined()
+        }
+        return lines.joined() + (info.problems ?? []).map { self.text($0, for: terminal) }.joined()
+    }
+
+    /// A problem is never shortened, because its advice is what the reader needs.
+    private static func text(_ problem: ProblemAnswer, for terminal: Terminal) -> String {
+        let severity = terminal.styled(problem.severity.shown(), problem.severity == "error" ? .bad : .doubtful)
+        let heading = "\(severity) \(problem.code.shown()), since \(problem.since.shown())"
+        return "\n\(heading)\n  \(problem.summary.shown())\n  What to do: \(problem.advice.shown())\n"
     }
 
     /// How own changes are admitted.
@@ -107,39 +116,36 @@ enum InfoText {
 struct ExplainCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",
-        abstract: "Tells what a node knows about a member, and why it holds it for alive or dead.",
+        abstract: "Explains why a node considers a member alive, suspect or dead.",
         discussion: """
             Examples:
 
               gofer explain test-2
-              gofer explain test-2 --node localhost:9081 --json
+              gofer explain test-2 --verbose
+              gofer explain test-2 --node web-1 --json
             """
     )
 
-    @Argument(help: "About whom.") var member: String
+    @Argument(help: "The member's name.") var member: String
+    @Flag(name: .shortAndLong, help: "Also show the details and the history of probes and reports.") var verbose = false
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let message = ClientRequestMessage(.explain, node: self.member)
         let (answer, payload) = try self.client.session().ask(message, ExplainAnswer.self)
-        try self.client.print(payload) { ExplainText.text(answer, for: $0) }
+        try self.client.print(payload) { ExplainText.text(answer, isVerbose: self.verbose, for: $0) }
     }
 }
 
 /// A story as people read it.
 enum ExplainText {
-    /// How the member stands, then what led to it.
-    static func text(_ answer: ExplainAnswer, for terminal: Terminal) -> String {
-        let member = answer.member
-        let status = terminal.styled(member.status.shown(), MembersText.look(member.status))
-        let verb = member.status == "left" ? "has" : "is"
-        var lines = ["\(member.name.shown()) \(verb) \(status)"]
-        // The story begins with the same, in more words, but without colours.
-        let rest =
-            answer.story.first?.hasPrefix("\(member.name) \(verb) \(member.status), ") == true
-            ? answer.story.dropFirst() : answer.story[...]
-        lines[0] += ", generation \(member.generation), incarnation \(member.incarnation)"
-        lines += rest.map { "  \($0.shown())" }
+    /// Both the summary and the story start with the conclusion. A node of release 0.1 sends only the story.
+    static func text(_ answer: ExplainAnswer, isVerbose: Bool, for terminal: Terminal) -> String {
+        let summary = isVerbose ? nil : answer.summary
+        var lines = (summary ?? answer.story).enumerated().map { index, line in
+            index == 0 ? terminal.styled(line.shown(), MembersText.look(answer.member.status)) : "  \(line.shown())"
+        }
+        if summary != nil { lines.append(terminal.styled("Use --verbose for the history.", .faint)) }
         return lines.joined(separator: "\n") + "\n"
     }
 }
@@ -148,14 +154,14 @@ enum ExplainText {
 struct LeaveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave",
-        abstract: "Makes the node that answers leave the cluster and stop.",
+        abstract: "Makes a node leave the cluster and stop.",
         discussion: """
-            The others know at once that it left, and don't take it for dead.
+            The other members mark it as left, not dead. The command waits up to 30s for the node to stop.
 
             Examples:
 
               gofer leave
-              gofer leave --node localhost:9081
+              gofer leave --node web-1
             """
     )
 

@@ -8,9 +8,9 @@ internal import GoferBroke
 struct WatchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Prints changes of values, a line each, until it is interrupted.",
+        abstract: "Prints each change of a value until it is interrupted.",
         discussion: """
-            Begins with the values that are there. Where this reader is too slow, it skips to the newest value of each key.
+            It starts with the current values of all nodes. A slow reader skips to the newest value of each key.
 
             Examples:
 
@@ -20,20 +20,13 @@ struct WatchCommand: ParsableCommand {
             """
     )
 
-    @Argument(help: "The key group; every one without it.") var group: String?
-    @Argument(help: "The key; every one of the group without it.") var key: String?
+    @Argument(help: "Only this key group.") var group: String?
+    @Argument(help: "Only this key.") var key: String?
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        if self.group?.isEmpty == true {
-            throw CommandFailure.usage("no key group is empty, so nothing would ever come; without it all are watched")
-        }
-        let message = ClientRequestMessage(
-            .watch,
-            group: try self.group.map { try ValueInput.label($0, isHex: self.labels.hexKeys, "group") },
-            key: try self.key.map { try ValueInput.label($0, isHex: self.labels.hexKeys, "key") }
-        )
+        let message = try self.labels.request(.watch, group: self.group, key: self.key)
         let terminal = Terminal.current()
         let isJSON = self.client.json
         try self.client.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
@@ -46,9 +39,9 @@ struct WatchCommand: ParsableCommand {
 struct EventsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
-        abstract: "Prints what happens in the cluster, a line each, until it is interrupted.",
+        abstract: "Prints membership and configuration events until it is interrupted.",
         discussion: """
-            Begins with a snapshot of the members.
+            It starts with a snapshot of the members.
 
             Examples:
 
@@ -116,14 +109,14 @@ enum StreamText {
         case "lagged": return terminal.styled("missed \(count) events: this reader is too slow", .doubtful)
         case "seed_failed": return terminal.styled("seed \((event.address ?? "").shown()) failed: \(message)", .doubtful)
         case "config_changed":
-            return "config \(key) = \(value), before \(before)\(event.live == false ? " (counts from the next start)" : "")"
-        case "config_superseded": return "config \(key): \(before) lost against \(value) by \((event.writer ?? "").shown())"
-        case "config_refused": return "config \(key) of \((event.node ?? "").shown()) refused: \(message)"
+            return "config \(key) = \(value), was \(before)\(event.live == false ? " (takes effect after a restart)" : "")"
+        case "config_superseded": return "config \(key): \(before) was overridden by \(value) from \((event.writer ?? "").shown())"
+        case "config_refused": return "config \(key) from \((event.node ?? "").shown()) refused: \(message)"
         case "load": return event.load.map { InfoText.load($0) } ?? word.shown()
-        case "limit": return terminal.styled("refused\(event.node.map { " of \($0.shown())" } ?? ""): \(message)", .doubtful)
-        case "accused": return terminal.styled("accused by \((event.node ?? "").shown()), and refuting it", .doubtful)
-        case "local_health": return "local health is \(event.health ?? 0) (0 is well, 8 the worst)"
-        case "generation": return "this node goes on as generation \(event.generation ?? 0)"
+        case "limit": return terminal.styled("limit reached\(event.node.map { " for \($0.shown())" } ?? ""): \(message)", .doubtful)
+        case "accused": return terminal.styled("\((event.node ?? "").shown()) suspects this node; refuting", .doubtful)
+        case "local_health": return "local health is \(event.health ?? 0) (0 is healthy, 8 is the worst)"
+        case "generation": return "this node continues as generation \(event.generation ?? 0)"
         default: return self.memberSentence(word, event, terminal)
         }
     }

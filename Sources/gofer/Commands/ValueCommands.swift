@@ -10,8 +10,8 @@ struct GetCommand: ParsableCommand {
         commandName: "get",
         abstract: "Prints one value of one node.",
         discussion: """
-            Prints the bare value and a line break. On a terminal control characters show as escapes; into a file or pipe the \
-            bytes go as they are.
+            Prints the value and a line break. A terminal gets control characters as escapes, and a file or pipe gets the exact \
+            bytes. To read a key from all nodes, use gofer list.
 
             Examples:
 
@@ -21,10 +21,10 @@ struct GetCommand: ParsableCommand {
             """
     )
 
-    @Argument(help: "Whose value.") var owner: String
+    @Argument(help: "The node that owns the value.") var owner: String
     @Argument(help: "The key group.") var group: String
     @Argument(help: "The key.") var key: String
-    @Flag(name: .long, help: "Print the value's bytes in hexadecimal, as on the wire.") var hex = false
+    @Flag(name: .long, help: "Print the value's bytes in hexadecimal, in their wire format.") var hex = false
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
@@ -42,7 +42,7 @@ struct GetCommand: ParsableCommand {
             try Console.write(try DeltaText.bare(answer, isHex: self.hex, for: .current()))
             if let status = answer.ownerStatus, Terminal.current().isTerminal {
                 let hasGone = status == "left" ? "has left" : "is \(status)"
-                Console.complain("(\(self.owner.shown()) \(hasGone): this is what it had set last)")
+                Console.complain("(\(self.owner.shown()) \(hasGone); this is the last value that it set)")
             }
         }
     }
@@ -52,14 +52,14 @@ struct GetCommand: ParsableCommand {
 struct SetCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Sets a value of the node that answers.",
+        abstract: "Sets a value on a node, which replicates it to the cluster.",
         discussion: """
-            Every node writes its own values only, so the value becomes one of the node that --node names.
+            Each node writes only its own values, so the node that --node names becomes the owner.
 
-            Types: string, the default; bytes, with --hex; int, int8, int16, int32, int64; uint8, uint16, uint32, uint64; \
+            Types: string (the default); bytes (with --hex or --file); int, int8, int16, int32, int64; uint8, uint16, uint32, uint64; \
             float64; bool.
 
-            A value that looks like an option, such as --quiet, goes behind -- or comes from a file with --file.
+            Put -- before a value that looks like an option, or read it with --file.
 
             Examples:
 
@@ -68,26 +68,36 @@ struct SetCommand: ParsableCommand {
               gofer set files magic 89504e47 --hex
               gofer set files logo --file logo.png --type bytes
               gofer set flags mode -- --quiet
+              gofer set jobs last 42 --sync
             """
     )
 
     @Argument(help: "The key group.") var group: String
     @Argument(help: "The key.") var key: String
     @Argument(help: "The value.") var value: String?
-    @Option(name: .long, help: "Take the value from a file as it is: a string, or bytes; - is standard input.", completion: .file())
+    @Option(name: .long, help: "Read a string or bytes value from this file. Use - for standard input.", completion: .file())
     var file: String?
     @Option(name: .long, help: "The value's type.", completion: .list(DeltaValueType.all.map(\.description)))
     var type: String?
-    @Option(name: .long, parsing: .unconditional, help: ArgumentHelp("How long the value lives, such as 30s or 2h.", valueName: "duration"))
+    @Option(
+        name: .long,
+        parsing: .unconditional,
+        help: ArgumentHelp("Delete the value after this time, such as 30s.", valueName: "duration")
+    )
     var ttl: String?
-    @Flag(name: .long, help: "VALUE is hexadecimal digits: bytes, or with --type string its UTF-8.") var hex = false
+    @Flag(name: .long, help: "VALUE is hexadecimal. The type is bytes, unless --type string is given.") var hex = false
+    @OptionGroup var durability: SyncOptions
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let message = try self.message()
-        let (answer, payload) = try self.client.session().ask(message, DeltaAnswer.self)
+        let (answer, payload) = try self.durability.ask(message, DeltaAnswer.self, through: self.client)
         try self.client.print(payload) { _ in DeltaText.done("set", answer.node, answer.group, answer.key) }
+        // With --json, standard error carries only JSON.
+        if self.value == "-", !self.client.json {
+            Console.complain("gofer: stored the text \"-\"; to read the value from standard input, use --file -")
+        }
     }
 
     /// What is asked, checked as far as it can be here.
@@ -97,7 +107,7 @@ struct SetCommand: ParsableCommand {
         if let ttl {
             milliseconds = try ValueInput.milliseconds(ttl, "--ttl")
             guard milliseconds ?? 0 <= UInt32.max else {
-                throw CommandFailure.usage("--ttl \(ttl.quoted) is refused: at most 49d is expected")
+                throw CommandFailure.usage("--ttl \(ttl.quoted) is too long; the maximum is 49d")
             }
         }
         return ClientRequestMessage(
@@ -117,8 +127,8 @@ extension SetCommand {
         switch (self.value, self.file) {
         case (let value?, nil): return try ValueInput.value(value, typeName: self.type, isHex: self.hex)
         case (nil, let file?): return try ValueInput.value(ofFile: file, typeName: self.type, isHex: self.hex)
-        case (nil, nil): throw .usage("a value is missing: give VALUE, or --file")
-        case (_?, _?): throw .usage("VALUE and --file exclude each other")
+        case (nil, nil): throw .usage("the value is missing; give VALUE or --file")
+        case (_?, _?): throw .usage("give either VALUE or --file, not both")
         }
     }
 }
@@ -127,17 +137,18 @@ extension SetCommand {
 struct DeleteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
-        abstract: "Deletes a value of the node that answers.",
+        abstract: "Deletes one of a node's own values from the whole cluster.",
         discussion: """
             Examples:
 
               gofer delete limits max_connections
-              gofer delete limits max_connections --node localhost:9081
+              gofer delete limits max_connections --node web-1 --sync
             """
     )
 
     @Argument(help: "The key group.") var group: String
     @Argument(help: "The key.") var key: String
+    @OptionGroup var durability: SyncOptions
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
@@ -147,7 +158,7 @@ struct DeleteCommand: ParsableCommand {
             group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
             key: try ValueInput.label(self.key, isHex: self.labels.hexKeys, "key")
         )
-        let (answer, payload) = try self.client.session().ask(message, KeyAnswer.self)
+        let (answer, payload) = try self.durability.ask(message, KeyAnswer.self, through: self.client)
         try self.client.print(payload) { _ in DeltaText.done("deleted", answer.node, answer.group, answer.key) }
     }
 }
@@ -161,7 +172,7 @@ enum DeltaText {
             guard let type = DeltaValueType(name: answer.type) else {
                 // A type of a newer node: its bytes come as they are.
                 if case .base64(let bytes) = answer.value { return Array(bytes.hex.utf8) + [lineBreak] }
-                throw CommandFailure(.failed, .badAnswer, "the value's type \(answer.type.quoted) is not known")
+                throw CommandFailure(.failed, .badAnswer, "the value has the unknown type \(answer.type.quoted)")
             }
             do {
                 return Array(try answer.value.bytes(of: type).hex.utf8) + [lineBreak]

@@ -25,16 +25,52 @@ struct DoorFinder<Connection: NodeConnection> {
     /// Connects.
     func find(_ named: String?) throws(CommandFailure) -> Connection {
         guard let named else { return try self.onlyOne() }
-        guard named.contains("/") || named.contains(":") else {
-            throw .usage(
-                "--node \(named.quoted) is not a door: HOST:PORT of a client port, or the path of a socket (with a /), is expected"
-            )
-        }
+        guard !named.isEmpty else { throw .usage("--node is empty; give a node's name, a socket path or HOST:PORT") }
+        guard named.contains("/") || named.contains(":") else { return try self.node(named: named) }
         do {
             return try self.connect(named)
         } catch {
             throw DoorFinder.unanswered(error)
         }
+    }
+
+    /// Asks each socket for its node's name, because a socket's file name can be a hash.
+    private func node(named name: String) throws(CommandFailure) -> Connection {
+        let sockets = self.folders.filter { $0.problem() == nil }.flatMap { $0.sockets() }
+        let likely = sockets.filter { $0.hasSuffix(".\(name).sock") }
+        var notes = self.folders.compactMap { folder in folder.problem().map { "the socket folder \(folder.path.quoted) \($0)" } }
+        var others: [String] = []
+        // Sockets that are named after other nodes come last, so that a hung node does not delay commands for the rest.
+        let unnamed = sockets.filter { !likely.contains($0) && $0.split(separator: "/").last?.count { $0 == "." } == 1 }
+        for paths in [likely + unnamed, sockets.filter { !likely.contains($0) && !unnamed.contains($0) }] {
+            let (live, silent) = self.connect(toAll: paths)
+            let matches = live.filter { $0.node.utf8.elementsEqual(name.utf8) }
+            if matches.count > 1 {
+                let list = matches.map { "\($0.door) (cluster \($0.cluster))" }.joined(separator: ", ")
+                throw .usage("\(matches.count) nodes are named \(name.quoted): \(list); give --node the path of one socket")
+            }
+            if let match = matches.first { return match }
+            others += live.map(\.node)
+            notes += silent.map { "no answer from \($0)" }
+        }
+        if !others.isEmpty { notes.insert("running nodes: \(others.sorted().joined(separator: ", "))", at: 0) }
+        let details = notes.isEmpty ? "" : " (\(notes.joined(separator: "; ")))"
+        let message = "no node named \(name.quoted) was found on this machine\(details); give a name, a socket path or HOST:PORT"
+        throw CommandFailure(.noNode, .noNode, message)
+    }
+
+    /// `silent` describes the sockets that have a process behind them that does not answer. Stale sockets are skipped.
+    private func connect(toAll paths: [String]) -> (live: [Connection], silent: [String]) {
+        var live: [Connection] = []
+        var silent: [String] = []
+        for path in paths {
+            do throws(GoferBrokeError) {
+                live.append(try self.connect(path))
+            } catch {
+                if error.code != .connectionRefused, error.code != .notFound { silent.append("\(path) (\(error.reason))") }
+            }
+        }
+        return (live, silent)
     }
 
     private func onlyOne() throws(CommandFailure) -> Connection {
@@ -47,24 +83,20 @@ struct DoorFinder<Connection: NodeConnection> {
                 continue
             }
             let sockets = folder.sockets()
-            for path in sockets {
-                do throws(GoferBrokeError) {
-                    live.append(try self.connect(path))
-                } catch  where error.code != .connectionRefused && error.code != .notFound {
-                    // A process is there and does not answer: that it is not meant is not for us to say.
-                    silent.append("\(path) (\(error.reason))")
-                } catch {}
-            }
-            tried.append(sockets.isEmpty ? "there is no socket in \(folder.path)" : "nobody answers on the sockets in \(folder.path)")
+            let found = self.connect(toAll: sockets)
+            live += found.live
+            silent += found.silent
+            tried.append(sockets.isEmpty ? "there is no socket in \(folder.path)" : "no process listens on the sockets in \(folder.path)")
         }
         if live.count == 1, silent.isEmpty { return live[0] }
         guard live.isEmpty else {
-            let list = live.map { "\($0.door) (node \($0.node) of cluster \($0.cluster))" }.joined(separator: ", ")
+            let list = live.map { "\($0.node) (cluster \($0.cluster), \($0.door))" }.joined(separator: ", ")
             let others = silent.isEmpty ? "" : ", and there may be another at \(silent.joined(separator: ", "))"
-            throw .usage("\(live.count == 1 ? "one node answers" : "\(live.count) nodes answer"): \(list)\(others); choose one with --node")
+            let count = live.count == 1 ? "one node answers" : "\(live.count) nodes answer"
+            throw .usage("\(count): \(list)\(others); choose one with --node NAME or GOFER_NODE")
         }
         let reasons = (tried + silent).joined(separator: ", ")
-        throw CommandFailure(.noNode, .noNode, "no node answers: \(reasons); name a door with --node HOST:PORT or --node PATH")
+        throw CommandFailure(.noNode, .noNode, "no node answers: \(reasons); start one, or give --node a socket path or HOST:PORT")
     }
 
     private static func unanswered(_ error: GoferBrokeError) -> CommandFailure {

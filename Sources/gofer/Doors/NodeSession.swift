@@ -27,12 +27,55 @@ struct NodeSession {
     ) throws(CommandFailure) -> (answer: Answer, payload: [UInt8]) {
         let requestID = try self.send(message)
         while true {
-            guard let frame = try self.receive(within: self.timeout) else {
-                throw CommandFailure(.noNode, .noNode, "no answer from \(self.door) in \(self.timeout.wholeMilliseconds) ms")
-            }
+            let frame = try self.receiveInTime()
             guard frame.requestID == requestID, frame.isLast else { continue }
-            return (try NodeSession.decode(frame.payload), frame.payload)
+            return (try self.decodeLast(frame.payload, of: message), frame.payload)
         }
+    }
+
+    /// Passes each element of a finite stream to `body`. It throws unless the node reports that the stream is complete.
+    func readAll(_ message: ClientRequestMessage, _ body: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
+        let requestID = try self.send(message)
+        while true {
+            let frame = try self.receiveInTime()
+            guard frame.requestID == requestID else { continue }
+            guard frame.isLast else {
+                try body(frame.payload)
+                continue
+            }
+            let end: EndAnswer = try self.decodeLast(frame.payload, of: message)
+            if end.reason == EndAnswer.complete { return }
+            throw CommandFailure(.failed, .closed, "the output is incomplete: the node ended the stream (\(end.reason.shown()))")
+        }
+    }
+
+    private func receiveInTime() throws(CommandFailure) -> ClientConnection.Answer {
+        guard let frame = try self.receive(within: self.timeout) else {
+            throw CommandFailure(.noNode, .noNode, "no answer from \(self.door) in \(self.timeout.wholeMilliseconds) ms")
+        }
+        return frame
+    }
+
+    private func decodeLast<Answer: Decodable>(_ payload: [UInt8], of message: ClientRequestMessage) throws(CommandFailure) -> Answer {
+        do {
+            return try NodeSession.decode(payload)
+        } catch {
+            throw NodeSession.explainingOldRelease(error, of: message, node: self.connection.node)
+        }
+    }
+
+    /// Rewords the refusal of a node whose release lacks the verb or the field `sync`.
+    static func explainingOldRelease(_ failure: CommandFailure, of message: ClientRequestMessage, node: String) -> CommandFailure {
+        let code = failure.failure.code
+        let lacksSync = message.sync != nil && code == .badRequest && failure.failure.message.hasPrefix("unknown field \"sync\"")
+        guard code == .unknownVerb || lacksSync else { return failure }
+        let command = "gofer \(message.verb.rawValue)\(lacksSync ? " --sync" : "")"
+        let advice = lacksSync ? "nothing was changed; upgrade the node or omit --sync" : "upgrade the node"
+        return CommandFailure(
+            .failed,
+            code,
+            "node \(node.quoted) runs an older release that does not support `\(command)`; \(advice)"
+        )
     }
 
     /// Asks and hands over each element of the answer until the node ends it.
@@ -54,7 +97,7 @@ struct NodeSession {
                 try body(frame.payload)
                 continue
             }
-            let end: EndAnswer = try NodeSession.decode(frame.payload)
+            let end: EndAnswer = try self.decodeLast(frame.payload, of: message)
             throw CommandFailure(.failed, .closed, "the node ended the stream: \(end.reason.shown())")
         }
     }
@@ -97,7 +140,7 @@ struct NodeSession {
 
     private static func lost(_ error: GoferBrokeError) -> CommandFailure {
         guard error.code == .connectionLost || error.code == .timedOut || error.code == .closed else { return CommandFailure(error) }
-        return CommandFailure(.noNode, .noNode, "the node is gone: \(error.description)")
+        return CommandFailure(.noNode, .noNode, "lost the connection to the node: \(error.description)")
     }
 
     private struct Refusal: Decodable {
@@ -123,7 +166,7 @@ struct NodeSession {
                 return try ClientJSON.decode(Answer.self, from: payload)
             }
         } catch {
-            failure = ClientFailure(.badAnswer, "the answer of the node can't be understood: \(error.message)")
+            failure = ClientFailure(.badAnswer, "cannot read the node's answer: \(error.message)")
         }
         throw CommandFailure(failure)
     }

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer list
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// `gofer list`
+struct ListCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "Lists the current values of all nodes.",
+        discussion: """
+            Values are sorted by group, key and owner. An owner that is dead or has left is marked. A terminal shows long values \
+            shortened; gofer get prints them in full. With --json, each line is one object.
+
+            Examples:
+
+              gofer list
+              gofer list limits max_connections
+              gofer list limits --owner web-2 --json
+              gofer list system
+            """
+    )
+
+    @Argument(help: "Only this key group.") var group: String?
+    @Argument(help: "Only this key.") var key: String?
+    @Option(name: .long, help: ArgumentHelp("Only the values of this member.", valueName: "name")) var owner: String?
+    @OptionGroup var labels: LabelOptions
+    @OptionGroup var client: ClientOptions
+
+    func run() throws {
+        var message = try self.labels.request(.list, group: self.group, key: self.key)
+        message.node = self.owner
+        let isJSON = self.client.json
+        var table = ListTable(terminal: .current())
+        try self.client.session().readAll(message) { payload throws(CommandFailure) in
+            if isJSON { return try Console.write(line: ShownJSON.line(payload)) }
+            table.add(try NodeSession.decode(payload))
+            if table.isFull { try Console.write(table.flush()) }
+        }
+        guard !isJSON else { return }
+        if table.isUnused {
+            Console.complain("no values found")
+        } else {
+            try Console.write(table.flush())
+        }
+    }
+}
+
+/// A table that is printed in batches, so that a large listing needs little memory. Columns widen when a batch needs it.
+struct ListTable {
+    private static let titles = ["GROUP", "KEY", "OWNER", "TYPE", "VALUE"]
+    private static let rowCountMax = 1_000
+    private static let valueBytesMax = 1 << 20
+    /// A longer name shifts its own row and does not widen the column.
+    private static let columnWidthMax = 48
+    private static let valueWidthMin = 24
+
+    private let terminal: Terminal
+    private var rows: [(cells: [String], look: Look)] = [(Self.titles, .heading)]
+    private var widths = [Int](repeating: 0, count: Self.titles.count - 1)
+    private var valueBytes = 0
+    private(set) var isUnused = true
+
+    init(terminal: Terminal) {
+        self.terminal = terminal
+    }
+
+    var isFull: Bool { self.rows.count >= Self.rowCountMax || self.valueBytes >= Self.valueBytesMax }
+
+    mutating func add(_ delta: DeltaAnswer) {
+        let owner = delta.node + (delta.ownerStatus.map { " (\($0))" } ?? "")
+        let value = DeltaText.line(delta.value)
+        let cells = [DeltaText.label(delta.group), DeltaText.label(delta.key), owner.shown(), delta.type.shown(), value]
+        self.rows.append((cells, delta.ownerStatus == nil ? .plain : .faint))
+        self.valueBytes += value.utf8.count
+        self.isUnused = false
+    }
+
+    /// Returns the lines that were added since the last call.
+    mutating func flush() -> String {
+        for row in self.rows {
+            self.widths = zip(self.widths, row.cells).map { max($0, min($1.columns, Self.columnWidthMax)) }
+        }
+        var text = ""
+        for row in self.rows {
+            let names = zip(row.cells, self.widths).map { $0.padded(to: $1) + "  " }.joined()
+            var value = row.cells.last ?? ""
+            if let width = self.terminal.width { value = value.elided(to: max(width - names.columns, Self.valueWidthMin)) }
+            text += self.terminal.styled(names + value, row.look) + "\n"
+        }
+        self.rows = []
+        self.valueBytes = 0
+        return text
+    }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer join, forget
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+/// `gofer join`
+struct JoinCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "join",
+        abstract: "Adds seeds to a running node and reports whether they answer.",
+        discussion: """
+            Each address is the gossip address of another node, not its client port. The exit status is 0 if at least one address \
+            leads to a member. The command waits up to 10s by default.
+
+            The node keeps retrying an address that fails. The addresses are not written to its configuration file.
+
+            Examples:
+
+              gofer join 10.0.0.7:8081
+              gofer join 10.0.0.7 10.0.0.8 --node web-3 --json
+            """
+    )
+
+    @Argument(help: ArgumentHelp("HOST:PORT of another node. The default port is 8081.", valueName: "address")) var addresses: [String]
+    @OptionGroup var client: ClientOptions
+
+    func run() throws {
+        let timeout = try self.client.patience(.seconds(10))
+        var message = ClientRequestMessage(.join)
+        message.addresses = try self.addresses.map { try Self.seed($0).description }
+        message.timeoutMilliseconds = min(UInt64(timeout.wholeMilliseconds), UInt64(UInt32.max))
+        // The node answers when its own timeout ends, so the connection must wait longer.
+        let (answer, payload) = try self.client.session(timeout: timeout + .seconds(5)).ask(message, JoinAnswer.self)
+        try self.client.print(payload) { terminal in answer.seeds.map { Self.line($0, for: terminal) }.joined() }
+        guard answer.seeds.contains(where: \.joined) else {
+            let cause = answer.seeds.first.map { "\($0.address): \($0.message ?? "")" } ?? ""
+            throw CommandFailure(.failed, .failed, "\(answer.node) could not join through any address and keeps trying (\(cause))")
+        }
+    }
+
+    private static func seed(_ text: String) throws(CommandFailure) -> Endpoint {
+        guard let seed = Endpoint(typed: text, defaultPort: Endpoint.defaultPort) else {
+            throw .usage("invalid address \(text.quoted); expected HOST or HOST:PORT, such as 10.0.0.7:8081")
+        }
+        return seed
+    }
+
+    private static func line(_ seed: JoinAnswer.Seed, for terminal: Terminal) -> String {
+        let outcome = seed.joined ? "joined \((seed.member ?? "").shown())" : "failed: \((seed.message ?? "").shown())"
+        return "\(seed.address.shown())  \(terminal.styled(outcome, seed.joined ? .good : .bad))\n"
+    }
+}
+
+/// `gofer forget`
+struct ForgetCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "forget",
+        abstract: "Removes a dead or departed member and its values from every node.",
+        discussion: """
+            Without this command, the cluster keeps such a member for Cluster.DeadMemberRetention. The member returns only if it \
+            runs again. A member that is alive or suspect is refused.
+
+            Examples:
+
+              gofer forget web-3
+              gofer forget web-3 --node web-1 --json
+            """
+    )
+
+    @Argument(help: "The member's name.") var member: String
+    @OptionGroup var client: ClientOptions
+
+    func run() throws {
+        let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.forget, node: self.member), ForgetAnswer.self)
+        try self.client.print(payload) { _ in "removed \(answer.node.shown()) and its values from the cluster\n" }
+    }
+}

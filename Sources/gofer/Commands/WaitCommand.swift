@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer wait
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// `gofer wait`
+struct WaitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "wait",
+        abstract: "Waits until a node has joined its cluster.",
+        discussion: """
+            The node does not have to be running yet. The exit status is 0 once it has joined and enough members are alive, and 1 \
+            at the timeout, which is 30s by default.
+
+            Examples:
+
+              gofer wait
+              gofer wait --node web-1 --members 3 --timeout 2m
+              gofer wait --members 3 --json
+            """
+    )
+
+    private struct Outcome: Encodable {
+        var cluster: String
+        var node: String
+        var joined: Bool
+        var alive: Int
+    }
+
+    /// The command polls, because it must also work before the socket exists and across restarts of the node.
+    private static let pollInterval = Duration.milliseconds(100)
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Also wait until this many members are alive, including the node.", valueName: "n"),
+        transform: ValueInput.count
+    )
+    var members = 1
+    @OptionGroup var client: ClientOptions
+
+    func run() async throws {
+        guard self.members >= 1 else { throw CommandFailure.usage("--members must be at least 1, not \(self.members)") }
+        let timeout = try self.client.patience(.seconds(30))
+        let deadline = ContinuousClock.now + timeout
+        while true {
+            guard let obstacle = try self.check(within: max(deadline - .now, Self.pollInterval)) else { return }
+            guard ContinuousClock.now < deadline else {
+                throw CommandFailure(.failed, .timedOut, "timed out after \(InfoText.duration(timeout.wholeMilliseconds)): \(obstacle)")
+            }
+            try await Task.sleep(until: min(.now + Self.pollInterval, deadline))
+        }
+    }
+
+    /// Prints the outcome and returns nil if the wait is over. Otherwise it returns what is missing.
+    private func check(within timeout: Duration) throws -> String? {
+        let answer: MembersAnswer
+        do throws(CommandFailure) {
+            answer = try self.client.session(timeout: timeout).ask(ClientRequestMessage(.members), MembersAnswer.self).answer
+        } catch {
+            guard error.status == .noNode else { throw error }
+            return error.description
+        }
+        let alive = answer.members.count { $0.status == "alive" }
+        guard answer.isJoined else { return "\(answer.selfName) has not joined a cluster because no seed has answered" }
+        guard alive >= self.members else { return "\(answer.selfName) sees \(alive) of \(self.members) members alive" }
+        let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive)
+        try self.client.print(try ClientJSON.encode(outcome)) { _ in
+            let count = alive == 1 ? "1 member is" : "\(alive) members are"
+            return "\(outcome.node.shown()) has joined cluster \(outcome.cluster.shown()); \(count) alive\n"
+        }
+        return nil
+    }
+}
