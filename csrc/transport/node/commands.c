@@ -137,6 +137,23 @@ gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
     return command_post(node, command);
 }
 
+/* Appends the seeds that gb_node_check_seeds left out because they are the node's own address. */
+static void append_own_seeds(gb_address_list *list, const gb_endpoint *seeds, uint32_t seed_count)
+{
+    uint32_t kept_count = list->count;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < seed_count; i++) {
+        gb_address seed = {GB_SCOPE_PUBLIC, gb_slice_from_str(seeds[i].host), seeds[i].port};
+        if (kept < kept_count && list->addresses[kept].port == seed.port &&
+            gb_slice_equal(list->addresses[kept].host, seed.host)) {
+            kept++;
+        } else {
+            list->addresses[list->count] = seed;
+            list->count++;
+        }
+    }
+}
+
 gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count)
 {
     if (atomic_load(&node->is_closed)) {
@@ -147,6 +164,10 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
         return GB_ENOMEM;
     }
     gb_err err = gb_node_check_seeds(node, seeds, seed_count, list, NULL);
+    uint32_t dialled_count = list->count;
+    if (err == GB_OK) {
+        append_own_seeds(list, seeds, seed_count);
+    }
     size_t size = list->count * sizeof(gb_address);
     for (uint32_t i = 0; i < list->count; i++) {
         size += list->addresses[i].host.len;
@@ -160,7 +181,8 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
             copies[i].host = copy_into(&at, list->addresses[i].host);
         }
         command->as.seeds.seeds = copies;
-        command->as.seeds.count = list->count;
+        command->as.seeds.count = dialled_count;
+        command->as.seeds.own_count = list->count - dialled_count;
     }
     gb_free(node->allocator, list);
     if (err != GB_OK) {

@@ -52,6 +52,7 @@ typedef struct gb_command {
         struct {
             gb_address *seeds;
             uint32_t count;
+            uint32_t own_count; /* the node's own addresses, which follow the `count` seeds */
         } seeds;
         struct {
             uint64_t link;

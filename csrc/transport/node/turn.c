@@ -138,6 +138,20 @@ static void drop_link(gb_node *node, uint32_t position)
     }
 }
 
+/* The engine never gets these seeds, so it cannot report them. */
+static void report_own_seeds(gb_node *node, const gb_command *command, gb_time_us now)
+{
+    const gb_address *own = command->as.seeds.seeds + command->as.seeds.count;
+    for (uint32_t i = 0; i < command->as.seeds.own_count; i++) {
+        const gb_event event = {.kind = GB_EVENT_SEED_ANSWERED,
+                                .time_us = now,
+                                .name = gb_node_name(node),
+                                .host = own[i].host,
+                                .port = own[i].port};
+        gb_node_notify(node, &event);
+    }
+}
+
 static void run_command(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
@@ -168,6 +182,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
                                 command->as.seeds.count) != GB_OK) {
             gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
         }
+        report_own_seeds(node, command, now);
         break;
     case GB_COMMAND_CLIENT_SEND:
         client_answer(node, command, now);
