@@ -86,7 +86,7 @@ class ClusterOfFive(unittest.TestCase):
                 self.assertEqual(plain.output, text + "\n")
 
     def test_values_that_are_none_of_their_type_are_refused(self):
-        for name, text in (("int8", "128"), ("uint8", "-1"), ("bool", "yes"), ("int", "1.5"), ("float64", "1e999"), ("other", "1")):
+        for name, text in (("int8", "128"), ("uint8", "-1"), ("bool", "maybe"), ("int", "1.5"), ("float64", "1e999"), ("other", "1")):
             answer = self.first.ask("set", "types", "wrong", text, "--type", name)
             self.assertEqual(answer.code, 64, answer)
             self.assertIn(name, answer.error)
