@@ -7,7 +7,8 @@
 //
 // Locks: each `Mutex` here guards one value and is held for its own work alone. Nothing is called out to under a lock: not the
 // application, not the logger, metrics or a tracer. Of two locks one is taken inside another only so: `applying`, then
-// `state`, `logic`, `inForce`, the detector's or the hub's. So every function may be called from anywhere, event loops and handlers included.
+// `state`, `logic`, `inForce`, the detector's or the hub's; and `logic`, then the detector's, to read the time.
+// So every function may be called from anywhere, event loops and handlers included.
 
 public import Logging
 public import ServiceLifecycle

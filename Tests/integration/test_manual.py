@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the `console` blocks of the README and the guide, each page in one shell.
+
+A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
+In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
+"""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+import threading
+
+import network
+from support import GOFER, ROOT, Case, wait_until
+
+# The machines of the guide. Here they are addresses of one host in a network namespace.
+ADDRESSES = ("10.0.0.7", "10.0.0.8", "10.0.0.9")
+PAGE_SECONDS = 240
+
+
+def commands_of(page):
+    """Pairs of a command and the lines of output that the page shows for it."""
+    commands = []
+    for block in re.findall(r"^```console\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S):
+        for line in block.splitlines():
+            if line.startswith("$ "):
+                commands.append([line[2:], []])
+            elif line.startswith("> "):
+                commands[-1][0] += "\n" + line[2:]
+            else:
+                commands[-1][1].append(line)
+    return commands
+
+
+def matches(shown, output):
+    text = " ".join(" ".join(shown).split())
+    # A bare number is a value that the page has set, so it must be exact.
+    pattern = text if text.isdigit() else re.sub(r"\d+", r"\\d+", re.escape(text)).replace("…", ".*")
+    return re.fullmatch(pattern, " ".join(output.split())) is not None
+
+
+class ManualTests(Case):
+    def setUp(self):
+        # The pages use fixed ports and addresses.
+        reason = network.obstacle()
+        if reason:
+            self.skipTest(f"the commands of the README and the guide are not run: {reason}")
+        hosts = network.Network(1)
+        self.addCleanup(hosts.close)
+        super().setUp()
+        for address in ADDRESSES:
+            subprocess.run([*hosts.inside(1), "ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
+        path = f"{os.path.dirname(os.path.abspath(GOFER))}:{os.environ['PATH']}"
+        self.shell = subprocess.Popen(
+            [*hosts.inside(1), "bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
+            cwd=self.place.folder, env={**self.place.environment, "PATH": path}, start_new_session=True,
+        )
+        watchdog = threading.Timer(PAGE_SECONDS, self.kill_shell)
+        watchdog.start()
+        self.addCleanup(self.shell.communicate)
+        self.addCleanup(self.kill_shell)
+        self.addCleanup(watchdog.cancel)
+
+    def kill_shell(self):
+        """Also kills the nodes, which are in the shell's process group."""
+        os.killpg(self.shell.pid, signal.SIGKILL)
+
+    def execute(self, command):
+        """The exit status and everything that the command printed."""
+        self.shell.stdin.write(f"eval {shlex.quote(command)} </dev/null >output 2>&1; echo $?\n")
+        self.shell.stdin.flush()
+        status = self.shell.stdout.readline()
+        self.assertTrue(status, f"the shell ended during: {command}")
+        return int(status), (self.place.folder / "output").read_text()
+
+    def check(self, command, shown):
+        last = None
+
+        def succeeds():
+            nonlocal last
+            last = self.execute(command)
+            return last[0] == 0 and (not shown or matches(shown, last[1]))
+
+        if shown:
+            # Commands with output only read, so they can be repeated until gossip has arrived.
+            wait_until(succeeds, lambda: f"$ {command}\nprints {shown}, but it gave {last}")
+        else:
+            self.assertTrue(succeeds(), f"$ {command}\n{last}")
+
+    def run_page(self, page):
+        commands = commands_of(page)
+        self.assertGreater(len(commands), 10)
+        for command, shown in commands:
+            self.check(command, shown)
+
+    def test_the_readme(self):
+        self.run_page("README.md")
+
+    def test_the_guide(self):
+        self.run_page("docs/GUIDE.md")
