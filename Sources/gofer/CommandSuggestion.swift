@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Suggests a command for a word that is not one.
+// Suggests a command or an option for a word that is not one.
 
 internal import GoferBrokeConfiguration
 
@@ -20,10 +20,46 @@ enum CommandSuggestion {
         "check": ["validate", "test", "lint"],
     ]
 
+    /// What Serf, Consul and the configuration files call the options of `gofer node`.
+    private static let nodeOptionSynonyms: [String: [String]] = [
+        "name": ["node", "node-name"],
+        "id": ["node-id"],
+        "cluster": ["cluster-name", "datacenter", "dc"],
+        "cluster-network": ["network", "network-type", "cluster-network-type"],
+        "node-ip": ["host", "ip", "bind", "bind-addr", "listen", "address", "addr"],
+        "node-port": ["port", "gossip-port", "bind-port", "serf-lan-port"],
+        "advertise": ["advertise-addr", "advertise-address", "advertise-addresses"],
+        "seed": ["join", "retry-join", "start-join", "peer", "peers", "seed-servers"],
+        "config": ["config-file", "config-dir"],
+        "client-port": ["rpc-addr", "rpc-port", "http-port"],
+        "client-socket": ["socket"],
+        "data-directory": ["data-dir", "dir", "snapshot"],
+        "log-level": ["verbose", "debug"],
+        "mode": ["is-seed", "bootstrap"],
+    ]
+
+    /// What other tools call the options of the commands that talk to a node.
+    private static let clientOptionSynonyms: [String: [String]] = [
+        "node": ["name", "host", "port", "address", "addr", "socket", "rpc-addr", "http-addr", "client-port", "client-socket"],
+        "json": ["format", "output"],
+    ]
+
     /// Returns nil unless exactly one command is a likely match.
     static func best(for word: String, among commands: [String]) -> String? {
+        self.best(for: word, among: commands, synonyms: self.synonyms)
+    }
+
+    /// Returns nil unless exactly one option is a likely match. `options` and the result have no leading dashes.
+    static func bestOption(for option: String, among options: [String], isNode: Bool) -> String? {
+        let word = String(option.drop { $0 == "-" })
+        guard word.count > 1 else { return nil }
+        return self.best(for: word, among: options, synonyms: isNode ? self.nodeOptionSynonyms : self.clientOptionSynonyms)
+    }
+
+    private static func best(for word: String, among commands: [String], synonyms: [String: [String]]) -> String? {
         let word = word.lowercased()
-        if let command = commands.first(where: { $0 == word || self.synonyms[$0]?.contains(word) == true }) { return command }
+        let known = commands.first { ([$0] + synonyms[$0, default: []]).contains { $0.foldedName == word.foldedName } }
+        if let known { return known }
         // Two edits turn almost any short word into another.
         let distanceMax = word.count < 6 ? 1 : 2
         let matches = commands.filter { editDistance($0, word) <= distanceMax || (word.count >= 3 && $0.hasPrefix(word)) }

@@ -106,10 +106,7 @@ enum Main {
             try? Console.write(Gofer.fullMessage(for: error) + "\n")
             return .done
         }
-        let parsers = Gofer.message(for: error).split(separator: "\n").first.map(String.init) ?? "invalid command line"
-        let sentence = CommandLineFixes.unknownCommand(in: arguments) ?? parsers
-        let hint = sentence.hasSuffix(".") || sentence.hasSuffix("?") ? " See gofer help." : "; see gofer help"
-        Console.complain(CommandFailure.usage(isJSON ? sentence : sentence + hint).line(isJSON: isJSON))
+        Console.complain(CommandFailure.usage(UsageAdvice(arguments).sentence(for: error, isJSON: isJSON)).line(isJSON: isJSON))
         return .usage
     }
 

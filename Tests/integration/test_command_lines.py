@@ -60,6 +60,10 @@ class CommandLineTests(Case):
     def test_private_without_a_command(self):
         self.assert_cluster([], PRIVATE, (1, 2), ("test1-1", "test1-2"))
 
+    def test_a_failing_default_seed_is_called_the_default(self):
+        node = self.place.run([*self.network.inside(1), GOFER, "node", "--node-port", "8082"])
+        node.expect(r"this address is the default when no seed is given.*seed=localhost:8081")
+
     def test_the_later_flags(self):
         lines = (
             "-mode=seed -name=a -nodeAddr=192.168.1.10:8081 -clusterNetwork=PRIVATE -clientPort=9081",

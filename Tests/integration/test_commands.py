@@ -28,11 +28,16 @@ class CommandTests(Case):
         first.ask("set", "app", "mode", "on")
         for node in (first, second):
             wait_until(lambda n=node: len(objects(n.ask("list", "--json"))) == 5, "all values have arrived")
-        self.assert_exit(first.ask("forget", "n4"), 1, "n4", "stop it first")
+        self.assert_exit(first.ask("forget", "n4"), 1, '"n4" is alive or suspect', "stop it first")
         self.assert_exit(first.ask("forget", "nobody"), 2, "nobody")
         for node in (fourth, third):
             node.kill()
             wait_until(lambda n=node: first.status_of(n.name) == second.status_of(n.name) == "dead", f"{node.name} is dead")
+
+        stale = first.ask("get", "n4", "web", "url")
+        self.assert_exit(stale, 0, "n4 is dead")
+        self.assertEqual(stale.output, "http://n4\n")
+        self.assertEqual(first.ask("get", "n2", "web", "url").error, "")
 
         listed = [(item["group"], item["node"], item.get("owner_status")) for item in objects(first.ask("list", "--json"))]
         web = [("web", "n1", None), ("web", "n2", None), ("web", "n3", "dead"), ("web", "n4", "dead")]
@@ -67,7 +72,7 @@ class CommandTests(Case):
 
     def test_wait_starts_before_the_node_and_counts_members(self):
         waiting = self.place.run([GOFER, "wait", "--node", "n1", "--members", "2", "--timeout", "1m", "--json"])
-        self.assert_exit(self.place.gofer("wait", "--timeout", "200ms"), 1, "timed out", "no node answers")
+        self.assert_exit(self.place.gofer("wait", "--timeout", "200ms"), 1, "timed out", "no node runs on this machine")
         first = self.place.found("n1", socket="default")
         self.assert_exit(self.place.gofer("wait"), 0)
         late = self.place.gofer("wait", "--members", "2", "--timeout", "0.3s", "--json")
@@ -96,6 +101,23 @@ class CommandTests(Case):
         self.assert_exit(second.ask("join"), 64)
         self.assert_exit(second.ask("join", *[refusing.replace(".1:", f".{host}:") for host in range(2, 70)]), 78, "64")
 
+    def test_a_wrong_or_occupied_port_is_explained(self):
+        first, second = self.place.found("n1", "--client-port", "0"), self.place.found("n2")
+        client_port = first.expect(r"clients=\S+:(\d+)")[1][1]
+        useless = f"{second.address},127.0.0.1:{client_port}"
+        answer = second.ask("join", useless)
+        self.assert_exit(answer, 1, "own address")
+        self.assertIn("client port", answer.output)
+        self.assertNotIn("keeps trying", answer.error)
+        refusing = self.refusing_address()
+        self.assert_exit(second.ask("join", f"{useless},{refusing}"), 1, f"keeps trying {refusing}")
+        self.assert_exit(second.ask("join", ","), 64, "invalid address")
+        self.assert_exit(self.place.gofer("members", "--node", first.address), 69, "is a gossip port", "--client-port")
+        for option, others in (("--node-port", ()), ("--client-port", ("--node-port", "0"))):
+            late = self.place.launch("n3", option, client_port, *others, "--seed", refusing)
+            self.assertEqual(late.end(), 1)
+            self.assertIn(f"address already in use; choose another port with {option}", late.text)
+
     def test_info_shows_a_problem_until_join_fixes_it(self):
         first = self.place.found("n1")
         self.assertEqual(first.ask("info", "--json").json["problems"], [])
@@ -105,6 +127,7 @@ class CommandTests(Case):
         self.assert_exit(lonely.ask("wait", "--timeout", "200ms"), 1, "no seed has answered")
         (problem,) = wait_until(lambda: lonely.ask("info", "--json").json["problems"], "the node reports a problem")
         self.assertEqual((problem["code"], problem["severity"]), ("no_seed_answers", "warning"))
+        self.assert_exit(lonely.ask("wait", "--timeout", "1s"), 1, "timed out after 1s: ", "connection refused")
         self.assertIn(problem["advice"], lonely.ask("info").output)
         self.assertIn("joined n1", lonely.ask("join", first.address).output)
         wait_until(lambda: lonely.ask("info", "--json").json["problems"] == [], "the problem has ended")

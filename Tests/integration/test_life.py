@@ -316,7 +316,7 @@ class DataDirectoryTests(Case):
 class DoorTests(Case):
     def test_the_only_node_is_found_without_flags(self):
         none = self.place.gofer("members")
-        self.assert_exit(none, 69, "no node answers", "--node")
+        self.assert_exit(none, 69, "gofer: no node runs on this machine", "--node")
         node = self.place.found("n1", socket="default")
         answer = self.place.gofer("members", "--json")
         self.assertEqual(answer.code, 0, answer)
@@ -334,7 +334,7 @@ class DoorTests(Case):
     def test_a_stale_socket_is_replaced_and_a_live_one_is_not(self):
         node = self.place.found("n1", socket="default")
         node.kill()
-        self.assert_exit(self.place.gofer("members"), 69, "no node answers")
+        self.assert_exit(self.place.gofer("members"), 69, "no node runs on this machine")
         again = self.place.found("n1", socket="default")
         self.assertEqual(self.place.gofer("members", "--json").json["self"], "n1")
         twin = self.place.launch("n1", "--node-port", "0", "--seed", "127.0.0.1:1", socket="default")

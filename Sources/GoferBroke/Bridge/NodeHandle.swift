@@ -328,7 +328,7 @@ final class NodeHandle: @unchecked Sendable {
         let operation = "forget \(name.debugDescription)"
         try self.withNode(operation) { node throws(GoferBrokeError) in
             let err = Array(name.utf8).withUnsafeBufferPointer { gb_node_forget(node, gb_slice(base: $0.baseAddress, len: $0.count)) }
-            guard err != GB_EBUSY else { throw GoferBrokeError.memberIsRunning(operation) }
+            guard err != GB_EBUSY else { throw GoferBrokeError.memberIsRunning(name, operation) }
             try GoferBrokeError.check(err, operation)
         }
     }

@@ -64,8 +64,7 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
 
     /// An error of a node.
     package init(_ error: GoferBrokeError) {
-        let word = String(error.code.description.map { $0 == "-" ? "_" : $0 })
-        self.init(Code(rawValue: word), error.description)
+        self.init(Code(error.code), error.description)
     }
 
     /// The sentence.
@@ -92,5 +91,12 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         var inner = container.nestedContainer(keyedBy: InnerKeys.self, forKey: .error)
         try inner.encode(self.code.rawValue, forKey: .code)
         try inner.encode(self.message, forKey: .message)
+    }
+}
+
+extension ClientFailure.Code {
+    /// The client protocol's spelling of a library error code.
+    init(_ code: GoferBrokeError.Code) {
+        self.init(rawValue: String(code.description.map { $0 == "-" ? "_" : $0 }))
     }
 }

@@ -18,6 +18,11 @@ package struct JoinAnswer: Codable, Sendable, Hashable {
         /// The cause of a failure.
         package var message: String?
 
+        /// Whether the node tries this address again.
+        package var isRetried: Bool {
+            !self.joined && !JoinOutcome.permanentFailures.contains { ClientFailure.Code($0).rawValue == self.code }
+        }
+
         init(_ outcome: JoinOutcome) {
             self.address = outcome.seed.description
             switch outcome.result {

@@ -20,10 +20,10 @@ extension GossipNode {
                 return
             case .memberAlive(let member) where member.name == name, .memberRestarted(let member) where member.name == name,
                 .memberSuspected(let member) where member.name == name:
-                throw GoferBrokeError.memberIsRunning(operation)
+                throw GoferBrokeError.memberIsRunning(name, operation)
             case .snapshot(let members):
                 guard let member = members.first(where: { $0.name == name }) else { return }
-                guard member.status >= .dead else { throw GoferBrokeError.memberIsRunning(operation) }
+                guard member.status >= .dead else { throw GoferBrokeError.memberIsRunning(name, operation) }
             default:
                 break
             }
@@ -34,7 +34,7 @@ extension GossipNode {
 }
 
 extension GoferBrokeError {
-    static func memberIsRunning(_ operation: String) -> GoferBrokeError {
-        GoferBrokeError(code: .busy, operation: operation, reason: "the member is not dead and has not left; stop it first")
+    static func memberIsRunning(_ name: String, _ operation: String) -> GoferBrokeError {
+        GoferBrokeError(code: .busy, operation: operation, reason: "\(name.debugDescription) is alive or suspect; stop it first")
     }
 }

@@ -15,13 +15,22 @@ public struct JoinOutcome: Sendable, Hashable {
         self.seed = seed
         self.result = result
     }
+
+    /// The failures that no retry can fix: the node's own address, and a client port.
+    static let permanentFailures: [GoferBrokeError.Code] = [.invalidArgument, .roleRefused]
+
+    var hasFailedPermanently: Bool {
+        guard case .failure(let error) = self.result else { return false }
+        return Self.permanentFailures.contains(error.code)
+    }
 }
 
 extension GossipNode {
     /// Adds seeds, tries each of them at once, and reports the results in the given order. It starts the node if necessary.
     ///
     /// A seed succeeds when the member at that address is in ``members`` and is not dead. Two separate clusters with the same name merge.
-    /// A seed that fails stays in the list and is tried again, until ``setSeeds(_:)`` replaces the list.
+    /// A seed that fails stays in the list and is tried again, until ``setSeeds(_:)`` replaces the list. The node's own address and
+    /// a client port can never succeed, so they stay only if they were in the list before.
     ///
     /// - Parameters:
     ///   - seeds: Gossip addresses of other nodes. Duplicates are reported once.
@@ -37,7 +46,7 @@ extension GossipNode {
                 self.hub.seedAttempts.remove(attempt.answers)
             }
         }
-        try self.addSeeds(seeds)
+        let added = try self.addSeeds(seeds)
         // The clock cannot represent every duration, and no dial lasts a day.
         let timeout = min(max(timeout, .zero), .seconds(86_400))
         let deadline = ContinuousClock.now + timeout
@@ -52,6 +61,7 @@ extension GossipNode {
             return outcomes
         }
         if self.hasStopped || Task.isCancelled { throw self.interruption(of: "join the cluster") }
+        try self.removeSeeds(outcomes.filter(\.hasFailedPermanently).map(\.seed).filter(added.contains))
         return seeds.compactMap { seed in outcomes.first { $0.seed == seed } }
     }
 
@@ -65,16 +75,26 @@ extension GossipNode {
         guard isReached else { throw self.interruption(of: "wait for \(count) members") }
     }
 
-    private func addSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
-        try self.hub.seedAttempts.adding.withLock { _ throws(GoferBrokeError) in
+    /// Returns the seeds that were not in the list before.
+    private func addSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) -> [Endpoint] {
+        let added = try self.hub.seedAttempts.adding.withLock { _ throws(GoferBrokeError) -> [Endpoint] in
             let (current, isJoined) = self.state.withLock { ($0.seeds, $0.isJoined) }
             let others = current.filter { !seeds.contains($0) }
             let all = try Self.checked(others + seeds)
             // A node that has joined dials only new seeds at once, so known ones are removed first.
             if isJoined, others.count < current.count { try self.handle.setSeeds(others) }
             try self.setSeeds(all)
+            return seeds.filter { !current.contains($0) }
         }
         if !self.state.withLock({ $0.isStarted }) { try self.start() }
+        return added
+    }
+
+    private func removeSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
+        guard !seeds.isEmpty else { return }
+        try self.hub.seedAttempts.adding.withLock { _ throws(GoferBrokeError) in
+            try self.setSeeds(self.state.withLock { $0.seeds }.filter { !seeds.contains($0) })
+        }
     }
 
     private func outcome(of seed: Endpoint, answers: Mailbox<Once<SeedAttempts.Answer>>, deadline: ContinuousClock.Instant) async

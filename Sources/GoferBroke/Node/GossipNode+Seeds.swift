@@ -93,9 +93,15 @@ extension GossipNode {
         self.state.withLock { $0.isJoined } && self.handle.statistics().membersAlive > 1
     }
 
+    private func isDefaultSeed(_ seed: Endpoint) -> Bool {
+        let cluster = self.configuration
+        return self.nodeConfiguration.seeds.isEmpty && cluster.seedServers.isEmpty && self.nodeConfiguration.seeds(in: cluster) == [seed]
+    }
+
     func onSeedFailed(_ seed: Endpoint, _ error: GoferBrokeError, mayFound: Bool) {
+        let reason = error.reason + (self.isDefaultSeed(seed) ? "; this address is the default when no seed is given" : "")
         let (isNew, isJoined, founds) = self.state.withLock { state in
-            state.lastSeedFailure = "\(seed): \(error.reason)"
+            state.lastSeedFailure = "\(seed): \(reason)"
             // A seed provider can return new addresses without end.
             if state.seedsComplainedAbout.count >= 4 * NodeConfiguration.seedCountMax {
                 state.seedsComplainedAbout = [:]
@@ -108,7 +114,7 @@ extension GossipNode {
         self.logger.log(
             level: isNew ? level : .debug,
             "cannot join through a seed; retrying",
-            metadata: ["seed": "\(seed)", "error": "\(error.reason)"]
+            metadata: ["seed": "\(seed)", "error": "\(reason)"]
         )
         if founds {
             // Nobody answers, so it begins a cluster. Without seeds joining is done at once; they are tried again after.

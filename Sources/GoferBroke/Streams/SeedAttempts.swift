@@ -13,7 +13,7 @@ final class SeedAttempts: Sendable {
         var isFinished = false
     }
 
-    /// Held while `join` extends the node's seeds, so that concurrent calls keep each other's.
+    /// Held while `join` changes the node's seeds, so that concurrent calls keep each other's.
     let adding = Mutex(())
     private let state = Mutex(State())
 

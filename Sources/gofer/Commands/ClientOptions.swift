@@ -18,7 +18,10 @@ struct ClientOptions: ParsableArguments {
 
     @Option(
         name: .long,
-        help: ArgumentHelp("How long to wait, such as 500ms or 10s. (default: 5s, unless stated above)", valueName: "duration")
+        help: ArgumentHelp(
+            "How long to wait, such as 500ms or 10s. (default: 30s for wait, leave and --sync; 10s for join; otherwise 5s)",
+            valueName: "duration"
+        )
     )
     var timeout: String?
 

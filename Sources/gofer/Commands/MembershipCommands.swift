@@ -14,7 +14,8 @@ struct JoinCommand: ParsableCommand {
             Each address is the gossip address of another node, not its client port. The exit status is 0 if at least one address \
             leads to a member. The command waits up to 10s by default.
 
-            The node keeps retrying an address that fails. The addresses are not written to its configuration file.
+            The node keeps retrying an address that fails, except its own address and a client port. The addresses are not written \
+            to its configuration file.
 
             Examples:
 
@@ -23,20 +24,29 @@ struct JoinCommand: ParsableCommand {
             """
     )
 
-    @Argument(help: ArgumentHelp("HOST:PORT of another node. The default port is 8081.", valueName: "address")) var addresses: [String]
+    @Argument(
+        help: ArgumentHelp("HOST:PORT of another node, or several separated by commas. The default port is 8081.", valueName: "address")
+    )
+    var addresses: [String]
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let timeout = try self.client.patience(.seconds(10))
         var message = ClientRequestMessage(.join)
-        message.addresses = try self.addresses.map { try Self.seed($0).description }
+        // An argument without any address stays, so that it is refused.
+        let addresses = self.addresses.flatMap { text in
+            text.allSatisfy { $0 == "," } ? [text] : text.split(separator: ",").map(String.init)
+        }
+        message.addresses = try addresses.map { try Self.seed($0).description }
         message.timeoutMilliseconds = min(UInt64(timeout.wholeMilliseconds), UInt64(UInt32.max))
         // The node answers when its own timeout ends, so the connection must wait longer.
         let (answer, payload) = try self.client.session(timeout: timeout + .seconds(5)).ask(message, JoinAnswer.self)
         try self.client.print(payload) { terminal in answer.seeds.map { Self.line($0, for: terminal) }.joined() }
         guard answer.seeds.contains(where: \.joined) else {
             let cause = answer.seeds.first.map { "\($0.address): \($0.message ?? "")" } ?? ""
-            throw CommandFailure(.failed, .failed, "\(answer.node) could not join through any address and keeps trying (\(cause))")
+            let retried = answer.seeds.filter(\.isRetried).map(\.address)
+            let next = retried.isEmpty ? "" : "; it keeps trying \(retried.joined(separator: ", "))"
+            throw CommandFailure(.failed, .failed, "\(answer.node) could not join through any address (\(cause))\(next)")
         }
     }
 

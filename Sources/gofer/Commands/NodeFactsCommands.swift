@@ -42,16 +42,19 @@ enum InfoText {
             ("members", "\(members.alive) alive, \(members.suspect) suspect, \(members.dead) dead, \(members.left) left"),
             ("links", "\(info.links)"),
             ("clients", "\(info.clients)"),
-            ("map", "\(info.map.keys) keys, \(self.size(info.map.bytes)), hash \(info.map.hash)"),
-            ("sent", "\(self.size(traffic.bytesSent)) in \(traffic.framesSent) frames, \(traffic.deltasSent) deltas"),
+            ("map", "\(self.count(info.map.keys, "key")), \(self.size(info.map.bytes)), hash \(info.map.hash)"),
+            (
+                "sent",
+                "\(self.size(traffic.bytesSent)) in \(self.count(traffic.framesSent, "frame")), \(self.count(traffic.deltasSent, "delta"))"
+            ),
             (
                 "received",
-                "\(self.size(traffic.bytesReceived)) in \(traffic.framesReceived) frames, \(traffic.deltasReceived) deltas "
-                    + "(\(traffic.deltasApplied) new)"
+                "\(self.size(traffic.bytesReceived)) in \(self.count(traffic.framesReceived, "frame")), "
+                    + "\(self.count(traffic.deltasReceived, "delta")) (\(traffic.deltasApplied) new)"
             ),
             ("queued", self.size(traffic.queuedBytes)),
             ("own changes", self.load(info.load)),
-            ("rounds", "\(traffic.rounds), \(traffic.exchanges) exchanges started"),
+            ("rounds", "\(traffic.rounds), \(self.count(traffic.exchanges, "exchange")) started"),
             ("dials", "\(traffic.dials), \(traffic.dialsFailed) failed"),
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
@@ -84,15 +87,21 @@ enum InfoText {
         return "\((value * 10).rounded() / 10)"
     }
 
-    /// `1d 2h 3m 4s`, the two greatest units alone.
+    /// `1 key` or `2 keys`.
+    static func count(_ number: some BinaryInteger, _ noun: String) -> String {
+        "\(number) \(noun)\(number == 1 ? "" : "s")"
+    }
+
+    /// The two greatest units of `1d 2h 3m 4s`. The second is omitted if it is zero.
     static func duration(_ milliseconds: Int64) -> String {
         let units: [(String, Int64)] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)]
         var rest = max(0, milliseconds)
         var parts: [String] = []
         for (name, length) in units {
             let (count, remainder) = rest.quotientAndRemainder(dividingBy: length)
-            if count > 0 || !parts.isEmpty { parts.append("\(count)\(name)") }
-            if parts.count == 2 { break }
+            let isSecondUnit = !parts.isEmpty
+            if count > 0 { parts.append("\(count)\(name)") }
+            if isSecondUnit { break }
             rest = remainder
         }
         return parts.isEmpty ? "0ms" : parts.joined(separator: " ")

@@ -11,7 +11,7 @@ struct GetCommand: ParsableCommand {
         abstract: "Prints one value of one node.",
         discussion: """
             Prints the value and a line break. A terminal gets control characters as escapes, and a file or pipe gets the exact \
-            bytes. To read a key from all nodes, use gofer list.
+            bytes. To read a key from all nodes, use gofer list. If the owner is dead or has left, a note on standard error says so.
 
             Examples:
 
@@ -40,7 +40,7 @@ struct GetCommand: ParsableCommand {
             try Console.write(ShownJSON.line(payload) + "\n")
         } else {
             try Console.write(try DeltaText.bare(answer, isHex: self.hex, for: .current()))
-            if let status = answer.ownerStatus, Terminal.current().isTerminal {
+            if let status = answer.ownerStatus {
                 let hasGone = status == "left" ? "has left" : "is \(status)"
                 Console.complain("(\(self.owner.shown()) \(hasGone); this is the last value that it set)")
             }
@@ -57,7 +57,7 @@ struct SetCommand: ParsableCommand {
             Each node writes only its own values, so the node that --node names becomes the owner.
 
             Types: string (the default); bytes (with --hex or --file); int, int8, int16, int32, int64; uint8, uint16, uint32, uint64; \
-            float64; bool.
+            float64; bool. The names integer, float, double and boolean also work.
 
             Put -- before a value that looks like an option, or read it with --file.
 

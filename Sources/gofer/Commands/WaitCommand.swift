@@ -62,7 +62,10 @@ struct WaitCommand: AsyncParsableCommand {
             return error.description
         }
         let alive = answer.members.count { $0.status == "alive" }
-        guard answer.isJoined else { return "\(answer.selfName) has not joined a cluster because no seed has answered" }
+        guard answer.isJoined else {
+            let cause = self.joinProblem(within: timeout) ?? "no seed has answered yet; its log names the seeds that failed"
+            return "\(answer.selfName) has not joined: \(cause)"
+        }
         guard alive >= self.members else { return "\(answer.selfName) sees \(alive) of \(self.members) members alive" }
         let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive)
         try self.client.print(try ClientJSON.encode(outcome)) { _ in
@@ -70,5 +73,11 @@ struct WaitCommand: AsyncParsableCommand {
             return "\(outcome.node.shown()) has joined cluster \(outcome.cluster.shown()); \(count) alive\n"
         }
         return nil
+    }
+
+    /// The node's own account of why it has not joined. It has none during its first seconds.
+    private func joinProblem(within timeout: Duration) -> String? {
+        let info = try? self.client.session(timeout: timeout).ask(ClientRequestMessage(.info), InfoAnswer.self).answer
+        return info?.problems?.first { $0.code == Problem.Code.noSeedAnswers.rawValue }.map { "\($0.summary); \($0.advice)" }
     }
 }

@@ -30,7 +30,7 @@ struct DoorFinder<Connection: NodeConnection> {
         do {
             return try self.connect(named)
         } catch {
-            throw DoorFinder.unanswered(error)
+            throw DoorFinder.unanswered(error, at: named)
         }
     }
 
@@ -76,17 +76,15 @@ struct DoorFinder<Connection: NodeConnection> {
     private func onlyOne() throws(CommandFailure) -> Connection {
         var live: [Connection] = []
         var silent: [String] = []
-        var tried: [String] = []
+        var unusable: [String] = []
         for folder in self.folders {
             if let problem = folder.problem() {
-                tried.append("the socket folder \(folder.path.quoted) \(problem)")
+                unusable.append("the socket folder \(folder.path.quoted) \(problem)")
                 continue
             }
-            let sockets = folder.sockets()
-            let found = self.connect(toAll: sockets)
+            let found = self.connect(toAll: folder.sockets())
             live += found.live
             silent += found.silent
-            tried.append(sockets.isEmpty ? "there is no socket in \(folder.path)" : "no process listens on the sockets in \(folder.path)")
         }
         if live.count == 1, silent.isEmpty { return live[0] }
         guard live.isEmpty else {
@@ -95,12 +93,21 @@ struct DoorFinder<Connection: NodeConnection> {
             let count = live.count == 1 ? "one node answers" : "\(live.count) nodes answer"
             throw .usage("\(count): \(list)\(others); choose one with --node NAME or GOFER_NODE")
         }
-        let reasons = (tried + silent).joined(separator: ", ")
-        throw CommandFailure(.noNode, .noNode, "no node answers: \(reasons); start one, or give --node a socket path or HOST:PORT")
+        let advice = "start one with gofer node, or give --node a socket path or HOST:PORT"
+        // A node may be running behind a silent socket, or in a folder that was not searched.
+        guard unusable.isEmpty, silent.isEmpty else {
+            throw CommandFailure(.noNode, .noNode, "no node answers: \((unusable + silent).joined(separator: ", ")); \(advice)")
+        }
+        let searched = self.folders.map(\.path).joined(separator: ", ")
+        throw CommandFailure(.noNode, .noNode, "no node runs on this machine for this user; \(advice) (searched \(searched))")
     }
 
-    private static func unanswered(_ error: GoferBrokeError) -> CommandFailure {
+    private static func unanswered(_ error: GoferBrokeError, at address: String) -> CommandFailure {
         if error.code == .invalidArgument { return .usage(error.description) }
+        if error.code == .roleRefused {
+            let advice = "give --node the node's name or socket path, or start the node with --client-port and use that port"
+            return CommandFailure(.noNode, .noNode, "\(address) is a gossip port, which does not serve clients; \(advice)")
+        }
         return CommandFailure(.noNode, .noNode, "no node answers: \(error.description)")
     }
 }

@@ -208,6 +208,11 @@ struct NodeCommand: AsyncParsableCommand {
             switch error.code {
             case .configuration: throw CommandFailure(.configuration, .configuration, error.description)
             case .busy: throw NodeCommand.occupied(error, settings, socketPath: configuration.clientSocketPath)
+            case .addressInUse:
+                var explained = error
+                let option = error.description.contains(": client port: ") ? "--client-port" : "--node-port"
+                explained.reason += "; choose another port with \(option)"
+                throw CommandFailure(explained)
             default: throw CommandFailure(error)
             }
         }
