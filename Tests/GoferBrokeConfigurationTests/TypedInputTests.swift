@@ -62,6 +62,10 @@ import Testing
         #expect(try node(text, environment: ["LEVEL": "warn\r\n"]) == expected)
     }
 
+    @Test func anIdeographicSpaceInsideAValueIsKept() throws {
+        #expect(try node("DataDirectory = /srv/本番\u{3000}データ\u{3000}\n").dataDirectory == "/srv/本番\u{3000}データ")
+    }
+
     @Test func blocksAndTheirKindMatchInAnySpelling() throws {
         let text = "cluster =\n{\n phi_threshold = 9 }\nCLUSTER.max-value-size = 1 Mi\ncluster_gossip_interval = 1m 30 s"
         #expect(try ConfigurationDocument.parse(text.utf8).likelyKind == .cluster)

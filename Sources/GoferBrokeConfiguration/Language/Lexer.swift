@@ -172,7 +172,9 @@ struct Lexer {
         while let scalar = current, !isAtFinalSemicolon, !(mode == .key && scalar == ":") {
             // 9,5 and 1,000 stay whole, so that the error can name the comma.
             let isCommaInNumber = mode == .value && scalar == "," && word.last?.isDigit == true && following?.isDigit == true
-            guard !Lexer.endsWord(scalar) || isCommaInNumber else { break }
+            // The ideographic space is visible and occurs in Japanese and Chinese file names.
+            let isSpaceInText = mode != .key && scalar == "\u{3000}" && following.map { !Lexer.endsWord($0) && $0 != ";" } == true
+            guard !Lexer.endsWord(scalar) || isCommaInNumber || isSpaceInText else { break }
             size += UTF8.width(scalar)
             guard size <= limit else { throw tooLong(mode == .key ? "a key" : "a value", limit: limit, at: start) }
             word.append(scalar)

@@ -98,7 +98,7 @@ extension Simulation {
             self.tell { "  story of \(target.name) at \(observer.name): \(entry)" }
         }
         let accusers = report.accusers.map { "\($0) (\(detector.status(of: $0)?.description ?? "self"))" }
-        self.tell { "  accusers: \(accusers.joined(separator: ", ")); judges: \(report.judges.joined(separator: ", "))" }
+        self.tell { "  accusers: \(accusers.joined(separator: ", ")); observers: \(report.judges.joined(separator: ", "))" }
     }
 
     /// After a split a node that nobody can dial is at the mercy of its own dials: it has to bury its old neighbours before it
