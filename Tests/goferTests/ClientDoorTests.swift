@@ -157,7 +157,7 @@ private final class FakeNode: ClientBackend {
 
     var clientHasDataDirectory: Bool { true }
 
-    func clientSync() async throws(ClientFailure) {
+    func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) {
         throw ClientFailure(.dataDirectory, "the disk is full")
     }
 

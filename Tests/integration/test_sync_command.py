@@ -39,7 +39,18 @@ class SyncTests(Case):
         resource.prlimit(node.popen.pid, resource.RLIMIT_FSIZE, (1, 1))
         self.assert_exit(node.ask("set", "g", "new", "v", "--sync"), 1, "not stored on disk")
         self.assert_exit(node.ask("delete", "g", "old", "--sync"), 1, "not stored on disk")
+        # A retry must not report the key as gone while a crash would bring it back.
+        self.assert_exit(node.ask("delete", "g", "old", "--sync"), 1, "not stored on disk")
         self.assertEqual(node.ask("get", "n1", "g", "new").output, "v\n")
+
+    def test_a_value_that_does_not_fit_does_not_fail_other_changes(self):
+        node = self.start(within=("sh", "-c", 'trap "" XFSZ; exec "$@"', "sh"))
+        self.assert_exit(node.ask("set", "g", "old", "v", "--sync"), 0)
+        resource.prlimit(node.popen.pid, resource.RLIMIT_FSIZE, (4096, 4096))
+        self.assert_exit(node.ask("set", "g", "large", "x" * 20000, "--sync"), 1, "not stored on disk")
+        self.assert_exit(node.ask("set", "g", "small", "v", "--sync"), 0)
+        self.assert_exit(node.ask("delete", "g", "old", "--sync"), 0)
+        self.kill_and_check(node, {"small": "v"})
 
     def test_nothing_changes_without_a_data_directory(self):
         node = self.place.found("n1")

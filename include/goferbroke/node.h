@@ -164,6 +164,10 @@ GB_EXTERN gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_
  *   GB_EBUSY   Called from the loop's thread.
  *   GB_ECLOSED, GB_EKEYS, GB_ENOMEM  The node dropped a change after accepting it. */
 GB_EXTERN gb_err gb_node_sync(gb_node *node, gb_err_info *info);
+/* As gb_node_sync, but on a full disk it succeeds if the latest change of this key in GB_LANE_USER
+ * is on disk, even though other changes are not. If very many changes are unwritten, it may also
+ * fail for a key that was written. */
+GB_EXTERN gb_err gb_node_sync_key(gb_node *node, gb_slice group, gb_slice key, gb_err_info *info);
 /* Reports the result of the latest write to the data directory, without blocking. Returns GB_ESTORE
  * and fills `info` (may be NULL) as gb_node_sync does while writes fail. Returns GB_OK once a retry
  * has written everything, and for a node without a data directory. */

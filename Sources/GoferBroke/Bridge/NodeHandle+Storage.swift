@@ -38,23 +38,55 @@ final class SyncQueue: Sendable {
         }
         return round
     }
+
+    /// Returns the round that receives the result of a call of `body` that no other task shares.
+    func run(_ body: @escaping @Sendable () -> Result<Void, GoferBrokeError>) -> Round {
+        let round = Round(Once())
+        self.queue.async {
+            let result = body()
+            round.update { $0.set(result) }
+        }
+        return round
+    }
 }
 
 extension NodeHandle {
     /// Waits until all earlier changes of this node's values are on disk.
     func sync() async throws(GoferBrokeError) {
-        let operation = "sync"
-        let round = self.syncQueue.join {
-            let result = self.withCore { node -> Result<Void, GoferBrokeError> in
-                var info = gb_err_info()
-                let err = gb_node_sync(node, &info)
-                guard let error = GoferBrokeError.storage(err, info, operation: operation) else { return .success(()) }
-                return .failure(error)
+        try await Self.outcome(of: self.syncQueue.join { self.callSync { gb_node_sync($0, &$1) } })
+    }
+
+    /// Waits until the latest change of one key is on disk. Other changes that do not fit on the disk do not make it fail.
+    func sync(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) {
+        do {
+            // Tasks can share this call, so it is tried first.
+            try await self.sync()
+        } catch {
+            guard error.code == .diskFull || error.code == .dataDirectory else { throw error }
+            let round = self.syncQueue.run {
+                self.callSync { node, info in
+                    group.bytes.withUnsafeBufferPointer { group in
+                        key.bytes.withUnsafeBufferPointer { key in gb_node_sync_key(node, gb_slice(group), gb_slice(key), &info) }
+                    }
+                }
             }
-            return result ?? .failure(.closed(operation))
+            try await Self.outcome(of: round)
         }
+    }
+
+    private func callSync(_ call: (OpaquePointer, inout gb_err_info) -> gb_err) -> Result<Void, GoferBrokeError> {
+        let result = self.withCore { node -> Result<Void, GoferBrokeError> in
+            var info = gb_err_info()
+            let err = call(node, &info)
+            guard let error = GoferBrokeError.storage(err, info, operation: "sync") else { return .success(()) }
+            return .failure(error)
+        }
+        return result ?? .failure(.closed("sync"))
+    }
+
+    private static func outcome(of round: SyncQueue.Round) async throws(GoferBrokeError) {
         guard let result = await round.next() else {
-            throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled")
+            throw GoferBrokeError(code: .cancelled, operation: "sync", reason: "the task was cancelled")
         }
         try result.get()
     }

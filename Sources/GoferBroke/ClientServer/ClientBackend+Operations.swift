@@ -46,9 +46,9 @@ extension GossipNode {
 
     package var clientHasDataDirectory: Bool { !self.nodeConfiguration.dataDirectory.isEmpty }
 
-    package func clientSync() async throws(ClientFailure) {
+    package func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) {
         do {
-            try await self.sync()
+            try await self.handle.sync(group: group, key: key)
         } catch {
             let failure = ClientFailure(error)
             throw ClientFailure(failure.code, "the change is in effect but is not stored on disk: \(failure.message)")

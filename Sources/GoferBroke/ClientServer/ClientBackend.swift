@@ -46,8 +46,8 @@ package protocol ClientBackend: AnyObject, Sendable {
     func clientForget(_ node: String) async throws(ClientFailure) -> ForgetAnswer
     /// Whether the node stores its own values.
     var clientHasDataDirectory: Bool { get }
-    /// Returns when all earlier own changes are on disk.
-    func clientSync() async throws(ClientFailure)
+    /// Returns when the latest own change of this key is on disk.
+    func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure)
     /// Sends an answer. Never waits: throws `queueFull` where the client reads too slowly, `closed` where it has gone.
     func sendToClient(link: UInt64, requestID: UInt32, payload: [UInt8], isLast: Bool) throws(GoferBrokeError)
 }

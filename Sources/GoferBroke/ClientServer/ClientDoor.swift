@@ -192,13 +192,12 @@ package final class ClientDoor: Sendable {
         case .delete:
             let (group, key) = try message.groupAndKey()
             try ClientDoor.checkSync(message, on: backend)
-            let answer = try await backend.clientDelete(group: group, key: key)
-            if message.sync == true { try await backend.clientSync() }
-            return try ClientJSON.encode(answer)
+            return try ClientJSON.encode(try await ClientDoor.delete(group: group, key: key, sync: message.sync == true, on: backend))
         case .set:
+            let (group, key) = try message.groupAndKey()
             try ClientDoor.checkSync(message, on: backend)
             let answer = try await ClientDoor.set(message, on: backend)
-            if message.sync == true { try await backend.clientSync() }
+            if message.sync == true { try await backend.clientSync(group: group, key: key) }
             return try ClientJSON.encode(answer)
         case .join:
             let timeout = try ClientDoor.duration(message.timeoutMilliseconds, field: "timeout_ms") ?? .seconds(10)
@@ -234,6 +233,24 @@ package final class ClientDoor: Sendable {
             throw ClientFailure(.badRequest, "the field \"\(field)\" must be from 1 to \(UInt32.max)")
         }
         return .milliseconds(Int64(milliseconds))
+    }
+
+    private static func delete(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        sync: Bool,
+        on backend: any ClientBackend
+    ) async throws(ClientFailure) -> KeyAnswer {
+        let answer: KeyAnswer
+        do {
+            answer = try await backend.clientDelete(group: group, key: key)
+        } catch {
+            // This may be the retry of a deletion that is in effect but still not on disk.
+            if sync, error.code == .notFound { try await backend.clientSync(group: group, key: key) }
+            throw error
+        }
+        if sync { try await backend.clientSync(group: group, key: key) }
+        return answer
     }
 
     /// Refuses a change that could never be stored before it is made.

@@ -90,6 +90,13 @@ struct SyncOptions: ParsableArguments {
         guard self.sync else { return try client.session().ask(message, type) }
         var message = message
         message.sync = true
-        return try client.session(defaultTimeout: .seconds(30)).ask(message, type)
+        let session = try client.session(defaultTimeout: .seconds(30))
+        do {
+            return try session.ask(message, type)
+        } catch {
+            // The node has accepted the connection, so the request may have taken effect.
+            guard error.status == .noNode else { throw error }
+            throw CommandFailure(.failed, .timedOut, "the change may be in effect but not on disk: \(error.failure.message)")
+        }
     }
 }

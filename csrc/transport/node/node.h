@@ -88,11 +88,15 @@ typedef struct gb_sync_state {
     uint64_t finished; /* calls up to this one may return */
     uint64_t failed;   /* calls up to this one return `error` */
     gb_err_info error;
+    uint64_t failed_wholly;  /* for later calls, only the keys in `unwritten` have failed */
+    gb_key_filter unwritten; /* as of the latest round that ran out of room */
     /* the loop's thread */
     enum { GB_SYNC_IDLE, GB_SYNC_APPLYING, GB_SYNC_WRITING } phase;
-    uint64_t serving; /* the latest call that a round was started for */
-    uint64_t mark;    /* gb_pending_mark at the start of that round */
-    gb_err dropped;   /* why an accepted change was dropped; the next round reports it */
+    uint64_t serving;     /* the latest call that a round was started for */
+    uint64_t mark;        /* gb_pending_mark at the start of that round */
+    gb_err dropped;       /* why an accepted change was dropped; the next round reports it */
+    gb_err round_dropped; /* `dropped` when the current round began to write */
+    gb_err ever_dropped;  /* the same for the node's whole run; closing reports it */
 } gb_sync_state;
 
 struct gb_node {

@@ -150,6 +150,10 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
         err = gb_store_finish(node->store, info);
         gb_store_close(node->store);
     }
+    if (err == GB_OK && node->sync.ever_dropped != GB_OK) {
+        err = gb_err_info_set(info, GB_ESTORE, 0, "an accepted change was dropped: %s",
+                              gb_strerror(node->sync.ever_dropped));
+    }
     gb_epoch_settle(&node->epoch);
     gb_engine_close(node->engine);
     gb_members_release(node->allocator, atomic_load(&node->members));

@@ -7,7 +7,8 @@
 
 #include "platform/err_info.h"
 
-gb_err gb_node_sync(gb_node *node, gb_err_info *info)
+/* With a `group`, only the outcome for that group and `key` counts. */
+static gb_err sync_wait(gb_node *node, const gb_slice *group, gb_slice key, gb_err_info *info)
 {
     gb_loop *loop = node->loop;
     gb_err_info_clear(info);
@@ -25,12 +26,24 @@ gb_err gb_node_sync(gb_node *node, gb_err_info *info)
     while (sync->finished < call) {
         (void)pthread_cond_wait(&loop->changed, &loop->mutex);
     }
-    gb_err err = call <= sync->failed ? sync->error.code : GB_OK;
+    bool is_spared = group != NULL && call > sync->failed_wholly &&
+                     !gb_key_filter_may_hold(&sync->unwritten, *group, key);
+    gb_err err = call <= sync->failed && !is_spared ? sync->error.code : GB_OK;
     if (err != GB_OK && info != NULL) {
         *info = sync->error;
     }
     (void)pthread_mutex_unlock(&loop->mutex);
     return err;
+}
+
+gb_err gb_node_sync(gb_node *node, gb_err_info *info)
+{
+    return sync_wait(node, NULL, gb_slice_make(NULL, 0), info);
+}
+
+gb_err gb_node_sync_key(gb_node *node, gb_slice group, gb_slice key, gb_err_info *info)
+{
+    return sync_wait(node, &group, key, info);
 }
 
 gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info)
@@ -53,6 +66,8 @@ void gb_node_advance_sync(gb_node *node)
     }
     if (sync->phase == GB_SYNC_APPLYING && gb_pending_has_passed(&node->pending, sync->mark)) {
         sync->phase = GB_SYNC_WRITING;
+        sync->round_dropped = sync->dropped;
+        sync->dropped = GB_OK;
         gb_store_sync(node->store);
     }
 }
@@ -63,16 +78,23 @@ void gb_node_on_synced(void *user, int status)
     gb_sync_state *sync = &node->sync;
     gb_err_info result;
     gb_err err = gb_store_describe(node->store, status, &result);
-    if (err == GB_OK && sync->dropped != GB_OK) {
-        err = gb_err_info_set(&result, sync->dropped, 0, "an accepted change was dropped: %s",
-                              gb_strerror(sync->dropped));
-        sync->dropped = GB_OK;
+    gb_key_filter unwritten;
+    bool is_partial =
+        sync->round_dropped == GB_OK && gb_store_unwritten(node->store, status, &unwritten);
+    if (sync->round_dropped != GB_OK) {
+        err = gb_err_info_set(&result, sync->round_dropped, 0, "an accepted change was dropped: %s",
+                              gb_strerror(sync->round_dropped));
     }
     (void)pthread_mutex_lock(&node->loop->mutex);
     sync->finished = sync->serving;
     if (err != GB_OK) {
         sync->failed = sync->serving;
         sync->error = result;
+        if (is_partial) {
+            sync->unwritten = unwritten;
+        } else {
+            sync->failed_wholly = sync->serving;
+        }
     }
     (void)pthread_cond_broadcast(&node->loop->changed);
     (void)pthread_mutex_unlock(&node->loop->mutex);

@@ -245,6 +245,7 @@ static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_ti
     }
     if (is_stored && err != GB_OK && err != GB_ENOTFOUND) {
         node->sync.dropped = err;
+        node->sync.ever_dropped = err != GB_ECLOSED ? err : node->sync.ever_dropped;
     }
     if (err == GB_OK && is_stored) {
         gb_store_changed(node->store, record);

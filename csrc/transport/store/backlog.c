@@ -35,13 +35,14 @@ bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_m
     return true;
 }
 
-bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries)
+bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries, gb_key_filter *omitted)
 {
     bool is_complete = true;
     for (gb_journal_entry entry; gb_journal_next_entry(&entries, &entry);) {
         if (reserve(backlog, entry.bytes.len, entry.is_delete)) {
             gb_buf_append_slice(backlog, entry.bytes);
         } else {
+            gb_key_filter_add(omitted, entry.group, entry.key);
             is_complete = false;
         }
     }

@@ -7,11 +7,13 @@
 #define GB_TRANSPORT_STORE_BACKLOG_H
 
 #include "transport/store/journal.h"
+#include "transport/store/key_filter.h"
 
 /* Appends the entry for a value or a tombstone. Returns false if there is no room or memory. */
 bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_ms);
-/* Appends the entries of another backlog. Returns false if any was left out. */
-bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries);
+/* Appends the entries of another backlog. Returns false if any was left out, and adds the keys of
+ * those to `omitted`. */
+bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries, gb_key_filter *omitted);
 /* Keeps only the newest entry of each key, and sorts them: deletions first, then values from the
  * smallest to the largest. Changes nothing if there is no memory. */
 void gb_backlog_prioritize(gb_buf *backlog);

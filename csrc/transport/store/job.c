@@ -56,7 +56,13 @@ static size_t job_written_size(const gb_store *store, const store_job *job)
  * or with `keeps_part` the entries that fit. */
 static int job_write_entries(gb_store *store, store_job *job, bool keeps_part)
 {
-    int status = gb_write_all(store->journal_fd, gb_buf_slice(&job->bytes));
+    /* The previous attempt may have failed to remove a torn entry. Nothing may follow such bytes.
+     */
+    int status = journal_truncate(store, job->journal_size);
+    if (status != 0) {
+        return status;
+    }
+    status = gb_write_all(store->journal_fd, gb_buf_slice(&job->bytes));
     size_t size = status == 0 ? job->bytes.len : 0;
     if (keeps_part && is_out_of_room(status)) {
         size = job_written_size(store, job);
@@ -254,10 +260,25 @@ static void store_take_back(gb_store *store, store_job *job)
 {
     gb_buf since = store->buffer;
     gb_buf_init(&store->buffer, store->allocator, GB_JOURNAL_BUFFER_MAX);
-    bool is_complete = gb_backlog_add_entries(&store->buffer, gb_buf_slice(&job->bytes));
-    is_complete = gb_backlog_add_entries(&store->buffer, gb_buf_slice(&since)) && is_complete;
+    bool is_complete =
+        gb_backlog_add_entries(&store->buffer, gb_buf_slice(&job->bytes), &store->omitted);
+    is_complete = gb_backlog_add_entries(&store->buffer, gb_buf_slice(&since), &store->omitted) &&
+                  is_complete;
     store->is_behind = store->is_behind || !is_complete;
     gb_buf_deinit(&since);
+}
+
+bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out)
+{
+    if (!is_out_of_room(status)) {
+        return false;
+    }
+    *out = store->omitted;
+    gb_slice entries = gb_buf_slice(&store->buffer);
+    for (gb_journal_entry entry; gb_journal_next_entry(&entries, &entry);) {
+        gb_key_filter_add(out, entry.group, entry.key);
+    }
+    return true;
 }
 
 void gb_store_job_finish(gb_store *store)
@@ -270,6 +291,11 @@ void gb_store_job_finish(gb_store *store)
         store_plan_compaction(store, store->journal_size);
         /* After a crash the former one might be there. */
         store->is_behind = store->is_behind || job->status != 0;
+        if (job->status != 0) {
+            gb_key_filter_add_all(&store->omitted);
+        } else if (!store->is_behind) {
+            store->omitted = (gb_key_filter){0};
+        }
     } else if (job->status != 0) {
         store->is_behind = store->is_behind || job->was_behind;
         store_take_back(store, job);

@@ -56,7 +56,8 @@ struct gb_store {
     gb_worker worker;
     gb_buf buffer;
     gb_buf new_addresses;
-    bool is_behind; /* the journal lacks what no longer waits: only writing it anew helps */
+    bool is_behind;        /* the journal lacks what no longer waits: only writing it anew helps */
+    gb_key_filter omitted; /* the keys for which it is behind */
     bool is_stopped;
     bool is_sync_due;
     _Atomic int status; /* of the latest job: 0 or -errno; any thread may read it */

@@ -340,6 +340,7 @@ void gb_store_changed(gb_store *store, const gb_record *record)
     if (!gb_backlog_add(&store->buffer, record, expires_ms)) {
         /* No room to note it: the map has it, and the journal will be written from there. */
         store->is_behind = true;
+        gb_key_filter_add(&store->omitted, gb_record_group(record), gb_record_key(record));
     }
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }

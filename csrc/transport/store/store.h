@@ -16,6 +16,7 @@
 #define GB_TRANSPORT_STORE_STORE_H
 
 #include "transport/store/journal.h"
+#include "transport/store/key_filter.h"
 #include "transport/loop/loop.h"
 
 struct gb_map;
@@ -61,6 +62,10 @@ bool gb_store_is_running(const gb_store *store);
 void gb_store_changed(gb_store *store, const gb_record *record);
 /* Writes all changes so far without the usual pause, then calls the `synced` hook. */
 void gb_store_sync(gb_store *store);
+/* Call from the `synced` hook with its `status`. If the write only ran out of room, returns true
+ * and gives the keys whose latest change is not on disk. After other errors no key can be relied
+ * on. */
+bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
 /* Any thread: the result of the latest write, 0 or -errno. */
 int gb_store_status(const gb_store *store);
 /* Any thread: describes such a result in `info`, and returns GB_OK or GB_ESTORE. */

@@ -88,6 +88,11 @@ static gb_err set_sized(gb_node *node, const char *key, size_t size)
                        GB_VALUE_BYTES, gb_slice_make(zeros, size), 0);
 }
 
+static gb_err sync_key(gb_node *node, const char *key)
+{
+    return gb_node_sync_key(node, gb_slice_from_str("test"), gb_slice_from_str(key), NULL);
+}
+
 static gb_err delete_key(gb_node *node, const char *key)
 {
     return gb_node_delete(node, GB_LANE_USER, gb_slice_from_str("test"), gb_slice_from_str(key));
@@ -212,6 +217,8 @@ GB_TEST(durability, a_large_value_does_not_block_small_ones_and_is_retried)
     expect_ok(set_sized(s.node, "small", 1));
     expect_err(gb_node_sync(s.node, NULL), GB_ESTORE);
     expect_int(size_on_disk(&s, "small"), 1);
+    expect_ok(sync_key(s.node, "small"));
+    expect_err(sync_key(s.node, "large"), GB_ESTORE);
     expect_err(gb_node_storage_error(s.node, &info), GB_ESTORE);
     expect_not_null(strstr(info.text, kit_directory(&s.kit)));
 
@@ -275,6 +282,9 @@ GB_TEST(durability, small_values_are_stored_after_large_ones_overflow_the_backlo
     expect_err(gb_node_sync(s.node, NULL), GB_ESTORE);
     expect_int(size_on_disk(&s, "before"), 1);
     expect_int(size_on_disk(&s, "after"), 1);
+    expect_ok(sync_key(s.node, "after"));
+    expect_err(sync_key(s.node, "large0"), GB_ESTORE);
+    expect_err(sync_key(s.node, key), GB_ESTORE);
 
     make_room(&s);
     char blocker[128];
