@@ -105,7 +105,7 @@ static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighb
     if (!is_settled(e)) {
         return e->now + ENGINE_S; /* its neighbours may be nodes that nobody can dial */
     }
-    link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "the link is no longer needed in the overlay");
+    link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "link not required");
     return GB_NO_TIME;
 }
 

@@ -152,7 +152,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
          * links the visit goes on. */
         if ((is_done || e->now >= link->opened_at + ENGINE_VISIT_MAX) &&
             !engine_is_cut_off(e, link)) {
-            link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "the gossip exchange is complete");
+            link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "exchange finished");
             return GB_NO_TIME;
         }
         next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
