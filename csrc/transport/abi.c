@@ -45,6 +45,7 @@ FROZEN(gb_effect, 96);
 FROZEN(gb_engine_stats, 288);
 FROZEN(gb_endpoint, 16);
 FROZEN(gb_host_facts, 664);
+FROZEN(gb_source, 24);
 
 /* These structs may grow, but only after the last field of their first release. */
 #define GROWS_AFTER(type, field, size)                                                             \
@@ -63,7 +64,9 @@ GROWS_AFTER(gb_known, is_self, 97);
                    #type " must end with " #field " and have no padding after it")
 
 ENDS_WITH(gb_loop_options, allocator);
-ENDS_WITH(gb_node_options, settings);
+ENDS_WITH(gb_node_options, security);
+ENDS_WITH(gb_security_options, handshake_timeout_us);
+ENDS_WITH(gb_security_status, plain_links);
 ENDS_WITH(gb_engine_options, reclaim_user);
 
 #endif

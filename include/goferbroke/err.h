@@ -64,6 +64,7 @@
     X(GB_EPIPE, -308, "broken pipe")                                                               \
     X(GB_ESTORE, -309, "the data directory cannot be used")                                        \
     X(GB_ETLS, -400, "TLS error")                                                                  \
+    X(GB_EUNAUTHORIZED, -401, "the client is not authorized")                                      \
     X(GB_ENOMEM, -900, "out of memory")                                                            \
     X(GB_EBROKEN, -901, "internal error; the object can only be closed")
 

@@ -39,6 +39,11 @@ enum {
     GB_EVENT_EXCHANGE = 12, /* name, duration_us, count (lanes asked for): an exchange has ended */
     GB_EVENT_SEED_ANSWERED = 13, /* address, name: this seed leads to that member, which may be this
                                     node itself */
+    GB_EVENT_REFUSED = 14,  /* address (empty for a Unix socket), reason (GB_REFUSAL_…), text,
+                               flags (GB_REFUSED_…), count (refusals since the previous event that
+                               got none): at most 20 events in a burst, then one a second */
+    GB_EVENT_SECURITY = 15, /* code GB_OK: new credentials or a new mode are in force; otherwise
+                               code and text say why a reload was refused */
     /* --- facts for the host's detector (only where has_detector was given) --- */
     GB_EVENT_LINK_OPENED = 20, /* name, generation */
     GB_EVENT_LINK_CLOSED = 21, /* name, generation, cause */
@@ -58,7 +63,7 @@ enum {
                                    accuser empty: this later life was named, and its record came
                                    from nobody. Told again while that is so */
     /* --- clients --- */
-    GB_EVENT_CLIENT_REQUEST = 40, /* link, request_id, payload */
+    GB_EVENT_CLIENT_REQUEST = 40, /* link, request_id, payload, flags: GB_CLIENT_… */
     GB_EVENT_CLIENT_CANCEL = 41,  /* link, request_id: wants no more of that stream */
     GB_EVENT_CLIENT_CLOSED = 42,  /* link: the client has gone; its streams end */
 };
@@ -73,6 +78,14 @@ enum {
  * leave_timeout_us that it has all of this node's changes. One confirmation is enough, because that
  * member passes the changes on. */
 #define GB_LEFT_UNDELIVERED 0x01u
+
+/* gb_event.flags of GB_EVENT_REFUSED */
+#define GB_REFUSED_IS_DIALLED 0x01u /* this node dialled; otherwise the peer did */
+#define GB_REFUSED_IS_CLIENT 0x02u  /* on the client port or socket */
+
+/* gb_event.flags of GB_EVENT_CLIENT_REQUEST. The host must refuse a request that changes anything.
+ */
+#define GB_CLIENT_IS_READ_ONLY 0x01u
 
 /* gb_event.change of GB_EVENT_MEMBER */
 enum {
@@ -101,6 +114,7 @@ enum {
     GB_CLOSE_REFUSED = 7,     /* dial: ECONNREFUSED */
     GB_CLOSE_UNREACHABLE = 8, /* dial: no route, host unknown, … */
     GB_CLOSE_BYE = 9,         /* it said good-bye */
+    GB_CLOSE_TLS = 10,        /* TLS failed or forbids the link; never evidence of a crash */
 };
 
 typedef struct gb_record gb_record; /* one delta; see gb_record_view */

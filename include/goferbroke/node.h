@@ -21,6 +21,7 @@
 #define GOFERBROKE_NODE_H
 
 #include <goferbroke/engine.h>
+#include <goferbroke/security.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -92,14 +93,16 @@ typedef struct gb_node_options {
     uint32_t event_count_max;    /* queued events; 0: 65,536 */
     gb_poller *poller;           /* tells of events instead of gb_node_event_fd; NULL: none */
     gb_engine_settings settings; /* zeros: defaults */
+    /* TLS and authentication of clients; copied. NULL: plain TCP and an open client port. */
+    const gb_security_options *security;
 } gb_node_options;
 
 /* Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as
  * "listen on 127.0.0.1:8081: address already in use".
  * Errors: GB_EINVAL, GB_ENAME, GB_EADDRINUSE, GB_EHOST, GB_EACCES, GB_EIO, GB_ESTORE (data
  * directory unreadable or damaged), GB_EBUSY (another process uses the data directory; a live node
- * answers on the client socket), GB_ENOMEM. On error `out` is unchanged and nothing is left behind.
- */
+ * answers on the client socket), GB_ETLS (see gb_security_check), GB_ENOMEM. On error `out` is
+ * unchanged and nothing is left behind. */
 GB_EXTERN gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out,
                               gb_err_info *info);
 /* Stop at once (no leave: others will find it dead) and wait until the loop has let go of it. Its
@@ -130,6 +133,17 @@ GB_EXTERN uint64_t gb_node_generation(const gb_node *node);
 /* Name and cluster; lent for the node's life. */
 GB_EXTERN gb_slice gb_node_name(const gb_node *node);
 GB_EXTERN gb_slice gb_node_cluster(const gb_node *node);
+
+/* ---- Security -------------------------------------------------------------------------------- */
+
+/* Reads and checks the credentials on the caller's thread, then replaces the node's. NULL `options`
+ * reads the current files again, as the node does by itself within 3 s of a change. Connections
+ * that the new mode or credentials do not allow are closed, and GB_EVENT_SECURITY follows.
+ * Errors: as gb_security_check. The previous options and credentials then stay in force. */
+GB_EXTERN gb_err gb_node_set_security(gb_node *node, const gb_security_options *options,
+                                      gb_err_info *info);
+/* Set `out->size` first. Errors: GB_EINVAL (`size`). */
+GB_EXTERN gb_err gb_node_read_security(gb_node *node, gb_security_status *out);
 
 /* ---- Own deltas ------------------------------------------------------------------------------ */
 
@@ -260,6 +274,13 @@ typedef struct gb_client gb_client;
  * GB_ETIMEDOUT, GB_EREJECTED_… (text of the node), GB_ENOMEM. */
 GB_EXTERN gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client **out,
                                 gb_err_info *info);
+/* As gb_client_open, with credentials for a client port; a Unix socket needs none and ignores them.
+ * `cluster_keys` or `ca` turns TLS on. `certificate` and `key` are the client's. The first token of
+ * `client_tokens` is sent. `identity` is matched against the node's certificate, with any name for
+ * its placeholders. Other fields are ignored, and `security` may be NULL.
+ * Further errors: GB_ETLS, GB_EUNAUTHORIZED. */
+GB_EXTERN gb_err gb_client_open_secure(const char *door, const gb_security_options *security,
+                                       uint64_t timeout_us, gb_client **out, gb_err_info *info);
 GB_EXTERN void gb_client_close(gb_client *client);
 /* Cluster and name of the node that answered; lent for the client's life. */
 GB_EXTERN gb_slice gb_client_cluster(const gb_client *client);

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* security.h: TLS 1.3 between nodes, and authentication of clients. docs/SECURITY.md explains the
+ * set-up and the threat model. */
+#ifndef GOFERBROKE_SECURITY_H
+#define GOFERBROKE_SECURITY_H
+
+#include <goferbroke/err.h>
+#include <goferbroke/export.h>
+#include <goferbroke/types.h>
+
+#include <stdbool.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* How a node uses TLS on its gossip port. A TLS dial never falls back to plain TCP. */
+enum {
+    GB_TLS_MODE_DEFAULT = 0, /* REQUIRE with a shared key or a certificate, otherwise OFF */
+    GB_TLS_MODE_OFF = 1,     /* plain TCP only; keys and certificates are not read */
+    GB_TLS_MODE_ACCEPT = 2,  /* dials plain TCP, accepts both */
+    GB_TLS_MODE_PREFER = 3,  /* dials TLS, accepts both */
+    GB_TLS_MODE_REQUIRE = 4, /* TLS only */
+};
+
+/* What a peer must present to be a member. */
+enum {
+    GB_PROOF_NONE = 0,
+    GB_PROOF_SHARED_KEY = 1,
+    GB_PROOF_CA = 2,       /* any member certificate from the CA */
+    GB_PROOF_IDENTITY = 3, /* such a certificate that also matches the identity pattern */
+};
+
+/* Who can use the client port. */
+enum {
+    GB_CLIENT_ACCESS_OPEN = 0,        /* anyone who reaches it */
+    GB_CLIENT_ACCESS_PLAIN_TOKEN = 1, /* authenticated clients; a token may arrive unencrypted */
+    GB_CLIENT_ACCESS_TLS = 2,         /* authenticated clients, over TLS only */
+};
+
+/* Why a connection was refused before it was authenticated. */
+enum {
+    GB_REFUSAL_PLAIN = 0,       /* plain TCP where TLS is required */
+    GB_REFUSAL_PROTOCOL = 1,    /* not TLS 1.3, another ALPN, or bytes of no known protocol */
+    GB_REFUSAL_CERTIFICATE = 2, /* missing, untrusted, expired, revoked, or of the wrong purpose */
+    GB_REFUSAL_IDENTITY = 3,    /* the certificate is for another name or cluster */
+    GB_REFUSAL_KEY = 4,         /* no shared key in common */
+    GB_REFUSAL_CLIENT = 5,      /* a missing or wrong token, or another user on the Unix socket */
+    GB_REFUSAL_TIMEOUT = 6,     /* handshake_timeout_us */
+    GB_REFUSAL_LIMIT = 7,       /* one of the limits on bytes and connections */
+    GB_REFUSAL_BY_PEER = 8,     /* the peer refused this node's credentials */
+};
+/* Room for these and for later reasons. */
+#define GB_REFUSAL_COUNT_MAX 16
+
+/* A file, or its content. Give at most one of the two; neither means "not used". The content may
+ * have up to GB_SOURCE_SIZE_MAX bytes. Frozen, because options structs embed it. */
+typedef struct gb_source {
+    const char *path; /* NUL-terminated; a node reloads the file when its content changes */
+    gb_slice bytes;
+} gb_source;
+#define GB_SOURCE_SIZE_MAX (4u * 1024u * 1024u)
+
+/* Everything is copied. Zero in a field means its default. May grow at the end; see goferbroke.h.
+ */
+typedef struct gb_security_options {
+    size_t size;   /* sizeof(gb_security_options) */
+    uint32_t mode; /* GB_TLS_MODE_… */
+    /* Nonzero: the client port accepts only clients with a certificate or the shared key. */
+    uint32_t is_client_tls_required;
+
+    /* Up to 16 keys of 32 bytes, one a line, in base64 or hexadecimal; '#' begins a comment. The
+     * first is used for dialling. If a certificate is given too, it serves only the client port. */
+    gb_source cluster_keys;
+
+    gb_source ca;           /* PEM: one or more trusted CAs. The system's store is never used. */
+    gb_source certificate;  /* PEM: this node's certificate, then any intermediate CAs */
+    gb_source key;          /* PEM: PKCS#1, SEC1 or PKCS#8, optionally encrypted */
+    gb_source key_password; /* its first line decrypts `key` */
+    gb_source crl;          /* PEM: revocation lists, optional */
+    /* A peer's certificate must have a DNS or URI name that matches this pattern, in which {name}
+     * and {cluster} stand for the peer's node name and the cluster's name. NULL: any. */
+    const char *identity;
+
+    /* Up to 256 lines "TOKEN [read-write|read-only]". A token has 16 to 255 printable ASCII
+     * characters and no spaces. The default role is read-write. */
+    gb_source client_tokens;
+    /* Users who may use the Unix socket, in addition to root, this process's user and the owner of
+     * the socket file. */
+    const uint32_t *socket_user_ids;
+    uint32_t socket_user_count; /* <= 64 */
+
+    /* Limits on incoming TCP connections that are not authenticated yet. The counts apply to each
+     * port; when one is reached, an older connection makes room. An IPv6 /64 is one address. */
+    uint32_t handshake_size_max;              /* bytes; default 32 KiB, 4 KiB to 1 MiB */
+    uint32_t handshake_count_max;             /* default 256, at most 4,096 */
+    uint32_t handshake_count_per_address_max; /* default 64, at most 4,096 */
+    uint64_t handshake_timeout_us;            /* default 5 s, 100 ms to 5 min */
+} gb_security_options;
+
+/* The caller sets `size`, and the library fills that many bytes. May grow at the end. Texts are
+ * NUL-terminated UTF-8 without control characters. Nothing here is secret. */
+typedef struct gb_security_status {
+    size_t size;            /* sizeof(gb_security_status) */
+    uint32_t mode;          /* GB_TLS_MODE_… in force, never DEFAULT */
+    uint32_t proof;         /* GB_PROOF_… */
+    uint32_t client_access; /* GB_CLIENT_ACCESS_… */
+    uint32_t has_certificate;
+    /* Validity in seconds since 1970; 0 without a certificate. The CA's is that of the certificate
+     * above this node's own, in its verified chain, that expires first. */
+    int64_t not_before;
+    int64_t not_after;
+    int64_t ca_not_before;
+    int64_t ca_not_after;
+    char subject[256]; /* RFC 2253; the first alternative name if the subject is empty */
+    char issuer[256];
+    /* Short fingerprints (8 hexadecimal digits each, separated by commas) of the shared keys or the
+     * trusted CAs, in file order and at most 16. `own_id` is the one that this node dials with. */
+    char trusted_ids[152];
+    char own_id[16];
+
+    /* The rest is zero in the result of gb_security_check. */
+    gb_err_info reload_error; /* why the latest reload was refused; code GB_OK if it was not */
+    uint64_t reloads;         /* that took effect */
+    uint64_t handshakes;      /* completed TLS handshakes */
+    uint64_t refusals[GB_REFUSAL_COUNT_MAX]; /* by GB_REFUSAL_… */
+    uint32_t tls_links;                      /* open links to members */
+    uint32_t plain_links;
+} gb_security_status;
+
+/* False if the library was built without TLS. Then options with a key, a certificate or a TLS mode
+ * are refused with GB_ETLS. */
+GB_EXTERN bool gb_tls_is_available(void);
+
+/* Reads and checks credentials as gb_node_open would for the node `name` of `cluster`. A NULL
+ * `cluster` or `name` matches any. `status` and `info` may be NULL.
+ * Errors: GB_EINVAL (the options contradict each other or are out of range), GB_ETLS (a file cannot
+ * be read or used; `info` says what to change), GB_ENOMEM. */
+GB_EXTERN gb_err gb_security_check(const gb_security_options *options, const char *cluster,
+                                   const char *name, gb_security_status *status, gb_err_info *info);
+
+/* Each node with TLS publishes one string delta in GB_LANE_MEMBERSHIP under this group and key. It
+ * has lines "NAME=VALUE": mode (accept, prefer, require), proof (shared-key, ca, identity), trusted
+ * and own (as in gb_security_status), and with a certificate issuer, not_before and not_after.
+ * Readers must ignore unknown names. A node that turns TLS off publishes "mode=off". */
+#define GB_GROUP_TLS "tls"
+#define GB_KEY_TLS_STATUS "status"
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
