@@ -40,9 +40,10 @@ let package = Package(
     ],
     targets: [
         .systemLibrary(name: "CLibuv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"]), .brew(["libuv"])]),
+        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(
             name: "CGoferBroke",
-            dependencies: ["CLibuv"],
+            dependencies: ["CLibuv", "COpenSSL"],
             path: ".",
             sources: ["csrc"],
             publicHeadersPath: "include",
@@ -50,7 +51,7 @@ let package = Package(
                 .headerSearchPath("csrc"),
                 .define("_GNU_SOURCE"),
             ] + cWarningSettings + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : []),
-            linkerSettings: [.linkedLibrary("uv")]
+            linkerSettings: [.linkedLibrary("uv"), .linkedLibrary("ssl"), .linkedLibrary("crypto")]
         ),
         .target(
             name: "CGoferBrokeBench",
@@ -95,6 +96,7 @@ let package = Package(
             name: "gofer",
             dependencies: [
                 "CGoferBrokeBench",
+                "COpenSSL",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeSimulation",
