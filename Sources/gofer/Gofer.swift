@@ -50,8 +50,8 @@ struct Gofer: AsyncParsableCommand {
         subcommands: [
             NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
             WatchCommand.self, EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
-            JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, SimulateCommand.self, BenchCommand.self,
-            VersionCommand.self,
+            JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
+            SimulateCommand.self, BenchCommand.self, VersionCommand.self,
         ]
     )
 }

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer keygen
+
+internal import ArgumentParser
+
+/// `gofer keygen`
+struct KeygenCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "keygen",
+        abstract: "Generates a shared key that secures a cluster.",
+        discussion: """
+            The key is 32 random bytes in base64. Nodes that have it encrypt their traffic and refuse all other nodes. Give every \
+            node a copy of the file, and keep it secret.
+
+            Examples:
+
+              gofer keygen --out cluster.key
+              gofer node --name web --id 1 --cluster-key-file cluster.key
+            """
+    )
+
+    @Option(name: .long, help: ArgumentHelp("Write the key to a new file with mode 0600.", valueName: "file"), completion: .file())
+    var out: String?
+
+    func run() throws {
+        let line = OpenSSL.base64(try OpenSSL.randomBytes(32)) + "\n"
+        guard let path = self.out, path != "-" else {
+            try Console.write(line)
+            if Terminal.isErrorTerminal {
+                Console.complain("Keep this key in a file that only the node's user can read, and pass it with --cluster-key-file FILE.")
+            }
+            return
+        }
+        guard !PEMFile.exists(path) else {
+            throw CommandFailure.failed("\(path.quoted) exists, and a key is never overwritten; choose another file")
+        }
+        try PEMFile(path: path, bytes: Array(line.utf8), isSecret: true).create()
+        try Console.write(
+            """
+            Wrote a new key to \(path.shown()). Copy it to every node, and start each with:
+
+              \(CertificateNames.commandLine(CertificateNames.option("--cluster-key-file", path)))
+
+            """
+        )
+    }
+}

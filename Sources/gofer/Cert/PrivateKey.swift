@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// A private key in OpenSSL.
+
+internal import COpenSSL
+
+/// Owns an `EVP_PKEY`.
+final class PrivateKey {
+    let pointer: OpaquePointer
+
+    /// Generates an ECDSA P-256 key.
+    init() throws(CommandFailure) {
+        let context = try OpenSSL.require(EVP_PKEY_CTX_new_from_name(nil, "EC", nil))
+        defer { EVP_PKEY_CTX_free(context) }
+        try OpenSSL.check(EVP_PKEY_keygen_init(context))
+        try OpenSSL.check(EVP_PKEY_CTX_set_group_name(context, "P-256"))
+        var key: OpaquePointer?
+        try OpenSSL.check(EVP_PKEY_generate(context, &key))
+        self.pointer = try OpenSSL.require(key)
+    }
+
+    /// Reads a PKCS#1, SEC1 or PKCS#8 key. The first line of `passwordFile` decrypts it.
+    init(path: String, passwordFile: String? = nil) throws(CommandFailure) {
+        // OpenSSL prompts on the terminal if it gets no password, so it always gets one, even if that is empty.
+        var password: [UInt8] = []
+        if let passwordFile { password = try PEMFile.read(passwordFile).bytes.prefix { $0 != 0x0a && $0 != 0x0d } }
+        password.append(0)
+        let bio = try OpenSSL.input(PEMFile.read(path).bytes)
+        defer { BIO_free(bio) }
+        guard let key = PEM_read_bio_PrivateKey(bio, nil, nil, &password) else {
+            ERR_clear_error()
+            throw .failed("\(path.quoted) has no PEM private key, or the key is encrypted and its password is missing or wrong")
+        }
+        self.pointer = key
+    }
+
+    deinit {
+        EVP_PKEY_free(self.pointer)
+    }
+
+    /// The key as unencrypted PKCS#8, to be written to `path`.
+    func file(at path: String) throws(CommandFailure) -> PEMFile {
+        let bytes = try OpenSSL.output { PEM_write_bio_PrivateKey($0, self.pointer, nil, nil, 0, nil, nil) }
+        return PEMFile(path: path, bytes: bytes, isSecret: true)
+    }
+}

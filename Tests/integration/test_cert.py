@@ -1,0 +1,331 @@
+# SPDX-License-Identifier: Apache-2.0
+"""gofer keygen and gofer cert. The openssl command checks what they write, and makes the certificates of other issuers."""
+
+import base64
+import concurrent.futures
+import datetime
+import os
+import shlex
+import stat
+import subprocess
+
+from support import PATIENCE, Case
+
+NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
+
+
+def printed_words(answer):
+    """The options or the command that the output ends with, as a shell reads them."""
+    return shlex.split(answer.output.splitlines()[-1])
+
+
+class CertCase(Case):
+    def setUp(self):
+        super().setUp()
+        self.folder = self.place.folder
+        self.ca = self.folder / "gofer-ca"
+        # With no umask, a key has exactly the mode that gofer asks for.
+        self.addCleanup(os.umask, os.umask(0))
+
+    def cert(self, *arguments):
+        answer = self.place.gofer("cert", *arguments)
+        self.assert_exit(answer, 0)
+        return answer
+
+    def refused(self, arguments, code, *words):
+        self.assert_exit(self.place.gofer("cert", *arguments), code, *words)
+
+    def openssl(self, *arguments, check=True):
+        done = subprocess.run(
+            ["openssl", *map(str, arguments)], cwd=self.folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE
+        )
+        if check:
+            self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout + done.stderr
+
+    def verdict(self, path, purpose="sslclient"):
+        options = ("-x509_strict", "-CAfile", self.ca / "ca.crt", "-crl_check", "-CRLfile", self.ca / "ca.crl", "-purpose", purpose)
+        return self.openssl("verify", *options, path, check=False)
+
+    def assert_valid(self, path, purpose="sslclient"):
+        self.assertEqual(self.verdict(path, purpose), f"{path}: OK\n")
+
+    def x509(self, path, *arguments):
+        return self.openssl("x509", "-in", path, "-noout", *arguments).strip()
+
+    def time(self, path, option):
+        text = self.x509(path, option).partition("=")[2]
+        return datetime.datetime.strptime(text, "%b %d %H:%M:%S %Y GMT").replace(tzinfo=datetime.UTC)
+
+    def assert_private(self, path):
+        self.assertEqual(stat.S_IMODE(path.stat().st_mode), 0o600, path)
+
+    def contents(self):
+        return {path: path.read_bytes() for path in self.folder.rglob("*") if path.is_file()}
+
+    def foreign(self, name, subject, *extensions, days=1):
+        """A certificate that openssl signs with the CA's key."""
+        (self.folder / "extensions").write_text("\n".join(extensions))
+        self.openssl("req", *NEW_KEY, "-utf8", "-keyout", f"{name}.key", "-out", "request", "-subj", subject)
+        signer = ("-CA", self.ca / "ca.crt", "-CAkey", self.ca / "ca.key")
+        self.openssl("x509", "-req", "-in", "request", *signer, "-days", days, "-extfile", "extensions", "-out", f"{name}.crt")
+        return self.folder / f"{name}.crt"
+
+
+class KeygenTests(CertCase):
+    def test_prints_only_a_new_key(self):
+        first, second = self.place.gofer("keygen"), self.place.gofer("keygen")
+        self.assertEqual((first.code, first.error), (0, ""))
+        self.assertEqual(len(base64.b64decode(first.output.removesuffix("\n"), validate=True)), 32)
+        self.assertNotEqual(first.output, second.output)
+
+    def test_writes_a_private_file_and_never_overwrites_one(self):
+        answer = self.place.gofer("keygen", "--out", "it's a key")
+        path = self.folder / "it's a key"
+        key = path.read_text()
+        self.assertEqual(len(base64.b64decode(key)), 32)
+        self.assert_private(path)
+        self.assertNotIn(key.strip(), answer.output)
+        self.assertEqual(printed_words(answer), ["--cluster-key-file", "it's a key"])
+        self.assert_exit(self.place.gofer("keygen", "--out", path), 1, "exists")
+        self.assertEqual(path.read_text(), key)
+        self.assert_exit(self.place.gofer("keygen", "--out", "missing/key"), 1, "missing/key", "No such file")
+
+
+class IssueTests(CertCase):
+    def test_init_writes_a_ca_and_an_empty_list(self):
+        self.cert("init")
+        text = self.x509(self.ca / "ca.crt", "-text")
+        for expected in ("CA:TRUE", "P-256", "URI:gofer://default\n"):
+            self.assertIn(expected, text)
+        self.assert_private(self.ca / "ca.key")
+        listed = self.openssl("crl", "-in", self.ca / "ca.crl", "-CAfile", self.ca / "ca.crt", "-noout", "-text")
+        self.assertIn("verify OK", listed)
+        self.assertIn("No Revoked Certificates", listed)
+
+    def test_init_never_overwrites_a_ca(self):
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            codes = list(pool.map(lambda _: self.place.gofer("cert", "init").code, range(4)))
+        self.assertEqual(sorted(codes), [0, 1, 1, 1])
+        self.cert("issue", "a")
+        (self.ca / "ca.crt").unlink()
+        before = self.contents()
+        self.refused(["init"], 1, "ca.key", "never overwritten")
+        self.assertEqual(self.contents(), before)
+
+    def test_two_cas_of_a_cluster_have_different_subjects(self):
+        cluster = "c" * 255
+        self.cert("init", "--cluster", cluster)
+        answer = self.cert("init", "--cluster", cluster, "--dir", "next/new ca")
+        self.assertEqual(printed_words(answer), ["gofer", "cert", "issue", "NAME", "--dir", "next/new ca"])
+        self.assertNotEqual(self.x509(self.ca / "ca.crt", "-subject"), self.x509("next/new ca/ca.crt", "-subject"))
+
+    def test_a_node_certificate_has_both_purposes_and_its_names(self):
+        self.cert("init", "--cluster", "eu/prod 1")
+        answer = self.cert("issue", "web-1", "--days", "2", "--dns", "*.example.com", "--uri", "spiffe://example.com/a,DNS:b")
+        path = self.ca / "web-1.crt"
+        self.assert_valid(path, "sslserver")
+        self.assert_valid(path, "sslclient")
+        names = self.x509(path, "-ext", "subjectAltName").splitlines()[1].strip()
+        self.assertEqual(names, "URI:gofer://eu%2Fprod%201/web-1, DNS:*.example.com, URI:spiffe://example.com/a,DNS:b")
+        self.assert_private(self.ca / "web-1.key")
+        self.assertEqual(self.x509(path, "-pubkey"), self.openssl("pkey", "-in", self.ca / "web-1.key", "-pubout").strip())
+        lifetime = self.time(path, "-enddate") - self.time(path, "-startdate")
+        self.assertAlmostEqual(lifetime.total_seconds(), 2 * 86400 + 300, delta=PATIENCE)
+        files = "--tls-ca ./gofer-ca/ca.crt --tls-cert ./gofer-ca/web-1.crt --tls-key ./gofer-ca/web-1.key --tls-crl ./gofer-ca/ca.crl"
+        self.assertEqual(printed_words(answer), ["--name", "web-1", "--cluster", "eu/prod 1", *files.split()])
+
+    def test_any_name_omits_the_uri(self):
+        self.cert("init")
+        self.assertNotIn("--name", printed_words(self.cert("issue", "pods", "--any-name")))
+        self.assertNotIn("gofer://", self.x509(self.ca / "pods.crt", "-text"))
+        self.assert_valid(self.ca / "pods.crt", "sslserver")
+
+    def test_a_certificate_never_outlives_the_ca(self):
+        self.cert("init", "--days", "3")
+        self.assertIn("when the CA expires", self.cert("issue", "a").output)
+        self.assertEqual(self.time(self.ca / "a.crt", "-enddate"), self.time(self.ca / "ca.crt", "-enddate"))
+
+    def test_a_name_is_never_a_path(self):
+        self.cert("init")
+        before = self.contents()
+        names = ["ca", "CA", "%63a", "../up", "./ca", str(self.folder / "absolute"), "..", "-x", "a'b c", "é" * 127, "é" * 126 + "e"]
+        paths = set()
+        for name in names:
+            words = printed_words(self.cert("issue", "--", name))
+            self.assertIn(f"--name={name}" if name.startswith("-") else name, words)
+            path = self.folder / words[words.index("--tls-cert") + 1]
+            self.assertEqual(path.parent, self.ca)
+            self.assert_valid(path)
+            paths.add(path)
+        self.assertEqual(len(paths), len(names))
+        after = self.contents()
+        self.assertEqual({path: after[path] for path in before}, before)
+        self.assertEqual({path.parent for path in after}, {self.ca, self.ca / "issued"})
+
+    def test_a_client_certificate_has_a_role_and_only_the_client_purpose(self):
+        self.cert("init")
+        for name, options, role in (("deploy", [], "read-write"), ("viewer", ["--read-only"], "read-only")):
+            self.cert("client", name, *options)
+            path = self.ca / f"{name}.crt"
+            self.assertEqual(self.x509(path, "-subject", "-nameopt", "RFC2253"), f"subject=CN={name},OU={role}")
+            self.assert_valid(path)
+            self.assertIn("error 26 ", self.verdict(path, "sslserver"))
+            self.assert_private(self.ca / f"{name}.key")
+
+    def test_nodes_and_clients_do_not_share_a_name(self):
+        self.cert("init")
+        self.cert("issue", "a")
+        self.cert("client", "b")
+        before = self.contents()
+        self.refused(["client", "a"], 1, "already has a node certificate")
+        self.refused(["issue", "b"], 1, "already has a client certificate")
+        self.assertEqual(self.contents(), before)
+
+    def test_bad_input_is_refused_and_writes_nothing(self):
+        self.refused(["issue", "a"], 1, "gofer cert init")
+        self.refused(["init", "--dir", ""], 64, "--dir")
+        self.refused(["init", "--cluster", ""], 64, "--cluster")
+        self.assertFalse(self.ca.exists())
+        self.cert("init")
+        before = self.contents()
+        for name in ("", "a\nb", "n" * 256):
+            self.refused(["issue", name], 64, "1 to 255 bytes")
+        for option, value in (("--days", 0), ("--days", 36501), ("--dns", "a,b"), ("--dns", ""), ("--uri", "x"), ("--uri", "gofer://a/b")):
+            self.refused(["issue", "a", option, value], 64, option)
+        self.assertEqual(self.contents(), before)
+        self.cert("init", "--dir", "other")
+        (self.folder / "other/ca.key").replace(self.ca / "ca.key")
+        self.refused(["issue", "a"], 1, "no CA certificate for the key")
+
+
+class RevokeTests(CertCase):
+    def setUp(self):
+        super().setUp()
+        self.cert("init")
+
+    def assert_revoked(self, path):
+        self.assertIn("certificate revoked", self.verdict(path))
+
+    def renew(self, name):
+        """Renews a certificate, and returns the path of a copy of the old one."""
+        old = self.folder / "old.crt"
+        old.write_bytes((self.ca / f"{name}.crt").read_bytes())
+        self.cert("issue", name)
+        return old
+
+    def test_a_name_stands_for_all_its_certificates(self):
+        self.cert("issue", "a")
+        self.cert("issue", "b")
+        old = self.renew("a")
+        self.assertNotEqual(self.x509(old, "-pubkey"), self.x509(self.ca / "a.crt", "-pubkey"))
+        self.assert_valid(old)
+        answer = self.cert("revoke", "a")
+        self.assertEqual(answer.output.count("Revoked CN=a"), 2)
+        self.assertEqual(printed_words(answer), ["--tls-crl", "./gofer-ca/ca.crl"])
+        self.assert_revoked(old)
+        self.assert_revoked(self.ca / "a.crt")
+        self.assert_valid(self.ca / "b.crt")
+        before = self.contents()
+        self.assertIn("already revoked", self.cert("revoke", "a").output)
+        self.assertEqual(self.contents(), before)
+        self.cert("issue", "a")
+        self.assert_valid(self.ca / "a.crt")
+
+    def test_a_file_stands_for_only_its_certificate(self):
+        self.cert("issue", "a")
+        old = self.renew("a")
+        self.cert("revoke", old)
+        self.assert_revoked(old)
+        self.assert_valid(self.ca / "a.crt")
+
+    def test_concurrent_runs_lose_no_entry(self):
+        names = [f"n{number % 6}" for number in range(12)]
+        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            list(pool.map(lambda name: self.cert("issue", name), names))
+            list(pool.map(lambda name: self.cert("revoke", name), names))
+        self.assertEqual(self.openssl("crl", "-in", self.ca / "ca.crl", "-noout", "-text").count("Serial Number:"), len(names))
+        self.assertEqual(self.openssl("crl", "-in", self.ca / "ca.crl", "-noout", "-crlnumber"), "crlNumber=0x07\n")
+
+    def test_only_certificates_of_this_ca_are_revoked(self):
+        self.cert("init", "--dir", "other")
+        self.cert("issue", "a", "--dir", "other")
+        before = self.contents()
+        self.refused(["revoke", "a"], 1, "issued no certificate")
+        self.refused(["revoke", "other/a.crt"], 1, "no node or client certificate")
+        self.refused(["revoke", "gofer-ca/ca.crt"], 1, "no node or client certificate")
+        self.assertEqual(self.contents(), before)
+
+    def test_a_damaged_or_missing_list_is_not_replaced(self):
+        self.cert("issue", "a")
+        path = self.ca / "ca.crl"
+        path.write_text(path.read_text()[:100])
+        self.refused(["revoke", "a"], 1, "ca.crl", "not valid PEM")
+        path.unlink()
+        self.refused(["revoke", "a"], 1, "ca.crl", "empty file")
+        path.touch()
+        self.cert("revoke", "a")
+        self.assert_revoked(self.ca / "a.crt")
+
+    def test_bundles_of_a_rotation_keep_the_other_ca(self):
+        self.cert("init", "--dir", "other")
+        for name in ("ca.crt", "ca.crl"):
+            (self.ca / name).write_text((self.folder / "other" / name).read_text() + (self.ca / name).read_text())
+        self.cert("issue", "a")
+        self.cert("revoke", "a")
+        self.assert_revoked(self.ca / "a.crt")
+        self.assertIn((self.folder / "other/ca.crl").read_text(), (self.ca / "ca.crl").read_text())
+
+
+class ShowTests(CertCase):
+    def setUp(self):
+        super().setUp()
+        self.cert("init")
+
+    def test_shows_each_certificate_and_list_of_a_file(self):
+        self.cert("issue", "a", "--dns", "a.example.com")
+        self.cert("client", "b", "--read-only")
+        self.cert("revoke", "b")
+        (self.folder / "all.pem").write_text("".join((self.ca / name).read_text() for name in ("a.key", "a.crt", "b.crt", "ca.crl", "ca.crt")))
+        shown = self.cert("show", "all.pem", "--json").json
+        node, client, ca = shown["certificates"]
+        path = self.ca / "a.crt"
+        expected = {
+            "subject": "CN=a",
+            "issuer": ca["subject"],
+            "names": ["URI:gofer://default/a", "DNS:a.example.com"],
+            "purposes": ["server", "client"],
+            "role": "member",
+            "notBefore": f"{self.time(path, '-startdate'):%Y-%m-%dT%H:%M:%SZ}",
+            "notAfter": f"{self.time(path, '-enddate'):%Y-%m-%dT%H:%M:%SZ}",
+            "validity": "current",
+            "keyType": "ECDSA P-256",
+            "serial": self.x509(path, "-serial").partition("=")[2].lower(),
+            "sha256": self.x509(path, "-fingerprint", "-sha256").partition("=")[2].replace(":", "").lower(),
+        }
+        self.assertEqual(node, expected)
+        self.assertEqual((client["purposes"], client["role"], ca["role"]), (["client"], "read-only", "ca"))
+        self.assertEqual([entry["serial"] for entry in shown["crls"][0]["revoked"]], [client["serial"]])
+        self.assertRegex(self.cert("show", "all.pem").output, r"names +URI:gofer://default/a\n +DNS:a.example.com\n")
+
+    def test_shows_certificates_of_other_tools(self):
+        self.openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "rsa.key", "-out", "rsa.crt", "-subj", "/CN=rsa")
+        self.assertEqual(self.cert("show", "rsa.crt", "--json").json["certificates"][0]["keyType"], "RSA 2048")
+        path = self.foreign("old", "/CN=old", "extendedKeyUsage=serverAuth", "subjectAltName=IP:127.0.0.1", days=-1)
+        shown = self.cert("show", path, "--json").json["certificates"][0]
+        self.assertEqual((shown["role"], shown["validity"], shown["names"]), ("none", "expired", ["IP:127.0.0.1"]))
+
+    def test_text_of_a_certificate_cannot_drive_the_terminal(self):
+        path = self.foreign("odd", "/CN=a\x1b[2J\x9b\u202eb", "subjectAltName=DNS:c\x1b[31md")
+        for output in (self.cert("show", path).output, self.cert("show", path, "--json").output, self.cert("revoke", path).output):
+            self.assertIn("[2J", output)
+            self.assertNotRegex(output, "[\x1b\x9b\u202e]")
+
+    def test_other_files_are_refused(self):
+        self.refused(["show", "gofer-ca/ca.key"], 1, "no PEM certificate")
+        self.refused(["show", "missing"], 1, "cannot read")
+        (self.folder / "large").write_bytes(b"\n" * (4 * 1024 * 1024 + 1))
+        self.refused(["show", "large"], 1, "limit")
+        text = (self.ca / "ca.crt").read_text()
+        (self.folder / "cut").write_text(text + text[:200])
+        self.refused(["show", "cut"], 1, "not valid PEM")
