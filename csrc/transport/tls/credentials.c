@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* credentials.c: loads keys and certificates, and checks that peers would accept them. */
+#ifndef GB_WITHOUT_TLS
+
+#include "transport/tls/credentials.h"
+
+#include <openssl/err.h>
+#include <openssl/sha.h>
+#include <stdio.h>
+
+#include "platform/alloc.h"
+#include "platform/err_info.h"
+#include "transport/tls/bio.h"
+#include "transport/tls/describe.h"
+#include "transport/tls/handshake.h"
+#include "transport/tls/pem.h"
+#include "transport/tls/verify.h"
+
+#define KEY_ID_LABEL "goferbroke key id"
+#define TRUSTED_IDS_MAX 16
+
+bool gb_tls_is_available(void)
+{
+    return true;
+}
+
+static const char *openssl_reason(void)
+{
+    const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+    return reason != NULL ? reason : "unknown error";
+}
+
+static gb_err fail_openssl(gb_err_info *info)
+{
+    return gb_err_info_set(info, GB_ETLS, 0,
+                           "cannot set up TLS 1.3: %s; check OpenSSL's configuration",
+                           openssl_reason());
+}
+
+static void format_id(const uint8_t *digest, char *out)
+{
+    (void)snprintf(out, GB_SHORT_ID_SIZE, "%02x%02x%02x%02x", digest[0], digest[1], digest[2],
+                   digest[3]);
+}
+
+static bool certificate_id(const X509 *certificate, char *out)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    if (X509_digest(certificate, EVP_sha256(), digest, NULL) != 1) {
+        return false;
+    }
+    format_id(digest, out);
+    return true;
+}
+
+static bool shared_key_id(const uint8_t *key, char *out)
+{
+    uint8_t input[sizeof KEY_ID_LABEL - 1 + GB_SHARED_KEY_SIZE] = KEY_ID_LABEL;
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    memcpy(input + sizeof KEY_ID_LABEL - 1, key, GB_SHARED_KEY_SIZE);
+    bool is_done = EVP_Digest(input, sizeof input, digest, NULL, EVP_sha256(), NULL) == 1;
+    gb_wipe(input, sizeof input);
+    if (is_done) {
+        format_id(digest, out);
+    }
+    return is_done;
+}
+
+static void add_trusted_id(gb_security_status *status, const char *id)
+{
+    size_t len = strlen(status->trusted_ids);
+    (void)snprintf(status->trusted_ids + len, sizeof status->trusted_ids - len, "%s%s",
+                   len > 0 ? "," : "", id);
+}
+
+static gb_err load_shared_keys(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    gb_credentials *credentials = security->credentials;
+    gb_shared_keys *shared = &credentials->shared;
+    gb_err_info cause;
+    if (gb_shared_keys_parse(gb_sources_text(sources, GB_SOURCE_CLUSTER_KEYS), shared, &cause) !=
+        GB_OK) {
+        return gb_sources_fail(sources, GB_SOURCE_CLUSTER_KEYS, info, "%s", cause.text);
+    }
+    for (size_t i = 0; i < shared->count; i++) {
+        char *id = credentials->key_ids[i];
+        if (!shared_key_id(shared->keys[i], id)) {
+            return fail_openssl(info);
+        }
+        for (size_t j = 0; j < i; j++) {
+            if (strcmp(id, credentials->key_ids[j]) == 0 &&
+                CRYPTO_memcmp(shared->keys[i], shared->keys[j], GB_SHARED_KEY_SIZE) != 0) {
+                return gb_sources_fail(sources, GB_SOURCE_CLUSTER_KEYS, info,
+                                       "two keys have the id %s; replace the newer one", id);
+            }
+        }
+        add_trusted_id(&security->status, id);
+    }
+    memcpy(security->status.own_id, credentials->key_ids[0], GB_SHORT_ID_SIZE);
+    return GB_OK;
+}
+
+static gb_err load_cas(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    gb_credentials *credentials = security->credentials;
+    gb_err err = gb_pem_read_certificates(sources, GB_SOURCE_CA, &credentials->cas, info);
+    if (err != GB_OK || credentials->shared.count > 0) {
+        return err;
+    }
+    for (int i = 0; i < sk_X509_num(credentials->cas) && i < TRUSTED_IDS_MAX; i++) {
+        char id[GB_SHORT_ID_SIZE];
+        if (!certificate_id(sk_X509_value(credentials->cas, i), id)) {
+            return fail_openssl(info);
+        }
+        add_trusted_id(&security->status, id);
+    }
+    return GB_OK;
+}
+
+/* A CRL under another name may be from an intermediate CA that only a peer presents. Its signature
+ * is checked when it lists a certificate. */
+static bool is_crl_forged(STACK_OF(X509) * cas, X509_CRL *crl)
+{
+    bool is_name_known = false;
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        const X509 *ca = sk_X509_value(cas, i);
+        if (X509_NAME_cmp(X509_get_subject_name(ca), X509_CRL_get_issuer(crl)) == 0) {
+            if (X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1) {
+                return false;
+            }
+            is_name_known = true;
+        }
+    }
+    return is_name_known;
+}
+
+static gb_err load_crls(gb_credentials *credentials, const gb_sources *sources, gb_err_info *info)
+{
+    gb_err err = gb_pem_read_crls(sources, &credentials->crls, info);
+    for (int i = 0; err == GB_OK && i < sk_X509_CRL_num(credentials->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(credentials->crls, i);
+        if (is_crl_forged(credentials->cas, crl)) {
+            char issuer[64];
+            gb_x509_describe_name(X509_CRL_get_issuer(crl), issuer, sizeof issuer);
+            err = gb_sources_fail(sources, GB_SOURCE_CRL, info,
+                                  "the CRL of %s is not signed by the trusted CA of that name; "
+                                  "use that CA's current CRL",
+                                  issuer);
+        }
+    }
+    return err;
+}
+
+static bool can_sign_in_tls13(const EVP_PKEY *key)
+{
+    char curve[32];
+    if (EVP_PKEY_is_a(key, "EC")) {
+        return EVP_PKEY_get_group_name(key, curve, sizeof curve, NULL) == 1 &&
+               (strcmp(curve, SN_X9_62_prime256v1) == 0 || strcmp(curve, SN_secp384r1) == 0 ||
+                strcmp(curve, SN_secp521r1) == 0);
+    }
+    return EVP_PKEY_is_a(key, "RSA") || EVP_PKEY_is_a(key, "RSA-PSS") ||
+           EVP_PKEY_is_a(key, "ED25519") || EVP_PKEY_is_a(key, "ED448");
+}
+
+static gb_err check_key(const gb_sources *sources, X509 *leaf, STACK_OF(X509) * rest, EVP_PKEY *key,
+                        gb_err_info *info)
+{
+    if (X509_check_private_key(leaf, key) == 1) {
+        return can_sign_in_tls13(key)
+                   ? GB_OK
+                   : gb_sources_fail(sources, GB_SOURCE_KEY, info,
+                                     "TLS 1.3 cannot use this type of key; use P-256, P-384, "
+                                     "P-521, Ed25519 or RSA");
+    }
+    for (int i = 0; i < sk_X509_num(rest); i++) {
+        if (X509_check_private_key(sk_X509_value(rest, i), key) == 1) {
+            return gb_sources_fail(sources, GB_SOURCE_CERTIFICATE, info,
+                                   "the certificates are in the wrong order; put the one for the "
+                                   "private key first, then its CAs");
+        }
+    }
+    if ((X509_get_extension_flags(leaf) & EXFLAG_CA) != 0) {
+        return gb_sources_fail(sources, GB_SOURCE_CERTIFICATE, info,
+                               "it is a CA's certificate and does not match the private key; check "
+                               "whether the files are swapped");
+    }
+    return gb_sources_fail(sources, GB_SOURCE_KEY, info,
+                           "the key does not match the certificate; use the key that the "
+                           "certificate was issued for");
+}
+
+static bool describe_chain(gb_security *security, STACK_OF(X509) * chain)
+{
+    gb_security_status *status = &security->status;
+    int top = sk_X509_num(chain) - 1;
+    const X509 *leaf = sk_X509_value(chain, 0);
+    const X509 *ca = gb_chain_first_to_expire(chain, top > 0 ? 1 : 0);
+    status->not_before = gb_x509_seconds(X509_get0_notBefore(leaf));
+    status->not_after = gb_x509_seconds(X509_get0_notAfter(leaf));
+    status->ca_not_before = gb_x509_seconds(X509_get0_notBefore(ca));
+    status->ca_not_after = gb_x509_seconds(X509_get0_notAfter(ca));
+    gb_x509_describe_subject(leaf, status->subject, sizeof status->subject);
+    gb_x509_describe_name(X509_get_issuer_name(leaf), status->issuer, sizeof status->issuer);
+    return security->credentials->shared.count > 0 ||
+           certificate_id(sk_X509_value(chain, top), status->own_id);
+}
+
+static gb_err check_certificate(gb_security *security, const gb_sources *sources, X509 *leaf,
+                                STACK_OF(X509) * rest, gb_err_info *info)
+{
+    gb_fault fault;
+    gb_verified verified = {0};
+    bool is_good = false;
+    if (security->settings.is_client) {
+        /* A client's CA file is for checking nodes, and need not hold the client's own issuer. */
+        is_good = gb_verify_dates(leaf, &fault);
+    } else {
+        bool is_member = security->credentials->shared.count == 0;
+        gb_slice name = gb_slice_from_str(security->settings.name);
+        is_good =
+            gb_verify_certificate(security, leaf, rest, is_member ? GB_USE_MEMBER : GB_USE_SERVER,
+                                  &verified, &fault) &&
+            (name.len == 0 || gb_verify_name(security, leaf, &name, &fault));
+    }
+    gb_err err = GB_OK;
+    if (!is_good) {
+        err = gb_sources_fail(sources, GB_SOURCE_CERTIFICATE, info, "it %s; %s", fault.text,
+                              fault.advice);
+    } else if (verified.chain != NULL && !describe_chain(security, verified.chain)) {
+        err = fail_openssl(info);
+    }
+    sk_X509_pop_free(verified.chain, X509_free);
+    return err;
+}
+
+static gb_err load_certificate(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    STACK_OF(X509) *rest = NULL;
+    EVP_PKEY *key = NULL;
+    gb_err err = gb_pem_read_certificates(sources, GB_SOURCE_CERTIFICATE, &rest, info);
+    X509 *leaf = sk_X509_shift(rest);
+    if (err == GB_OK) {
+        err = gb_pem_read_key(sources, &key, info);
+    }
+    if (err == GB_OK) {
+        err = check_key(sources, leaf, rest, key, info);
+    }
+    if (err == GB_OK) {
+        err = check_certificate(security, sources, leaf, rest, info);
+    }
+    if (err == GB_OK &&
+        SSL_CTX_use_cert_and_key(security->credentials->context, leaf, key, rest, 1) != 1) {
+        err = gb_sources_fail(sources, GB_SOURCE_CERTIFICATE, info,
+                              "OpenSSL cannot use it (%s); issue a new one", openssl_reason());
+    }
+    EVP_PKEY_free(key);
+    X509_free(leaf);
+    sk_X509_pop_free(rest, X509_free);
+    return err;
+}
+
+static gb_err load_all(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    gb_credentials *credentials = security->credentials;
+    credentials->context = gb_handshake_make_context();
+    credentials->bio_method = gb_bio_make_method();
+    if (credentials->context == NULL || credentials->bio_method == NULL) {
+        return fail_openssl(info);
+    }
+    gb_err err = GB_OK;
+    if (sources->items[GB_SOURCE_CLUSTER_KEYS].is_given) {
+        err = load_shared_keys(security, sources, info);
+    }
+    if (err == GB_OK && sources->items[GB_SOURCE_CA].is_given) {
+        err = load_cas(security, sources, info);
+    }
+    if (err == GB_OK && sources->items[GB_SOURCE_CRL].is_given) {
+        err = load_crls(credentials, sources, info);
+    }
+    if (err == GB_OK && sources->items[GB_SOURCE_CERTIFICATE].is_given) {
+        err = load_certificate(security, sources, info);
+    }
+    return err;
+}
+
+gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    /* The loop's thread may still use OpenSSL while exit() runs its handlers. */
+    if (OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) != 1 ||
+        OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1) {
+        return gb_err_info_set(info, GB_ETLS, 0,
+                               "cannot initialize OpenSSL; check its configuration");
+    }
+    security->credentials = gb_alloc_zeroed(security->allocator, sizeof *security->credentials);
+    if (security->credentials == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "load credentials: out of memory");
+    }
+    ERR_clear_error();
+    gb_err err = load_all(security, sources, info);
+    ERR_clear_error();
+    return err;
+}
+
+void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credentials)
+{
+    if (credentials == NULL) {
+        return;
+    }
+    SSL_CTX_free(credentials->context);
+    BIO_meth_free(credentials->bio_method);
+    sk_X509_pop_free(credentials->cas, X509_free);
+    sk_X509_CRL_pop_free(credentials->crls, X509_CRL_free);
+    gb_wipe(credentials, sizeof *credentials);
+    gb_free(allocator, credentials);
+}
+
+#endif

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* text.c: splits text into lines and words. */
+#include "transport/tls/text.h"
+
+static gb_slice skip_byte_order_mark(gb_slice text)
+{
+    return gb_text_has_prefix(text, "\xEF\xBB\xBF") ? gb_text_skip(text, 3) : text;
+}
+
+static bool is_space(uint8_t c)
+{
+    return c == ' ' || c == '\t';
+}
+
+gb_lines gb_lines_make(gb_slice text)
+{
+    return (gb_lines){.rest = skip_byte_order_mark(text)};
+}
+
+bool gb_lines_next(gb_lines *lines, gb_slice *line)
+{
+    gb_slice rest = lines->rest;
+    if (rest.len == 0) {
+        return false;
+    }
+    size_t len = 0;
+    while (len < rest.len && rest.base[len] != '\n' && rest.base[len] != '\r') {
+        len++;
+    }
+    *line = gb_slice_make(rest.base, len);
+    rest = gb_text_skip(rest, len);
+    if (rest.len > 0) {
+        rest = gb_text_skip(rest, gb_text_has_prefix(rest, "\r\n") ? 2 : 1);
+    }
+    lines->rest = rest;
+    lines->number++;
+    return true;
+}
+
+gb_slice gb_text_trim(gb_slice line)
+{
+    line = skip_byte_order_mark(line);
+    while (line.len > 0 && is_space(line.base[0])) {
+        line = gb_text_skip(line, 1);
+    }
+    while (line.len > 0 && is_space(line.base[line.len - 1])) {
+        line.len--;
+    }
+    return line;
+}
+
+gb_slice gb_text_take_word(gb_slice *line)
+{
+    gb_slice rest = gb_text_trim(*line);
+    if (gb_text_has_prefix(rest, "#")) {
+        rest.len = 0;
+    }
+    size_t len = 0;
+    while (len < rest.len && !is_space(rest.base[len])) {
+        len++;
+    }
+    *line = gb_text_skip(rest, len);
+    return gb_slice_make(rest.base, len);
+}
+
+bool gb_text_has_prefix(gb_slice text, const char *prefix)
+{
+    gb_slice part = gb_slice_from_str(prefix);
+    return text.len >= part.len && gb_slice_equal(gb_slice_make(text.base, part.len), part);
+}
+
+bool gb_text_has_suffix(gb_slice text, const char *suffix)
+{
+    gb_slice part = gb_slice_from_str(suffix);
+    return text.len >= part.len && gb_slice_equal(gb_text_skip(text, text.len - part.len), part);
+}
+
+bool gb_text_equal_folded(gb_slice text, const char *lower_case)
+{
+    if (text.len != strlen(lower_case)) {
+        return false;
+    }
+    for (size_t i = 0; i < text.len; i++) {
+        if (gb_text_fold(text.base[i]) != (uint8_t)lower_case[i]) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool gb_text_is_utf16(gb_slice text)
+{
+    return gb_text_has_prefix(text, "\xFF\xFE") || gb_text_has_prefix(text, "\xFE\xFF");
+}
+
+int gb_text_hex_digit(uint8_t c)
+{
+    c = gb_text_fold(c);
+    if (c >= '0' && c <= '9') {
+        return c - '0';
+    }
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
