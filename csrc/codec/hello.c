@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* hello.c: HELLO and WELCOME. */
+#include "codec/hello.h"
+
 #include "codec/fields.h"
 #include "codec/out.h"
 
@@ -78,7 +80,8 @@ gb_err gb_hello_encode(gb_out *out, uint8_t frame_type, uint32_t request_id, con
     return GB_OK;
 }
 
-gb_err gb_hello_decode(gb_slice payload, gb_hello *hello)
+/* `rest` gets the bytes after the fields of gb_hello. */
+static gb_err hello_decode(gb_slice payload, gb_hello *hello, gb_slice *rest)
 {
     gb_reader reader;
     gb_reader_init(&reader, payload);
@@ -106,5 +109,38 @@ gb_err gb_hello_decode(gb_slice payload, gb_hello *hello)
         return GB_EMALFORMED;
     }
     *hello = result;
+    *rest = gb_reader_bytes(&reader, gb_reader_remaining(&reader));
     return GB_OK;
+}
+
+gb_err gb_hello_decode(gb_slice payload, gb_hello *hello)
+{
+    gb_slice rest;
+    return hello_decode(payload, hello, &rest);
+}
+
+gb_err gb_hello_append_token(gb_out *out, size_t start, gb_slice token)
+{
+    size_t size = gb_writer_slice_size(token.len);
+    gb_err err = gb_out_reserve(out, size);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_writer writer;
+    gb_writer_init(&writer, out->base + out->len, size);
+    gb_writer_slice(&writer, token);
+    out->len += size;
+    return gb_out_frame_finish(out, start, GB_FRAME_HELLO, 0);
+}
+
+gb_slice gb_hello_token(gb_slice payload)
+{
+    gb_hello hello;
+    gb_slice rest;
+    if (hello_decode(payload, &hello, &rest) != GB_OK || hello.role != GB_ROLE_CLIENT) {
+        return gb_slice_make(NULL, 0);
+    }
+    gb_reader reader;
+    gb_reader_init(&reader, rest);
+    return gb_read_bytes(&reader, GB_NAME_SIZE_MAX, GB_EMALFORMED);
 }

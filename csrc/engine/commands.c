@@ -11,6 +11,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/settings.h"
 #include "engine/core/upcalls.h"
+#include "engine/driver.h"
 #include "engine/engine.h"
 #include "engine/membership/detector_actions.h"
 #include "engine/membership/forget.h"
@@ -60,6 +61,27 @@ gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice gro
     }
     gb_err err = self_publish_kept(e);
     return err != GB_OK ? err : admit_delete(e, lane, group, key);
+}
+
+gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
+                          gb_slice value)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    gb_err err = self_publish_kept(e);
+    const gb_record *old = gb_map_get(e->self, GB_LANE_MEMBERSHIP, group, key);
+    if (err != GB_OK || (old != NULL && gb_slice_equal(gb_record_value(old), value))) {
+        return err;
+    }
+    return self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, value, 0);
+}
+
+void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)
+{
+    e->authorizer.authorize = authorize;
+    e->authorizer.user = user;
 }
 
 void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings *settings)

@@ -353,6 +353,7 @@ void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, 
                           : cause == GB_CLOSE_TIMED_OUT   ? GB_ETIMEDOUT
                           : cause == GB_CLOSE_UNREACHABLE ? GB_EUNREACHABLE
                           : cause == GB_CLOSE_RESET       ? GB_ECONNRESET
+                          : cause == GB_CLOSE_TLS         ? GB_ETLS
                                                           : GB_EOF;
             join_seed_closed(e, link, code, text);
         }

@@ -14,6 +14,7 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/authorizer.h"
 #include "engine/core/base.h"
 #include "platform/list.h"
 #include "platform/rng.h"
@@ -131,6 +132,12 @@ struct gb_engine {
     uint32_t scratch_capacity;
 
     gb_engine_stats stats;
+
+    /* session/handshake.c */
+    struct {
+        gb_authorizer authorize; /* NULL: every peer is accepted */
+        void *user;
+    } authorizer;
 
     /* membership/self.c */
     struct {

@@ -62,8 +62,9 @@ typedef struct gb_link {
     bool is_lazy;    /* along it nobody is pushed whose entry does not say otherwise */
     bool is_gone;    /* the driver has closed it, was told to, or never heard of it */
     uint8_t doom_cause;
-    uint64_t features; /* that both sides have */
-    gb_peer *peer;     /* open member links alone; NULL else */
+    uint8_t client_flags; /* GB_CLIENT_… */
+    uint64_t features;    /* that both sides have */
+    gb_peer *peer;        /* open member links alone; NULL else */
     gb_engine *engine;
     gb_list_node touched; /* in engine->table.touched: the next flush looks at it */
     uint64_t instance;

@@ -57,6 +57,14 @@ gb_err engine_publish_self(gb_engine *e)
 /* ---- A new generation of our own ----------------------------------------------------------------
  */
 
+/* The node record and suspicion reports belong to one generation. */
+static bool ends_with_generation(uint8_t lane, const gb_record *record)
+{
+    gb_slice group = gb_record_group(record);
+    return lane == GB_LANE_MEMBERSHIP && (gb_slice_equal(group, gb_slice_from_str("node")) ||
+                                          gb_slice_equal(group, gb_slice_from_str("accuse")));
+}
+
 /* Own records survive into a new generation; oldest first. They are referenced before the old life
  * goes, and published again as memory allows. */
 static gb_err keep_own_records(gb_engine *e)
@@ -72,9 +80,9 @@ static gb_err keep_own_records(gb_engine *e)
     }
     e->own.kept = records;
     e->own.kept_lanes = lanes;
-    for (uint8_t lane = GB_LANE_CONFIG; lane < GB_LANE_COUNT; lane++) {
+    for (uint8_t lane = GB_LANE_MEMBERSHIP; lane < GB_LANE_COUNT; lane++) {
         for (gb_record *r = gb_map_first(e->self, (gb_lane)lane); r != NULL; r = r->newer) {
-            if (gb_record_is_tombstone(r)) {
+            if (gb_record_is_tombstone(r) || ends_with_generation(lane, r)) {
                 continue;
             }
             GB_ASSERT(e->own.kept_count < capacity);

@@ -177,6 +177,7 @@ static void receive_client(gb_engine *e, gb_link *link, const gb_frame *frame)
             event_make(e, frame->type == GB_FRAME_CLIENT_REQUEST ? GB_EVENT_CLIENT_REQUEST
                                                                  : GB_EVENT_CLIENT_CANCEL);
         event.link = link->id;
+        event.flags = link->client_flags;
         event.request_id = frame->request_id;
         event.payload = frame->payload;
         effect_notify(e, &event);

@@ -7,6 +7,7 @@
 #include "engine/session/handshake.h"
 
 #include "codec/frame.h"
+#include "codec/hello.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -316,12 +317,45 @@ void handshake_answered(gb_engine *e, gb_link *link)
     link_established(e, link, peer, hello);
 }
 
+/* Asks the driver about a HELLO or WELCOME, and ends the link if the driver refuses it. */
+static bool is_authorized(gb_engine *e, gb_link *link, const gb_frame *frame, const gb_hello *hello)
+{
+    if (e->authorizer.authorize == NULL) {
+        return true;
+    }
+    const gb_claim claim = {
+        .link = link->id,
+        .role = link->purpose == PURPOSE_PROBE ? GB_ROLE_PROBE : hello->role,
+        .name = hello->name,
+        .token = link->role == GB_ROLE_CLIENT ? gb_hello_token(frame->payload) : (gb_slice){0},
+    };
+    gb_ruling ruling = {0};
+    gb_err err = e->authorizer.authorize(e->authorizer.user, &claim, &ruling);
+    link->client_flags = ruling.client_flags;
+    if (err == GB_OK) {
+        return true;
+    }
+    if (link->purpose == PURPOSE_SEED) {
+        join_seed_closed(e, link, err, gb_slice_from_str(ruling.text));
+    }
+    /* A prober takes any answer but WELCOME as proof that the member it looks for has crashed. */
+    if (link->is_dialled || hello->role == GB_ROLE_PROBE) {
+        link_doom(link, GB_CLOSE_TLS);
+    } else {
+        reject(e, link, err, 0, ruling.text);
+    }
+    return false;
+}
+
 void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_hello hello;
     gb_err err = gb_hello_decode(frame->payload, &hello);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed HELLO");
+        return;
+    }
+    if (!is_authorized(e, link, frame, &hello)) {
         return;
     }
     if (hello.protocol_min > GB_PROTOCOL_MAX || hello.protocol_max < GB_PROTOCOL_MIN) {
@@ -410,6 +444,9 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
     if (hello.role == GB_ROLE_CLIENT) {
         link_fail(e, link, GB_EMALFORMED, "WELCOME granted a role that was not requested");
+        return;
+    }
+    if (!is_authorized(e, link, frame, &hello)) {
         return;
     }
     if (hello.protocol_min < GB_PROTOCOL_MIN || hello.protocol_min > GB_PROTOCOL_MAX) {

@@ -41,3 +41,9 @@ bool gb_fd_is_reserved(int fd, gb_fd_use use)
     uint64_t reserved = limit / 8 < GB_FILES_RESERVED ? limit / 8 : GB_FILES_RESERVED;
     return (uint64_t)fd + reserved * use / 2 >= limit;
 }
+
+uint32_t gb_fd_share(void)
+{
+    uint32_t share = gb_fd_limit() / 4;
+    return share > 2 ? share : 2;
+}

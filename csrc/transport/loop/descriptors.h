@@ -13,6 +13,10 @@ void gb_fd_guard_standard(void);
 
 /* The current soft limit on open descriptors, at most UINT32_MAX. */
 uint32_t gb_fd_limit(void);
+/* Clients may hold this many descriptors, a quarter of the limit, and unauthenticated connections
+ * as many again. The limit is read each time, because an operator can raise it while a node runs.
+ */
+uint32_t gb_fd_share(void);
 
 /* What a descriptor is for. Each use must leave this many halves of GB_FILES_RESERVED free, so
  * remote clients are refused first and the operator last. */

@@ -53,9 +53,10 @@ struct gb_loop {
     size_t timer_count;
     uint64_t armed_ms; /* what the uv timer is set to; UINT64_MAX: nothing */
     uint64_t turn_no;
-    gb_list dirty;    /* nodes with work */
-    gb_list resuming; /* connections that may read again in the next turn */
-    gb_list names;    /* that were asked for; dns.c */
+    gb_list dirty;       /* nodes with work */
+    gb_list resuming;    /* connections that may read again in the next turn */
+    gb_list handshaking; /* TLS handshakes that wait for their share of a turn */
+    gb_list names;       /* that were asked for; dns.c */
     uint32_t name_count;
     gb_list names_due; /* of them, those to be looked up */
     uint32_t lookup_count;

@@ -6,6 +6,7 @@
 #include "platform/hash.h"
 #include "transport/net/address.h"
 #include "transport/net/dialer.h"
+#include "transport/net/guard.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -52,12 +53,15 @@ void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owne
     *set = (gb_conn_set){.loop = loop, .allocator = loop->allocator, .owner = owner, .user = user};
     gb_list_init(&set->conns);
     gb_list_init(&set->writing);
+    gb_list_init(&set->unauthenticated[0]);
+    gb_list_init(&set->unauthenticated[1]);
     gb_hash_map_init(&set->links, set->allocator, conn_is, NULL);
 }
 
 void gb_conn_set_deinit(gb_conn_set *set)
 {
     gb_hash_map_deinit(&set->links);
+    gb_security_release(set->security);
 }
 
 gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link)
@@ -65,8 +69,29 @@ gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link)
     return gb_hash_map_find(&set->links, gb_hash_mix(link), &link);
 }
 
+static bool conn_is_tls(const gb_conn *conn)
+{
+    return conn->guard != NULL && conn->guard->session != NULL;
+}
+
+static _Atomic uint32_t *conn_link_counter(const gb_conn *conn)
+{
+    return conn_is_tls(conn) ? &conn->set->tls_link_count : &conn->set->plain_link_count;
+}
+
+void gb_conn_authorized(gb_conn *conn, bool is_member_link)
+{
+    conn->is_authorized = true;
+    conn->is_member_link = is_member_link;
+    (void)atomic_fetch_add(conn_link_counter(conn), is_member_link ? 1 : 0);
+}
+
 static void conn_forget_link(gb_conn *conn)
 {
+    if (conn->is_member_link) {
+        conn->is_member_link = false;
+        (void)atomic_fetch_sub(conn_link_counter(conn), 1);
+    }
     if (conn->link != 0) {
         (void)gb_hash_map_remove(&conn->set->links, gb_hash_mix(conn->link), &conn->link);
         conn->link = 0;
@@ -89,7 +114,7 @@ gb_conn *gb_conn_open(gb_conn_set *set, uint64_t link, uint8_t role,
         gb_free(set->allocator, conn);
         return NULL;
     }
-    if (gb_hash_map_insert(&set->links, gb_hash_mix(link), conn) != GB_OK) {
+    if (link != 0 && gb_hash_map_insert(&set->links, gb_hash_mix(link), conn) != GB_OK) {
         gb_timer_close(&conn->timer);
         gb_free(set->allocator, conn);
         return NULL;
@@ -124,6 +149,9 @@ static void conn_free(gb_conn *conn)
         gb_out_deinit(&piece->buffer);
         piece_free(conn, piece);
     }
+    if (conn->guard != NULL) {
+        gb_guard_free(conn->guard);
+    }
     set->conn_count--;
     gb_free(set->allocator, conn);
     set->owner->released(set->user);
@@ -152,6 +180,9 @@ void gb_conn_abort(gb_conn *conn)
     gb_list_remove(&conn->writing);
     gb_list_remove(&conn->resuming);
     gb_dial_free(conn);
+    if (conn->guard != NULL) {
+        gb_guard_detach(conn->guard);
+    }
     if (!conn->has_handle) {
         conn_free(conn);
     } else if (!uv_is_closing(&conn->uv.handle)) {
@@ -176,7 +207,21 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 {
     (void)suggested;
     gb_conn *conn = handle->data;
-    *out = uv_buf_init((char *)conn->loop->read_buffer, sizeof conn->loop->read_buffer);
+    size_t size =
+        conn->guard == NULL ? GB_READ_SIZE : gb_guard_read_size(conn->guard, GB_READ_SIZE);
+    *out = uv_buf_init((char *)conn->loop->read_buffer, (unsigned)size);
+}
+
+void gb_conn_pause(gb_conn *conn)
+{
+    (void)uv_read_stop(&conn->uv.stream);
+}
+
+void gb_conn_resume(gb_conn *conn)
+{
+    if (conn->state != GB_CONN_CLOSED && !gb_list_node_is_linked(&conn->resuming)) {
+        gb_list_push_back(&conn->loop->resuming, &conn->resuming);
+    }
 }
 
 /* Enough for this turn: others have theirs first. */
@@ -188,10 +233,8 @@ static void conn_count_read(gb_conn *conn, size_t size)
     }
     conn->read_size += size;
     if (conn->read_size >= GB_READ_PER_TURN_MAX && conn->state != GB_CONN_CLOSED) {
-        (void)uv_read_stop(&conn->uv.stream);
-        if (!gb_list_node_is_linked(&conn->resuming)) {
-            gb_list_push_back(&conn->loop->resuming, &conn->resuming);
-        }
+        gb_conn_pause(conn);
+        gb_conn_resume(conn);
     }
 }
 
@@ -202,6 +245,9 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         return;
     }
     if (got < 0) {
+        if (conn->guard != NULL) {
+            gb_guard_ended(conn->guard);
+        }
         if (conn->state == GB_CONN_DRAINING) {
             gb_conn_abort(conn);
         } else {
@@ -209,8 +255,10 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         }
         return;
     }
-    if (conn->state == GB_CONN_OPEN) {
-        gb_slice bytes = gb_slice_make(buf->base, (size_t)got);
+    gb_slice bytes = gb_slice_make(buf->base, (size_t)got);
+    if (conn->state == GB_CONN_OPEN && conn->guard != NULL) {
+        gb_guard_received(conn->guard, bytes);
+    } else if (conn->state == GB_CONN_OPEN) {
         conn->set->owner->received(conn->set->user, conn->link, bytes);
     }
     conn_count_read(conn, (size_t)got);
@@ -219,7 +267,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 static void conn_read(gb_conn *conn)
 {
     int status = uv_read_start(&conn->uv.stream, on_alloc, on_read);
-    if (status != 0) {
+    if (status != 0 && status != UV_EALREADY) {
         gb_conn_lost(conn, gb_conn_cause(status), status);
     }
 }
@@ -234,17 +282,40 @@ void gb_conn_resume_all(gb_loop *loop)
 
 /* ---- Writing -------------------------------------------------------------------------------- */
 
+/* Only the owner's own buffers go back to it. */
+static void conn_release_buffer(const gb_conn *conn, gb_out *buffer)
+{
+    if (conn_is_tls(conn)) {
+        gb_out_deinit(buffer);
+    } else {
+        conn->set->owner->recycle(conn->set->user, buffer);
+    }
+}
+
 void gb_conn_send(gb_conn *conn, gb_out *buffer)
 {
+    if (conn_is_tls(conn)) {
+        gb_guard_send(conn->guard, buffer);
+    } else {
+        gb_conn_queue(conn, buffer, buffer->len);
+    }
+}
+
+void gb_conn_queue(gb_conn *conn, gb_out *buffer, size_t owed)
+{
+    if (buffer->len == 0 || conn->state == GB_CONN_CLOSED) {
+        conn_release_buffer(conn, buffer);
+        return;
+    }
     gb_conn_piece *piece =
         conn->first == NULL ? &conn->own_piece : gb_alloc(conn->set->allocator, sizeof *piece);
     if (piece == NULL) {
-        conn->set->owner->recycle(conn->set->user, buffer);
+        conn_release_buffer(conn, buffer);
         gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
         return;
     }
     conn->has_output = true;
-    *piece = (gb_conn_piece){.buffer = *buffer};
+    *piece = (gb_conn_piece){.buffer = *buffer, .owed = owed};
     gb_out_init(buffer, conn->set->allocator);
     if (conn->first == NULL) {
         conn->first = piece;
@@ -279,9 +350,13 @@ static void conn_sent(gb_conn *conn, size_t size)
 {
     gb_conn_set *set = conn->set;
     size_t left = size;
+    size_t reported = 0;
     while (conn->first != NULL) {
         gb_conn_piece *piece = conn->first;
         size_t rest = piece->buffer.len - piece->offset;
+        size_t paid = left < piece->owed ? left : piece->owed;
+        piece->owed -= paid;
+        reported += paid;
         if (left < rest) {
             piece->offset += left;
             left = 0;
@@ -289,12 +364,12 @@ static void conn_sent(gb_conn *conn, size_t size)
         }
         left -= rest;
         conn->first = piece->next;
-        set->owner->recycle(set->user, &piece->buffer);
+        conn_release_buffer(conn, &piece->buffer);
         piece_free(conn, piece);
     }
     GB_ASSERT(left == 0);
-    if (conn->state == GB_CONN_OPEN) {
-        set->owner->sent(set->user, conn->link, size);
+    if (conn->state == GB_CONN_OPEN && reported > 0) {
+        set->owner->sent(set->user, conn->link, reported);
     }
 }
 
@@ -388,16 +463,37 @@ size_t gb_conn_flush(gb_conn *conn)
 void gb_conn_finish(gb_conn *conn)
 {
     gb_conn_set *set = conn->set;
+    if (gb_guard_is_unauthenticated(conn->guard)) {
+        gb_guard_report(conn->guard, GB_REFUSAL_PROTOCOL, "the peer sent no valid HELLO");
+    }
     /* Those that drain are none of the engine's any more, so they have a bound of their own. */
-    if (conn->state != GB_CONN_OPEN || !conn->has_output || set->conn_count > 2 * GB_LINKS_MAX) {
+    if (conn->state != GB_CONN_OPEN || !conn->has_output ||
+        set->conn_count - set->unauthenticated_count > 2 * GB_LINKS_MAX) {
         gb_conn_abort(conn);
         return;
     }
     conn_forget_link(conn);
+    if (conn->guard != NULL) {
+        gb_guard_shutdown(conn->guard);
+    }
+    if (conn->state != GB_CONN_OPEN) {
+        return; /* there was no memory for close_notify */
+    }
     conn->state = GB_CONN_DRAINING;
     gb_timer_set(&conn->timer, gb_now() + (gb_time_us)GB_DRAIN_TIMEOUT_MS * 1000);
     if (!gb_list_node_is_linked(&conn->writing)) {
         gb_list_push_back(&set->writing, &conn->writing);
+    }
+}
+
+void gb_conn_end(gb_conn *conn, uint8_t cause, const char *text)
+{
+    gb_conn_set *set = conn->set;
+    uint64_t link = conn->link;
+    gb_conn_finish(conn);
+    (void)gb_conn_flush(conn);
+    if (link != 0) {
+        set->owner->closed(set->user, link, cause, gb_slice_from_str(text));
     }
 }
 
@@ -432,8 +528,18 @@ void gb_conn_connected(gb_conn *conn)
     gb_timer_set(&conn->timer, UINT64_MAX);
     gb_dial_free(conn);
     conn_set_options(conn);
-    conn->set->owner->connected(conn->set->user, conn->link);
-    conn_read(conn);
+    if (gb_security_get_policy(conn->set->security)->mode >= GB_TLS_MODE_PREFER) {
+        if (gb_guard_dialled(conn)) {
+            gb_guard_start_tls(conn->guard);
+        } else {
+            gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
+        }
+    }
+    /* The engine's timeouts then cover the TLS handshake too. Its HELLO waits in the guard. */
+    if (conn->state == GB_CONN_OPEN) {
+        conn->set->owner->connected(conn->set->user, conn->link);
+        conn_read(conn);
+    }
 }
 
 static void on_drain_timeout(gb_timer *timer, gb_time_us now)
@@ -454,28 +560,46 @@ static int conn_adopt(gb_conn *conn, bool is_tcp, int fd)
     return is_tcp ? uv_tcp_open(&conn->uv.tcp, fd) : uv_pipe_open(&conn->uv.pipe, fd);
 }
 
-void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const char *host, uint16_t port)
+void gb_conn_take_link(gb_conn *conn, const char *host, uint16_t port)
 {
+    gb_conn_set *set = conn->set;
     uint64_t link = 0;
-    gb_slice host_slice = gb_slice_from_str(host);
-    if (set->owner->accepted(set->user, role, host_slice, port, &link) != GB_OK) {
-        (void)close(fd);
+    if (set->owner->accepted(set->user, conn->role, gb_slice_from_str(host), port, &link) !=
+        GB_OK) {
+        gb_conn_abort(conn);
         return;
     }
-    gb_conn *conn = gb_conn_open(set, link, role, on_drain_timeout);
+    conn->link = link;
+    if (gb_hash_map_insert(&set->links, gb_hash_mix(link), conn) != GB_OK) {
+        gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
+    }
+}
+
+void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer)
+{
+    gb_conn *conn = gb_conn_open(set, 0, role, on_drain_timeout);
     if (conn == NULL) {
         (void)close(fd);
-        set->owner->closed(set->user, link, GB_CLOSE_BY_US, gb_slice_make(NULL, 0));
         return;
     }
     conn->state = GB_CONN_OPEN;
     conn->is_accepted = true;
-    int status = conn_adopt(conn, host[0] != '\0', fd);
-    if (status != 0) {
+    bool is_tcp = peer->ss_family == AF_INET || peer->ss_family == AF_INET6;
+    if (conn_adopt(conn, is_tcp, fd) != 0) {
         (void)close(fd);
-        gb_conn_lost(conn, GB_CLOSE_BY_US, status);
+        gb_conn_abort(conn);
         return;
     }
-    conn_set_options(conn);
-    conn_read(conn);
+    if (!is_tcp || !gb_security_get_policy(set->security)->has_limits) {
+        char host[64];
+        uint16_t port;
+        gb_sockaddr_host(peer, host, sizeof host, &port);
+        gb_conn_take_link(conn, host, port);
+    } else if (!gb_guard_accepted(conn, peer)) {
+        gb_conn_abort(conn);
+    }
+    if (conn->state == GB_CONN_OPEN) {
+        conn_set_options(conn);
+        conn_read(conn);
+    }
 }

@@ -7,6 +7,17 @@
 
 #include "platform/hash_map.h"
 #include "transport/loop/loop.h"
+#include "transport/tls/security.h"
+
+/* A connection that was refused before it was authenticated. Lent for one call. */
+typedef struct gb_refusal {
+    uint8_t reason; /* GB_REFUSAL_… */
+    bool is_dialled;
+    bool is_client;
+    uint16_t port;
+    const char *host; /* numeric; empty for a Unix socket */
+    const char *text; /* NULL: count it, but keep it out of the log */
+} gb_refusal;
 
 /* How connections report to the code that owns them. `user` is that of the gb_conn_set. */
 typedef struct gb_conn_owner {
@@ -24,6 +35,7 @@ typedef struct gb_conn_owner {
     void (*recycle)(void *user, gb_out *buffer);
     /* The connection or the dial failed. `cause` is a GB_CLOSE_… value. */
     void (*closed)(void *user, uint64_t link, uint8_t cause, gb_slice text);
+    void (*refused)(void *user, const gb_refusal *refusal);
     /* A connection was freed or a listener was closed. The owner may free the set during this
      * call if nothing else is open. */
     void (*released)(void *user);
@@ -42,6 +54,13 @@ typedef struct gb_conn_set {
     gb_hash_map links; /* link number -> gb_conn */
     uint32_t conn_count;
     uint32_t client_conn_count; /* without those that are closed */
+    gb_security *security;      /* in force; the owner sets it before the first connection */
+    gb_list unauthenticated[2]; /* guards on the gossip port and on the client port */
+    uint32_t unauthenticated_count;
+    /* any thread */
+    _Atomic uint64_t handshake_count;
+    _Atomic uint32_t tls_link_count;
+    _Atomic uint32_t plain_link_count;
 } gb_conn_set;
 
 typedef enum gb_conn_state {
@@ -56,6 +75,7 @@ typedef struct gb_conn_piece {
     struct gb_conn_piece *next;
     gb_out buffer;
     size_t offset; /* sent already */
+    size_t owed;   /* of the owner's bytes in it, those not yet reported as sent; TLS adds others */
 } gb_conn_piece;
 
 typedef struct gb_conn {
@@ -67,11 +87,13 @@ typedef struct gb_conn {
     uint64_t link;
     gb_conn_state state;
     uint8_t role;
-    bool is_accepted;  /* the other side dialled */
-    bool has_handle;   /* libuv holds it */
-    bool is_in_flight; /* `write` is */
-    bool is_shut;      /* the shutdown was asked for */
-    bool has_output;   /* something was sent, or is to be */
+    bool is_accepted;    /* the other side dialled */
+    bool has_handle;     /* libuv holds it */
+    bool is_in_flight;   /* `write` is */
+    bool is_shut;        /* the shutdown was asked for */
+    bool has_output;     /* something was sent, or is to be */
+    bool is_authorized;  /* its HELLO or WELCOME was accepted */
+    bool is_member_link; /* counted in tls_link_count or plain_link_count */
     union {
         uv_handle_t handle;
         uv_stream_t stream;
@@ -88,6 +110,7 @@ typedef struct gb_conn {
     uint64_t read_turn;
     size_t read_size; /* in that turn */
     struct gb_dial *dial;
+    struct gb_guard *guard; /* NULL: no security options apply to it */
 } gb_conn;
 
 /* Any thread, before the loop uses the set. Borrows `owner`. */
@@ -95,9 +118,10 @@ void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owne
 /* Any thread, after the last connection was freed. */
 void gb_conn_set_deinit(gb_conn_set *set);
 
-/* A door has accepted `fd` (taken, also on failure). `host` (numeric, empty for a Unix socket) and
- * `port`: the other end. */
-void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const char *host, uint16_t port);
+/* A listener has accepted `fd` (taken, also on failure) from `peer`. */
+void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);
+/* The owner has accepted the peer's HELLO or WELCOME. */
+void gb_conn_authorized(gb_conn *conn, bool is_member_link);
 /* NULL: the link has none. */
 gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link);
 
@@ -108,6 +132,8 @@ size_t gb_conn_flush(gb_conn *conn);
 /* The engine wants no more of it: hand over what is queued, then close. At once where nothing was
  * ever said on it: strangers that are turned out hold no descriptor while they look on. */
 void gb_conn_finish(gb_conn *conn);
+/* As gb_conn_finish, for a reason of the transport's own, which the engine is told. */
+void gb_conn_end(gb_conn *conn, uint8_t cause, const char *text);
 /* Close at once, without a word to the engine. */
 void gb_conn_abort(gb_conn *conn);
 /* Close at once and tell the engine. `status`: a libuv error, 0: none. */
@@ -118,6 +144,16 @@ void gb_conn_resume_all(gb_loop *loop);
 
 /* The GB_CLOSE_… of a libuv error. */
 uint8_t gb_conn_cause(int status);
+
+/* ---- for the guard -------------------------------------------------------------------------- */
+
+/* Gets a link for an accepted connection from the owner, or closes the connection. */
+void gb_conn_take_link(gb_conn *conn, const char *host, uint16_t port);
+/* Takes `buffer`, which goes on the wire as it is and carries `owed` bytes of the owner's. */
+void gb_conn_queue(gb_conn *conn, gb_out *buffer, size_t owed);
+/* Stops reading, and starts again. */
+void gb_conn_pause(gb_conn *conn);
+void gb_conn_resume(gb_conn *conn);
 
 /* ---- for dialer.c --------------------------------------------------------------------------- */
 

@@ -6,7 +6,6 @@
 #endif
 #include "transport/net/listener.h"
 
-#include "transport/net/address.h"
 #include "transport/net/conn.h"
 #include "transport/loop/descriptors.h"
 
@@ -81,10 +80,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             (void)close(fd);
             continue;
         }
-        char host[64];
-        uint16_t port;
-        gb_sockaddr_host(&address, host, sizeof host, &port);
-        gb_conn_accepted(listener->set, listener->role, fd, host, port);
+        gb_conn_accepted(listener->set, listener->role, fd, &address);
     }
 }
 

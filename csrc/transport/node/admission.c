@@ -3,20 +3,13 @@
 #include "transport/node/node.h"
 
 #include "transport/loop/descriptors.h"
+#include "transport/net/guard.h"
 
 #include <stdio.h>
 
-/* Clients may hold a quarter of the process's descriptors, and unauthenticated connections another
- * quarter. The limit is read each time, because an operator can raise it while the node runs. */
-static uint32_t descriptor_share(void)
-{
-    uint32_t share = gb_fd_limit() / 4;
-    return share > 2 ? share : 2;
-}
-
 static uint32_t client_limit(const gb_node *node)
 {
-    uint32_t share = descriptor_share();
+    uint32_t share = gb_fd_share();
     return share < node->client_count_max ? share : node->client_count_max;
 }
 
@@ -47,7 +40,8 @@ static bool listener_oust_silent(const gb_node *node, const gb_listener *listene
     {
         gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
         bool is_silent =
-            conn->role == GB_ROLE_CLIENT && conn->state == GB_CONN_OPEN && !conn->has_output;
+            conn->role == GB_ROLE_CLIENT && ((conn->state == GB_CONN_OPEN && !conn->has_output) ||
+                                             gb_guard_is_unauthenticated(conn->guard));
         if (is_silent && (listener->is_local || conn->uv.handle.type == UV_TCP)) {
             gb_conn_lost(conn, GB_CLOSE_BY_US, 0);
             return true;
@@ -75,9 +69,9 @@ static uint32_t listener_reserved(const gb_node *node, const gb_listener *listen
  * closes the oldest incoming connection that was never answered or is only waiting to be closed. */
 static void limit_unauthenticated(const gb_node *node)
 {
-    uint32_t share = descriptor_share();
-    if (share >= GB_HANDSHAKES_MAX) {
-        return;
+    uint32_t share = gb_fd_share();
+    if (share >= GB_HANDSHAKES_MAX || gb_security_get_policy(node->net.security)->has_limits) {
+        return; /* with security options, net/guard.c does this */
     }
     gb_conn *oldest = NULL;
     uint32_t count = 0;
@@ -100,7 +94,7 @@ static bool listener_has_room(const gb_node *node, const gb_listener *listener)
 {
     if (listener->role != GB_ROLE_CLIENT) {
         limit_unauthenticated(node);
-        return node->net.conn_count < 2 * GB_LINKS_MAX;
+        return node->net.conn_count - node->net.unauthenticated_count < 2 * GB_LINKS_MAX;
     }
     if (gb_event_queue_is_crowded(&node->events)) {
         return false;

@@ -54,6 +54,11 @@ static void on_closed(void *user, uint64_t link, uint8_t cause, gb_slice text)
     }
 }
 
+static void on_refused(void *user, const gb_refusal *refusal)
+{
+    gb_node_report_refusal(user, refusal);
+}
+
 static void on_released(void *user)
 {
     gb_node_check_gone(user);
@@ -74,6 +79,7 @@ void gb_node_init_conns(gb_node *node)
         .writable = on_writable,
         .recycle = on_recycle,
         .closed = on_closed,
+        .refused = on_refused,
         .released = on_released,
         .is_at = is_at,
     };

@@ -6,6 +6,7 @@
 #include "platform/err_info.h"
 #include "platform/options.h"
 #include "transport/net/dns.h"
+#include "transport/net/guard.h"
 
 static void on_loop_deinit(gb_loop *loop)
 {
@@ -18,8 +19,14 @@ static void on_loop_deinit(gb_loop *loop)
     }
 }
 
+static void on_prepare(gb_loop *loop)
+{
+    gb_guard_run_handshakes(loop);
+    gb_conn_resume_all(loop);
+}
+
 static const gb_loop_hooks loop_hooks = {
-    .prepare = gb_conn_resume_all,
+    .prepare = on_prepare,
     .stop = gb_dns_stop,
     .deinit = on_loop_deinit,
 };

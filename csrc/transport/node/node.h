@@ -8,6 +8,8 @@
  *   turn.c        the loop's side: commands, own changes, flushing the engine
  *   conn_owner.c  passes connection events to the engine
  *   admission.c   limits on incoming connections
+ *   security.c    credentials in force, their status, and refusals
+ *   authorize.c   what a connection's credentials allow
  *   persist.c     what the node keeps in its data directory
  *   sync.c        waiting until own changes are on disk
  *   socket_folder.c  the folder of the client socket
@@ -23,6 +25,8 @@
 #include "transport/handoff/pending.h"
 #include "transport/handoff/event_queue.h"
 #include "transport/store/store.h"
+#include "transport/tls/reloader.h"
+#include "transport/tls/session.h"
 
 typedef enum gb_node_state {
     GB_NODE_ATTACHING, /* the loop has not seen it yet */
@@ -99,6 +103,17 @@ typedef struct gb_sync_state {
     gb_err ever_dropped;  /* the same for the node's whole run; closing reports it */
 } gb_sync_state;
 
+typedef struct gb_node_security {
+    gb_reloader *reloader;
+    atomic_bool has_changed; /* the loop has yet to read the reloader's state */
+    atomic_bool is_attached; /* the loop knows the node, so a change may be posted */
+    _Atomic uint64_t refusals[GB_REFUSAL_COUNT_MAX];
+    /* the loop's thread */
+    bool has_published;
+    gb_time_us reports_paid_until; /* each GB_EVENT_REFUSED moves it forward */
+    uint64_t unreported;           /* refusals since the last one */
+} gb_node_security;
+
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
@@ -143,6 +158,7 @@ struct gb_node {
     gb_engine_stats stats;
     gb_client_slot *clients; /* client_count_max of them */
     gb_sync_state sync;
+    gb_node_security security;
 
     /* ---- under loop->mutex ---- */
     bool is_attached;
@@ -208,6 +224,23 @@ bool gb_node_restore_socket_folder(const gb_node *node);
 void gb_node_init_conns(gb_node *node);
 /* admission.c. Starts a listener under the node's connection limits. Errors: GB_EIO, GB_ENOMEM. */
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
+
+/* ---- security.c, authorize.c ----------------------------------------------------------------- */
+
+/* The steps of opening, in order: load the credentials (errors: as gb_reloader_open), hand them to
+ * the new engine, and follow their changes once the loop knows the node. */
+gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_err_info *info);
+void gb_node_secure_engine(gb_node *node);
+void gb_node_follow_security(gb_node *node);
+/* Loop thread. Puts reloaded credentials in force, and closes the connections that they forbid. */
+void gb_node_apply_security(gb_node *node);
+/* Loop thread. Counts a refusal, and tells the host at a bounded rate. Does not call the engine. */
+void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
+
+void gb_node_install_authorizer(gb_node *node);
+/* Checks an open connection against the credentials now in force. On an error `failure` says why.
+ */
+gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure);
 
 /* ---- node.c ---------------------------------------------------------------------------------- */
 

@@ -146,6 +146,7 @@ static void close_door(gb_listener *door)
 static gb_err node_deinit(gb_node *node, gb_err_info *info)
 {
     gb_err err = GB_OK;
+    gb_reloader_close(node->security.reloader);
     if (node->store != NULL) {
         err = gb_store_finish(node->store, info);
         gb_store_close(node->store);
@@ -371,6 +372,7 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     gb_free(node->allocator, lists);
     if (err == GB_OK) {
         node->map = gb_engine_map(node->engine);
+        gb_node_secure_engine(node);
         gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
     }
     return err;
@@ -446,6 +448,9 @@ static gb_err node_publish_first(gb_node *node)
 static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     gb_err err = node_copy_texts(node, options);
+    if (err == GB_OK) {
+        err = gb_node_open_security(node, options, info);
+    }
     if (err == GB_OK && options->data_directory != NULL) {
         err = gb_store_open(node->allocator, options->data_directory,
                             gb_slice_from_str(options->cluster), gb_slice_from_str(options->name),
@@ -525,6 +530,7 @@ gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out
     if (err == GB_OK) {
         err = node_wait_attached(node);
         if (err == GB_OK) {
+            gb_node_follow_security(node);
             *out = node;
             return GB_OK;
         }
@@ -552,6 +558,7 @@ gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
     if (pthread_equal(pthread_self(), node->loop->thread)) {
         return gb_err_info_set(info, GB_EBUSY, 0, "close node: called from the loop's thread");
     }
+    gb_reloader_stop(node->security.reloader);
     node_wait_gone(node);
     gb_err err = node_deinit(node, info);
     shell_release(node);

@@ -373,6 +373,7 @@ void gb_node_process(gb_loop_task *task)
     if (node->has_failed) {
         return;
     }
+    gb_node_apply_security(node);
     bool has_more = node_run_commands(node, now);
     has_more = node_apply_pending(node, now) || has_more;
     gb_node_mark_dirty(node);
