@@ -326,12 +326,12 @@ GB_TEST(secure_node, a_client_gets_the_role_of_its_token_until_the_token_is_remo
     gb_client *writer = NULL;
     gb_client *reader = NULL;
     gb_client *holder = NULL;
-    expect_err(open_client(node, "", "", &writer), GB_EUNAUTHORIZED);
-    expect_err(open_client(node, "", "the-token-of-a-write", &writer), GB_EUNAUTHORIZED);
-    expect_err(open_client(node, KEY_B, "", &writer), GB_ETLS);
-    expect_ok(open_client(node, "", "the-token-of-a-writer", &writer));
-    expect_ok(open_client(node, "", "the-token-of-a-reader", &reader));
-    expect_ok(open_client(node, KEY_A, "", &holder));
+    expect_err(open_client(node, NULL, NULL, &writer), GB_EUNAUTHORIZED);
+    expect_err(open_client(node, NULL, "the-token-of-a-write", &writer), GB_EUNAUTHORIZED);
+    expect_err(open_client(node, KEY_B, NULL, &writer), GB_ETLS);
+    expect_ok(open_client(node, NULL, "the-token-of-a-writer", &writer));
+    expect_ok(open_client(node, NULL, "the-token-of-a-reader", &reader));
+    expect_ok(open_client(node, KEY_A, NULL, &holder));
     expect_uint(flags_of_request(&k, node, writer), 0);
     expect_uint(flags_of_request(&k, node, reader), GB_CLIENT_IS_READ_ONLY);
     expect_uint(flags_of_request(&k, node, holder), 0);
