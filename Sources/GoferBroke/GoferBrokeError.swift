@@ -110,6 +110,8 @@ extension GoferBrokeError.Code {
     public static let diskFull = Self("disk-full")
     /// TLS failed.
     public static let tls = Self("tls")
+    /// A node refused a client because its credentials are missing or wrong.
+    public static let unauthorized = Self("unauthorized")
     /// There is no memory left.
     public static let outOfMemory = Self("out-of-memory")
     /// An invariant is broken: a fault of this library.

@@ -115,9 +115,9 @@ public struct ClusterConfiguration: KeyedConfiguration {
     public var maxLinkQueueSize = 4 << 20
     /// The most connections that a node has open.
     public var maxConnections = 1_024
-    /// Whether nodes must show certificates to each other.
+    /// Whether this node runs only with credentials and in the TLS mode `require`. It is never taken from other nodes.
     public var isNodeMTLSRequired = false
-    /// Whether clients must show certificates.
+    /// Whether this node's client port accepts only clients with a certificate or the shared key. It is never taken from other nodes.
     public var isClientMTLSRequired = false
 
     /// Creates a configuration with every default.
@@ -377,16 +377,14 @@ public struct ClusterConfiguration: KeyedConfiguration {
         .boolean(
             "Cluster.NodeMTLSRequired",
             \.isNodeMTLSRequired,
-            fixedOff: "TLS is not supported yet",
             .restart,
-            "Whether nodes need certificates; true is refused because TLS is not supported yet"
+            "If true, this node runs only with credentials and in the TLS mode require; not shared between nodes"
         ),
         .boolean(
             "Cluster.ClientMTLSRequired",
             \.isClientMTLSRequired,
-            fixedOff: "TLS is not supported yet",
             .restart,
-            "Whether clients need certificates; true is refused because TLS is not supported yet"
+            "If true, this node's client port needs a certificate or the shared key; not shared between nodes"
         ),
     ]
 

@@ -76,6 +76,18 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var areSystemFactsOff = false
     /// How long a leaving node waits for its neighbours before it goes anyway.
     public var leaveTimeout = Duration.seconds(5)
+    /// The TLS mode, the credential files, and the limits on unauthenticated connections.
+    public var tls = TLS()
+    /// The file with the tokens that the client port accepts; empty for none.
+    public var clientTokenFile = ""
+    /// More users who may use the Unix socket: names or numeric ids, separated by commas or spaces.
+    public var clientSocketUsers = ""
+    /// `Internal.CACertFilePath`, which is used if `tls.caFile` is empty.
+    public var fallbackCAFile = ""
+    /// `Internal.CertFilePath`, which is used if `tls.certificateFile` is empty.
+    public var fallbackCertificateFile = ""
+    /// `Internal.KeyFilePath`, which is used if `tls.keyFile` is empty.
+    public var fallbackKeyFile = ""
 
     /// Creates a configuration with every default.
     public init() {}
@@ -104,8 +116,8 @@ public struct NodeConfiguration: KeyedConfiguration {
                 found: "\(nodeName.utf8.count) bytes"
             )
         }
-        for (key, path) in [("DataDirectory", dataDirectory), ("ClientSocket", clientSocketText)] where path.utf8.first == UInt8(ascii: "~")
-        {
+        let paths = [("DataDirectory", dataDirectory), ("ClientSocket", clientSocketText)] + securityPaths
+        for (key, path) in paths where path.utf8.first == UInt8(ascii: "~") {
             throw ConfigurationError(
                 .outOfRange,
                 key: key,
@@ -140,7 +152,10 @@ public struct NodeConfiguration: KeyedConfiguration {
     public static let document = ConfigurationDocumentKind.node
 
     /// Every key of the document with the property it fills.
-    public static let settings: [Setting<NodeConfiguration>] = [
+    public static let settings: [Setting<NodeConfiguration>] =
+        general + securitySettings + internals + fallbackSecuritySettings + withoutMeaning
+
+    private static let general: [Setting<NodeConfiguration>] = [
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),
         .name("Id", \.id, bytes: 0...255, .restart, "If set, the node is named Name-Id, which can have at most 255 bytes"),
         .host("Host", \.host, .restart, "Address that the node listens on"),
@@ -159,7 +174,7 @@ public struct NodeConfiguration: KeyedConfiguration {
             "ClientPort",
             \.clientPort,
             .restart,
-            "TCP port on Host for clients, without authentication; empty or `off` for none, 0 picks a free port"
+            "TCP port on Host for clients; empty or `off` for none, 0 picks a free port"
         ),
         .name(
             "ClientSocket",
@@ -183,6 +198,9 @@ public struct NodeConfiguration: KeyedConfiguration {
             .live,
             "How long a leaving node waits for its peers before it stops"
         ),
+    ]
+
+    private static let internals: [Setting<NodeConfiguration>] = [
         .choice(
             "Internal.LogOutput",
             \.logOutput,
@@ -196,6 +214,9 @@ public struct NodeConfiguration: KeyedConfiguration {
             .restart,
             "If true, this node publishes no facts about its host"
         ),
+    ]
+
+    private static let withoutMeaning: [Setting<NodeConfiguration>] = [
         .ignored("Internal.IsTestMode", "Tests use the simulator"),
         .ignored("Internal.DisableInitialiseSelf", "A node always initializes its own record"),
         .ignored("Internal.DisableGossip", "Every member must gossip"),
@@ -206,8 +227,5 @@ public struct NodeConfiguration: KeyedConfiguration {
         .ignored("Internal.LogToBuffer", "There is no log buffer"),
         .ignored("Internal.LogBufferSize", "There is no log buffer"),
         .ignored("Internal.LogChannelSize", "There is no log buffer"),
-        .ignored("Internal.CACertFilePath", "TLS is not supported yet"),
-        .ignored("Internal.CertFilePath", "TLS is not supported yet"),
-        .ignored("Internal.KeyFilePath", "TLS is not supported yet"),
     ]
 }

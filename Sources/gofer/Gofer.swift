@@ -159,7 +159,8 @@ enum CommandLineFixes {
         var awaitsValue = false
         for argument in arguments.dropFirst(command.count) {
             let isOption = awaitsValue || self.isLongOption(argument) || argument == "-h"
-            awaitsValue = !awaitsValue && ["--type", "--ttl", "--node", "--timeout", "--file", "--owner"].contains(argument)
+            let takesValue = ["--type", "--ttl", "--node", "--timeout", "--file", "--owner"] + ClientCredentials.flags
+            awaitsValue = !awaitsValue && takesValue.contains(argument)
             if isOption {
                 options.append(argument)
             } else {

@@ -30,6 +30,10 @@ private final class FakeNode: ClientBackend {
     private let news = AsyncStream.makeStream(of: Void.self)
     let items = AsyncStream.makeStream(of: ClientItem.self)
 
+    func clientSecurity() -> SecurityAnswer {
+        SecurityAnswer(cluster: "c", selfName: "n", members: [])
+    }
+
     func refuse(_ count: Int) {
         self.state.withLock { $0.refusals = count }
     }

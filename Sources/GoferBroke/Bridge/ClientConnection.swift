@@ -39,13 +39,16 @@ package final class ClientConnection {
     /// - Parameters:
     ///   - door: `HOST:PORT`, `[IPv6]:PORT`, or the path of a socket: anything with a `/`.
     ///   - timeout: How long that may take.
-    package init(door: String, timeout: Duration) throws(GoferBrokeError) {
+    ///   - security: The credentials for a client port. A socket needs none and ignores them.
+    package init(door: String, timeout: Duration, security: SecurityOptions = SecurityOptions()) throws(GoferBrokeError) {
         guard !door.utf8.contains(0) else {
             throw GoferBrokeError(code: .invalidArgument, operation: "connect", reason: "the address contains a NUL byte")
         }
         var client: OpaquePointer?
         var info = gb_err_info()
-        let err = door.withCString { gb_client_open($0, timeout.clampedMicroseconds, &client, &info) }
+        let pool = CStringPool()
+        let options = security == SecurityOptions() ? nil : try security.lend(from: pool, operation: "connect to \(door)")
+        let err = withExtendedLifetime(pool) { gb_client_open_secure(door, options, timeout.clampedMicroseconds, &client, &info) }
         do {
             try GoferBrokeError.check(err, info, "")
         } catch {

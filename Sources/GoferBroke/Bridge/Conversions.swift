@@ -60,6 +60,16 @@ extension Duration {
 /// NUL-terminated copies of strings for the duration of one call of C.
 final class CStringPool {
     private var copies: [UnsafeMutablePointer<CChar>] = []
+    private var arrays: [UnsafeMutableRawBufferPointer] = []
+
+    /// A copy of plain values, lent as long as the pool lives; nil if there are none.
+    func copy<Element: BitwiseCopyable>(_ elements: [Element]) -> UnsafePointer<Element>? {
+        guard !elements.isEmpty else { return nil }
+        let copy = UnsafeMutableBufferPointer<Element>.allocate(capacity: elements.count)
+        _ = copy.initialize(fromContentsOf: elements)
+        self.arrays.append(UnsafeMutableRawBufferPointer(copy))
+        return UnsafePointer(copy.baseAddress)
+    }
 
     /// Lent as long as the pool lives. Throws where the text holds a NUL, which C would take for its end.
     func copy(_ text: String, of what: String) throws(GoferBrokeError) -> UnsafePointer<CChar> {
@@ -86,6 +96,9 @@ final class CStringPool {
     deinit {
         for copy in self.copies {
             copy.deallocate()
+        }
+        for array in self.arrays {
+            array.deallocate()
         }
     }
 }
@@ -176,6 +189,7 @@ extension GoferBrokeError.Code {
         GB_EPIPE.rawValue: .connectionLost,
         GB_ESTORE.rawValue: .dataDirectory,
         GB_ETLS.rawValue: .tls,
+        GB_EUNAUTHORIZED.rawValue: .unauthorized,
         GB_ENOMEM.rawValue: .outOfMemory,
         GB_EBROKEN.rawValue: .broken,
     ]

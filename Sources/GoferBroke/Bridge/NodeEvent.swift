@@ -38,6 +38,9 @@ package enum NodeEvent: Sendable {
     case exchange(peer: String, duration: Duration, laneCount: Int)
     case fact(DetectorInput, time: UInt64)
     case client(ClientInput)
+    case refused(RefusedConnection)
+    /// New credentials are in force, or the error says why they are not.
+    case securityReloaded(GoferBrokeError?)
 }
 
 /// Deltas of which the core tells, in its terms: some more than asked for.
@@ -80,7 +83,10 @@ extension NodeEvent {
             self = .joined(memberCount: Int(clamping: event.count), isNewCluster: event.flags & GB_JOINED_IS_NEW != 0)
         case GB_EVENT_SEED_FAILED:
             let seed = Endpoint(host: event.host.text, port: event.port)
-            let error = GoferBrokeError(code: event.code, operation: "join through \(seed)", reason: event.text.text)
+            var error = GoferBrokeError(code: event.code, operation: "join through \(seed)", reason: event.text.text)
+            if error.code == .tls {
+                error.reason += "; give both nodes the same cluster key (--cluster-key-file) or CA (--tls-ca), and compare their --tls-mode"
+            }
             self = .seedFailed(seed, error, areOthersUntried: event.flags & UInt32(GB_SEED_OTHERS_UNTRIED) != 0)
         case GB_EVENT_SEED_ANSWERED:
             self = .seedAnswered(Endpoint(host: event.host.text, port: event.port), member: name)
@@ -131,8 +137,14 @@ extension NodeEvent {
                 duration: .microseconds(Int64(clamping: event.duration_us)),
                 laneCount: Int(clamping: event.count)
             )
+        case GB_EVENT_REFUSED:
+            self = .refused(RefusedConnection(event))
+        case GB_EVENT_SECURITY:
+            let error = GoferBrokeError(code: event.code, operation: "reload the credentials", reason: event.text.text)
+            self = .securityReloaded(event.code == GB_OK.rawValue ? nil : error)
         case GB_EVENT_CLIENT_REQUEST:
-            let request = ClientRequest(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
+            var request = ClientRequest(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
+            request.isReadOnly = event.flags & GB_CLIENT_IS_READ_ONLY != 0
             self = .client(.request(request))
         case GB_EVENT_CLIENT_CANCEL:
             self = .client(.cancel(link: event.link, requestID: event.request_id))
@@ -325,6 +337,8 @@ extension LinkCloseCause {
         case GB_CLOSE_REPLACED: self = .replaced
         // A peer that breaks the protocol is cut off by us, and one that said good-bye agreed: neither is suspicious.
         case GB_CLOSE_BY_US, GB_CLOSE_PROTOCOL, GB_CLOSE_BYE: self = .closedByUs
+        // A TLS failure shows that credentials or modes differ, not that the peer has crashed.
+        case GB_CLOSE_TLS: self = .closedByUs
         default: self = .timedOut
         }
     }

@@ -25,6 +25,9 @@ struct NodeOptions: Sendable {
     /// Events that may wait for the pump; 0: the core's default.
     var eventCountMax: UInt32 = 0
     var engine = EngineSettings()
+    var security = SecurityOptions()
+    /// The options from the fallback keys, if `security` replaces them because their files cannot be used.
+    var unusableSecurity: (options: SecurityOptions, reason: String)?
 }
 
 /// What may change while a node runs; zero means the core's default.
@@ -159,6 +162,9 @@ final class NodeHandle: @unchecked Sendable {
         c.event_count_max = options.eventCountMax
         c.poller = events.poller
         c.settings = options.engine.c
+        if options.security != SecurityOptions() {
+            c.security = try options.security.lend(from: pool, operation: operation)
+        }
 
         var info = gb_err_info()
         var node: OpaquePointer?

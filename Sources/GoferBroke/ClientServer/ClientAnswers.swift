@@ -276,6 +276,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var traffic: Traffic
     /// The node's current problems. Nodes of release 0.1 do not send them.
     package var problems: [ProblemAnswer]?
+    /// The node's TLS mode, credentials and refusals. Nodes of release 0.1 do not send them.
+    package var security: SecurityInfoAnswer?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -333,7 +335,7 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
         case cluster, node, generation, addresses, started
         case uptimeMilliseconds = "uptime_ms"
         case isJoined = "joined"
-        case version, members, links, clients, map, load, traffic, problems
+        case version, members, links, clients, map, load, traffic, problems, security
     }
 }
 

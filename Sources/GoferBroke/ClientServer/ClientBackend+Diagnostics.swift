@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a node sends its log and its problems to clients.
+// How a node sends its log, its problems and the TLS status of the members to clients.
 
 internal import Logging
 
@@ -10,6 +10,10 @@ internal import Logging
 #endif
 
 extension GossipNode {
+    package func clientSecurity() -> SecurityAnswer {
+        SecurityAnswer(cluster: self.cluster, selfName: self.name, members: self.memberSecurity)
+    }
+
     package func clientLog(level name: String?) throws(ClientFailure) -> ClientItems {
         let name = name ?? Logger.Level.info.rawValue
         guard let level = Logger.Level(rawValue: name) else {
@@ -52,7 +56,7 @@ extension ProblemAnswer {
 }
 
 extension ClientTime {
-    fileprivate init(_ date: Date) {
+    init(_ date: Date) {
         self.init(milliseconds: Int64(exactly: (date.timeIntervalSince1970 * 1_000).rounded(.down)) ?? 0)
     }
 }

@@ -109,6 +109,7 @@ extension GossipNode: ClientBackend {
             statistics: self.statistics
         )
         answer.problems = self.problems.map { ProblemAnswer($0) }
+        answer.security = SecurityInfoAnswer(self.security)
         return answer
     }
 

@@ -22,6 +22,8 @@ package protocol ClientBackend: AnyObject, Sendable {
     func clientDelete(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) -> KeyAnswer
     /// The node and its counters; `started` is when it was made.
     func clientInfo(started: ClientTime, uptime: Duration) -> InfoAnswer
+    /// The TLS status that each member has published.
+    func clientSecurity() -> SecurityAnswer
     /// What is known about a member, and why.
     func clientExplanation(of node: String) throws(ClientFailure) -> ExplainAnswer
     /// The cluster configuration in force.

@@ -153,6 +153,10 @@ package final class ClientDoor: Sendable {
         guard let backend = self.state.withLock({ $0.backend }) else { return }
         do throws(ClientFailure) {
             let message = try ClientRequestMessage(payload: request.payload)
+            guard !request.isReadOnly || ClientVerb.readOnly.contains(message.verb) else {
+                let advice = "use a read-write token or certificate"
+                throw ClientFailure(.forbidden, "this client is read-only and cannot use \(message.verb.rawValue); \(advice)")
+            }
             if message.verb.isStream {
                 try self.openStream(message, for: Asker(request))
             } else {
@@ -184,6 +188,7 @@ package final class ClientDoor: Sendable {
         switch message.verb {
         case .members: return try ClientJSON.encode(backend.clientMembers())
         case .info: return try ClientJSON.encode(backend.clientInfo(started: self.started, uptime: self.begin.duration(to: .now)))
+        case .security: return try ClientJSON.encode(backend.clientSecurity())
         case .configShow: return try ClientJSON.encode(backend.clientConfiguration())
         case .leave: return try ClientJSON.encode(backend.clientLeaveAnswer())
         case .get:

@@ -19,6 +19,8 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         package static let badRequest = Code(rawValue: "bad_request")
         /// No such verb.
         package static let unknownVerb = Code(rawValue: "unknown_verb")
+        /// The client is read-only, and the verb changes something.
+        package static let forbidden = Code(rawValue: "forbidden")
         /// No such key.
         package static let notFound = Code(rawValue: "not_found")
         /// No member has that name.

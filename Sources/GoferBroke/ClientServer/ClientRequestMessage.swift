@@ -33,6 +33,11 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case forget
     /// A stream of the node's log.
     case monitor
+    /// The TLS status that each member has published.
+    case security
+
+    /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
+    package static let readOnly: Set<Self> = [.members, .get, .watch, .events, .info, .explain, .configShow, .list, .monitor, .security]
 
     /// Whether the answer is a stream.
     package var isStream: Bool { self == .watch || self == .events || self == .list || self == .monitor }
@@ -40,7 +45,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     /// The fields that a request may have beside `verb`, and whether each must be there.
     fileprivate var fields: [(name: String, isRequired: Bool)] {
         switch self {
-        case .members, .events, .info, .configShow, .leave: return []
+        case .members, .events, .info, .configShow, .leave, .security: return []
         case .get: return [("node", false), ("group", true), ("key", true)]
         case .set: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("sync", false)]
         case .delete: return [("group", true), ("key", true), ("sync", false)]

@@ -68,7 +68,8 @@ package struct NodeLogic: Sendable {
         case .seedFailed(let seed, let error, _): self.commands.append(.emit(.seedFailed(seed, error)))
         case .load(let load): self.commands.append(.emit(.load(load)))
         case .limit(let error, let participant): self.commands.append(.emit(.limitReached(error, participant: participant)))
-        case .stopped, .left, .exchange, .client: break  // These concern only the driver's process, metrics and sockets.
+        // These concern only the driver's process, metrics and sockets.
+        case .stopped, .left, .exchange, .client, .refused, .securityReloaded: break
         }
         return self.commands
     }

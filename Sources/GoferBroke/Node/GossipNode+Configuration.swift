@@ -29,6 +29,10 @@ extension GossipNode {
         /// This applies only if ``clientSocketPath`` is nil and the node's `clientSocket` is `automatic`. Without it, `automatic` opens
         /// no socket in an embedded node. Any process of the same user can control the node through the socket.
         public var usesStandardClientSocket = false
+        /// TLS and the authentication of clients. If set, it replaces the security keys of ``node``.
+        ///
+        /// `Cluster.NodeMTLSRequired` and `Cluster.ClientMTLSRequired` apply in either case.
+        public var security: SecurityOptions?
         /// First part of the names of all metrics.
         public var metricsPrefix = "goferbroke"
         /// The thread that carries the node; nil: the one that all nodes of this process share.
@@ -126,6 +130,11 @@ extension GossipNode {
             options.linkCountMax = UInt32(clamping: cluster.maxConnections)
             options.eventCountMax = self.eventCountMax
             options.engine = EngineSettings(cluster, leaveTimeout: self.node.leaveTimeout)
+            let security = if let given = self.security { given } else { try SecurityOptions(self.node) }
+            options.security = try security.constrained(by: cluster, operation: "start node \(options.name)")
+            if let reason = options.security.dropUnusableFallbackFiles(cluster: cluster.name, name: self.node.nodeName) {
+                options.unusableSecurity = (security, reason)
+            }
             return options
         }
     }

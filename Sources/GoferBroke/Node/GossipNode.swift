@@ -7,7 +7,8 @@
 //
 // Locks: each `Mutex` here guards one value and is held for its own work alone. Nothing is called out to under a lock: not the
 // application, not the logger, metrics or a tracer. Of two locks one is taken inside another only so: `applying`, then
-// `state`, `logic`, `inForce`, the detector's or the hub's; and `logic`, then the detector's, to read the time.
+// `state`, `logic`, `inForce`, the detector's or the hub's; and `logic`, then the detector's, to read the time; and
+// `changingSecurity`, then `inForce` or `securityState`.
 // So every function may be called from anywhere, event loops and handlers included.
 
 public import Logging
@@ -81,6 +82,11 @@ public final class GossipNode: Service {
     let logTap = LogTap()
     let problemList = Mutex(ProblemList())
     let typeMismatches = Mutex(TypeMismatches())
+    let securityState: Mutex<SecurityState>
+    /// Held during a change of the security options, so that `securityState` describes the options that the core has.
+    let changingSecurity = Mutex(())
+    /// Whether only this machine can reach the node's ports.
+    let listensOnLoopback: Bool
     let handle: NodeHandle
     let hub = Hub()
     let detector: DetectorBox
@@ -101,7 +107,7 @@ public final class GossipNode: Service {
     /// Makes a node, which listens at once and talks to nobody yet.
     ///
     /// - Throws: ``GoferBrokeError``: a configuration value that is wrong, an address in use or unknown, a data directory that
-    ///   can't be used. Nothing is left behind then.
+    ///   can't be used, credentials that can't be used. Nothing is left behind then.
     public init(configuration: Configuration, logger: Logger) throws(GoferBrokeError) {
         let options = try configuration.options()
         let loop: LoopHandle
@@ -119,6 +125,11 @@ public final class GossipNode: Service {
         self.clientPort = handle.clientPort
         self.clientSocketPath = options.clientSocketPath
         self.nodeConfiguration = configuration.node
+        let security = handle.security() ?? SecurityStatus()
+        self.securityState = Mutex(
+            SecurityState(isDefault: options.security == SecurityOptions(), unusable: options.unusableSecurity, last: security)
+        )
+        self.listensOnLoopback = ListenAddress.isLoopback(options.listen.host)
         var logger = logger
         logger[metadataKey: "node"] = "\(handle.name)"
         logger[metadataKey: "cluster"] = "\(handle.cluster)"
@@ -142,7 +153,8 @@ public final class GossipNode: Service {
         }
         if !configuration.node.isStartupMessageOff {
             let address = Endpoint(host: options.listen.host, port: handle.port)
-            logger.info("node listens", metadata: ["address": "\(address)", "generation": "\(handle.generation)"])
+            let metadata: Logger.Metadata = ["address": "\(address)", "generation": "\(handle.generation)"]
+            logger.info("node listens", metadata: metadata.merging(security.logMetadata) { first, _ in first })
             if options.clientSocketPath == nil, handle.clientPort == nil, configuration.node.clientSocket == .automatic {
                 logger.info(
                     "an embedded node opens no client socket by default, so gofer cannot connect to it",
@@ -312,6 +324,7 @@ public final class GossipNode: Service {
         }
         // What was counted since the last tick; once closed the core counts nothing.
         self.metrics.record(self.handle.statistics(), phi: nil)
+        self.metrics.record(self.security)
         self.handle.close { failure in
             Self.tellLoss(failure, self.logger)
             if case .left = end, !self.isEverythingDelivered {

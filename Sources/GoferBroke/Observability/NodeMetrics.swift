@@ -10,6 +10,7 @@ final class NodeMetrics: Sendable {
     private struct State {
         var last = NodeStatistics()
         var lastOfDetector = DetectorStatistics()
+        var lastOfSecurity = SecurityStatus()
         var phi: [NodeName: Gauge] = [:]
     }
 
@@ -40,6 +41,10 @@ final class NodeMetrics: Sendable {
     private let membersLeft: Gauge
     private let detector: [(counter: Counter, count: @Sendable (DetectorStatistics) -> UInt64)]
     private let localHealth: Gauge
+    private let security: [(counter: Counter, count: @Sendable (SecurityStatus) -> UInt64)]
+    private let tlsLinks: Gauge
+    private let plainLinks: Gauge
+    private let certificateExpiry: Gauge
 
     init(prefix: String, node: String) {
         self.prefix = prefix
@@ -70,6 +75,33 @@ final class NodeMetrics: Sendable {
         self.membersLeft = members(.left)
         self.detector = Self.detectorCounters.map { (Counter(label: label($0.label), dimensions: dimensions), $0.count) }
         self.localHealth = Gauge(label: label("local_health"), dimensions: dimensions)
+        var security: [(counter: Counter, count: @Sendable (SecurityStatus) -> UInt64)] = [
+            (Counter(label: label("tls_handshakes"), dimensions: dimensions), { $0.handshakes }),
+            (Counter(label: label("tls_reloads"), dimensions: dimensions), { $0.reloads }),
+        ]
+        for reason in SecurityStatus.Refusal.allCases {
+            let counter = Counter(label: label("connections_refused"), dimensions: dimensions + [("reason", reason.rawValue)])
+            security.append((counter, { $0.refusals[reason] ?? 0 }))
+        }
+        self.security = security
+        self.tlsLinks = Gauge(label: label("tls_links"), dimensions: dimensions)
+        self.plainLinks = Gauge(label: label("plain_links"), dimensions: dimensions)
+        self.certificateExpiry = Gauge(label: label("certificate_expiry_timestamp_s"), dimensions: dimensions)
+    }
+
+    /// Records the handshakes, reloads and refusals since the last call.
+    func record(_ status: SecurityStatus) {
+        guard self.isHeard else { return }
+        let last = self.state.withLock { state in
+            defer { state.lastOfSecurity = status }
+            return state.lastOfSecurity
+        }
+        for (counter, count) in self.security where count(status) > count(last) {
+            counter.increment(by: Int64(clamping: count(status) - count(last)))
+        }
+        self.tlsLinks.record(status.tlsLinks)
+        self.plainLinks.record(status.plainLinks)
+        self.certificateExpiry.record(status.certificate.map { ClientTime($0.validity.upperBound).milliseconds / 1_000 } ?? 0)
     }
 
     /// What the detector counts, and under which label.
@@ -167,7 +199,7 @@ final class NodeMetrics: Sendable {
         for gauge in [
             self.links, self.queuedBytes, self.keys, self.pacing, self.admittedRate, self.offeredRate, self.pendingChanges,
             self.membersAlive, self.membersSuspect, self.membersDead, self.membersLeft,
-            self.localHealth,
+            self.localHealth, self.tlsLinks, self.plainLinks, self.certificateExpiry,
         ] {
             gauge.record(0)
         }

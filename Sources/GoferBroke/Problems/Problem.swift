@@ -34,6 +34,20 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let limitReached = Self(rawValue: "limit_reached")
         /// Flow control has been delaying this node's changes for at least 30 seconds.
         public static let sustainedPacing = Self(rawValue: "sustained_pacing")
+        /// The node listens on an address other than loopback, and its TLS mode is not `require`.
+        public static let gossipNotEncrypted = Self(rawValue: "gossip_not_encrypted")
+        /// The client port is on an address other than loopback and needs no authentication.
+        public static let clientPortOpen = Self(rawValue: "client_port_open")
+        /// The client port is on an address other than loopback and accepts tokens without TLS.
+        public static let clientTokenNotEncrypted = Self(rawValue: "client_token_not_encrypted")
+        /// New credentials or security settings were refused, and the previous ones are still in force.
+        public static let tlsReloadFailed = Self(rawValue: "tls_reload_failed")
+        /// The node's certificate or its CA has less than a fifth of its lifetime left.
+        public static let certificateExpiring = Self(rawValue: "certificate_expiring")
+        /// The node's certificate or its CA has expired.
+        public static let certificateExpired = Self(rawValue: "certificate_expired")
+        /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.
+        public static let tlsFilesUnusable = Self(rawValue: "tls_files_unusable")
     }
 
     /// How urgent a problem is. Later releases may add severities, so a `switch` needs a `default`.
@@ -51,7 +65,7 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
 
         /// The node works, but not fully or not as fast as it should.
         public static let warning = Self(rawValue: "warning")
-        /// The node is losing data, or will lose data if it stops.
+        /// The node is losing data, will lose data if it stops, or cannot connect to other members.
         public static let error = Self(rawValue: "error")
     }
 

@@ -16,7 +16,10 @@ struct ProblemKind: Sendable {
     /// The condition ends when it has not been observed for this long. If nil, it lasts until it is resolved.
     var quietTime: Duration?
 
-    static let all: [Self] = [.noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing]
+    static let all: [Self] = [
+        .noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing, .gossipNotEncrypted, .clientPortOpen,
+        .clientTokenNotEncrypted, .tlsReloadFailed, .certificateExpiring, .certificateExpired, .tlsFilesUnusable,
+    ]
 
     static let noSeedAnswers = Self(
         code: .noSeedAnswers,
@@ -57,5 +60,54 @@ struct ProblemKind: Sendable {
         advice: "set fewer or smaller values, or look for a slow member or network link",
         delay: .seconds(30),
         quietTime: .seconds(5)
+    )
+
+    static let gossipNotEncrypted = Self(
+        code: .gossipNotEncrypted,
+        severity: .warning,
+        message: "the gossip port accepts plain TCP, so any host that reaches it can join, read and write",
+        advice: "give every node a shared key (gofer keygen) or a certificate (gofer cert), and move to the TLS mode require"
+    )
+
+    static let clientPortOpen = Self(
+        code: .clientPortOpen,
+        severity: .warning,
+        message: "the client port needs no authentication, so any host that reaches it can control this node",
+        advice: "set ClientTokenFile (--client-token-file), move to the TLS mode require, or turn the client port off"
+    )
+
+    static let clientTokenNotEncrypted = Self(
+        code: .clientTokenNotEncrypted,
+        severity: .warning,
+        message: "the client port accepts tokens without TLS, so they can be read on the network",
+        advice: "give this node a certificate (gofer cert) and move to the TLS mode require"
+    )
+
+    static let tlsReloadFailed = Self(
+        code: .tlsReloadFailed,
+        severity: .warning,
+        message: "new credentials or security settings were refused; the previous ones stay in force",
+        advice: "correct the files or settings before you restart this node, and send SIGHUP if you changed a setting"
+    )
+
+    static let certificateExpiring = Self(
+        code: .certificateExpiring,
+        severity: .warning,
+        message: "a certificate expires soon",
+        advice: "renew it and replace the files; the node reloads them without a restart"
+    )
+
+    static let certificateExpired = Self(
+        code: .certificateExpired,
+        severity: .error,
+        message: "a certificate has expired, so TLS connections that depend on it fail",
+        advice: "renew it and replace the files, or correct this machine's clock"
+    )
+
+    static let tlsFilesUnusable = Self(
+        code: .tlsFilesUnusable,
+        severity: .warning,
+        message: "the configured certificate files cannot be used; running without TLS",
+        advice: "correct Internal.CACertFilePath, Internal.CertFilePath and Internal.KeyFilePath and send SIGHUP, or remove these keys"
     )
 }

@@ -42,11 +42,14 @@ public struct ConfigurationKey: Sendable, Hashable {
     /// Bounds that a node is set up with before it knows of any cluster.
     private static let boundsOfTheNode: Set<String> = ["Cluster.MaxNumberOfNodes", "Cluster.MaxConnections"]
 
+    /// Each node has its own value of these, because gossip must never weaken a node's security. Release 0.1 shares them, always as false.
+    static let securityOfTheNode: Set<String> = ["Cluster.NodeMTLSRequired", "Cluster.ClientMTLSRequired"]
+
     /// Whether the key is part of the replicated cluster configuration: name, seeds and what a node must know before it joins are
     /// each node's own.
     public var isReplicated: Bool {
         document == .cluster && path.hasPrefix("Cluster.") && !isMeaningless && aliasOf == nil
-            && !ConfigurationKey.boundsOfTheNode.contains(path)
+            && !ConfigurationKey.boundsOfTheNode.contains(path) && !ConfigurationKey.securityOfTheNode.contains(path)
     }
 
     /// The key for a configuration reader: the path with the first letter of each part in lower case. The two keys that stand at
@@ -70,10 +73,13 @@ public struct ConfigurationKey: Sendable, Hashable {
         return name
     }
 
+    /// Parts that begin with an abbreviation, which is put in lower case as a whole.
+    private static let abbreviated: [Substring: String] = ["TLS": "tls", "CAFile": "caFile", "CRLFile": "crlFile"]
+
     /// A path with the first letter of each part in lower case and nothing else changed.
     static func readerPath(_ path: String) -> String {
         path.split(separator: ".", omittingEmptySubsequences: false)
-            .map { $0.prefix(1).lowercased() + $0.dropFirst() }
+            .map { abbreviated[$0] ?? $0.prefix(1).lowercased() + $0.dropFirst() }
             .joined(separator: ".")
     }
 }

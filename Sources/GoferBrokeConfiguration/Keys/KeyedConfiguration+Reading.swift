@@ -168,6 +168,8 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
         do throws(ValueProblem) {
             switch value.content {
             case .scalar(let scalar): return try key.value(of: scalar.text)
+            case .array(let elements) where key.path == "ClientSocketUsers" && elements.allSatisfy({ $0.text != nil }):
+                return try key.value(of: elements.compactMap(\.text).joined(separator: ","))
             case .array, .block:
                 guard case .array(let elements) = value.content, case .endpoints = key.type else {
                     throw ValueProblem(code: .wrongType, expected: key.type.expectation, found: value.shown)

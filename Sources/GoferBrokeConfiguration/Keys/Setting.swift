@@ -53,11 +53,10 @@ extension Setting where Root: KeyedConfiguration {
     static func boolean(
         _ path: String,
         _ property: any WritableKeyPath<Root, Bool> & Sendable,
-        fixedOff reason: String? = nil,
         _ change: ConfigurationKey.Change,
         _ meaning: String
     ) -> Setting {
-        Setting(path, reason.map { .booleanFixedOff(reason: $0) } ?? .boolean, change, meaning) {
+        Setting(path, .boolean, change, meaning) {
             .boolean($0[keyPath: property])
         } write: { root, value in
             if case .boolean(let value) = value { root[keyPath: property] = value }

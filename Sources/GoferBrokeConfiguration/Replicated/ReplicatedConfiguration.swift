@@ -196,6 +196,8 @@ public struct ReplicatedConfiguration: Sendable {
 
     /// Takes over one entry of a participant's config lane.
     public mutating func merge(publisher: String, key: String, value: StampedValue) -> [ConfigurationEvent] {
+        // Released nodes publish these keys, so they are dropped without a warning.
+        guard !ConfigurationKey.securityOfTheNode.contains(key) else { return [] }
         if let reason = refusal(of: key, value: value) {
             return [.refused(key: key, publisher: publisher, reason: reason)]
         }
@@ -273,7 +275,8 @@ public struct ReplicatedConfiguration: Sendable {
         let setting = try ClusterConfiguration.meaningfulSetting(key)
         let path = setting.key.aliasOf ?? setting.key.path
         // Released nodes read only the documented path and the canonical text.
-        let canonical = try configuration.setting(key: key, to: text).value(forKey: path)
+        let isOwn = ConfigurationKey.securityOfTheNode.contains(path)
+        let canonical = try configuration.setting(key: key, to: text, isRunning: !isOwn).value(forKey: path)
         guard ConfigurationKeys.key(path, in: .cluster)?.isReplicated == true else {
             throw ConfigurationError(
                 .fixedKey,
@@ -281,7 +284,7 @@ public struct ReplicatedConfiguration: Sendable {
                 summary: "\(path) is not shared between nodes",
                 expected: "a key that all nodes share",
                 found: "a key that each node reads from its own file",
-                hint: "change it in each node's file and send SIGHUP to `gofer node`"
+                hint: "change it in each node's file and \(isOwn ? "restart the node" : "send SIGHUP to `gofer node`")"
             )
         }
         guard !isFromFile else {

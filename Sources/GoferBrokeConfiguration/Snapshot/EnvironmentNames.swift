@@ -32,7 +32,8 @@ public enum ConfigurationEnvironment {
         var settings: [String: (name: String, text: String)] = [:]
         for key in keys.filter({ $0.aliasOf != nil }) + keys.filter({ $0.aliasOf == nil }) {
             guard let name = variable(named: key.environmentName, among: candidates), let text = environment[name]?.withoutStrayPadding,
-                !(text.isEmpty && key.type.isAddress)
+                // An empty variable must not turn off the TLS that a file asks for.
+                !(text.isEmpty && (key.type.isAddress || key.isSecurity))
             else { continue }
             settings[key.path] = (name, text)
             settings[key.aliasOf ?? key.path] = (name, text)

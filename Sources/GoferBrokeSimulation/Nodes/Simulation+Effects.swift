@@ -80,7 +80,7 @@ extension Simulation {
         case .left:
             self.tell { "\(place.name) left" }
             self.end(place, as: .end)
-        case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client: break
+        case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
         }
     }
 

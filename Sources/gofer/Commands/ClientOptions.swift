@@ -28,6 +28,8 @@ struct ClientOptions: ParsableArguments {
     @Flag(name: .long, help: "Print results and errors as JSON.")
     var json = false
 
+    @OptionGroup(title: "Credentials for a client port") var credentials: ClientCredentials
+
     /// The node that `--node` or `GOFER_NODE` names.
     var target: String? {
         self.node ?? Environment.all["GOFER_NODE"].flatMap { $0.isEmpty ? nil : $0 }
@@ -40,8 +42,9 @@ struct ClientOptions: ParsableArguments {
 
     /// A conversation that ignores `--timeout`, for commands that give the option another meaning.
     func session(timeout: Duration) throws(CommandFailure) -> NodeSession {
+        let security = try self.credentials.options(environment: Environment.all)
         do {
-            return try NodeSession(door: self.target, timeout: timeout)
+            return try NodeSession(door: self.target, timeout: timeout, security: security)
         } catch {
             var failure = error
             if self.node == nil, self.target != nil { failure.failure.message += " (the node was chosen by GOFER_NODE)" }

@@ -8,7 +8,7 @@ internal import GoferBroke
 struct InfoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "info",
-        abstract: "Shows a node's addresses, uptime, counters and current problems.",
+        abstract: "Shows a node's addresses, uptime, counters, security and current problems.",
         discussion: """
             Examples:
 
@@ -58,6 +58,7 @@ enum InfoText {
             ("dials", "\(traffic.dials), \(traffic.dialsFailed) failed"),
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
+        facts += info.security.map(self.facts) ?? []
         if let problems = info.problems { facts.append(("problems", problems.isEmpty ? "none" : "\(problems.count)")) }
         let width = facts.map(\.0.columns).max() ?? 0
         let lines = facts.map { name, value in
@@ -65,6 +66,27 @@ enum InfoText {
             return terminal.styled(name.padded(to: width), .heading) + "  " + value.shown().elided(to: room) + "\n"
         }
         return lines.joined() + (info.problems ?? []).map { self.text($0, for: terminal) }.joined()
+    }
+
+    private static func facts(_ security: SecurityInfoAnswer) -> [(String, String)] {
+        var facts = [("tls", "off")]
+        if security.mode != "off" {
+            let links = "\(security.tlsLinks) with TLS, \(security.plainLinks) plain"
+            facts = [
+                ("tls", "\(security.mode), proof \(security.proof)"),
+                ("tls links", "\(links); \(self.count(security.handshakes, "handshake")), \(self.count(security.reloads, "reload"))"),
+                ("trusted ids", "\(security.trusted.joined(separator: ", ")) (own: \(security.own ?? "-"))"),
+            ]
+        }
+        if let certificate = security.certificate {
+            facts += [("certificate", certificate.subject), ("issuer", certificate.issuer), ("expires", certificate.notAfter)]
+        }
+        if security.clientAccess != "open" { facts.append(("client access", security.clientAccess)) }
+        let refusals = security.refusals.filter { $0.value > 0 }.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }
+        if security.mode != "off" || !refusals.isEmpty {
+            facts.append(("refused", refusals.isEmpty ? "none" : refusals.joined(separator: ", ")))
+        }
+        return facts
     }
 
     /// A problem is never shortened, because its advice is what the reader needs.

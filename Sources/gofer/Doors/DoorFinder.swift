@@ -104,6 +104,8 @@ struct DoorFinder<Connection: NodeConnection> {
 
     private static func unanswered(_ error: GoferBrokeError, at address: String) -> CommandFailure {
         if error.code == .invalidArgument { return .usage(error.description) }
+        // Waiting or retrying does not help with these, so they are not reported as a missing node.
+        if error.code == .tls || error.code == .unauthorized { return CommandFailure(error) }
         if error.code == .roleRefused {
             let advice = "give --node the node's name or socket path, or start the node with --client-port and use that port"
             return CommandFailure(.noNode, .noNode, "\(address) is a gossip port, which does not serve clients; \(advice)")

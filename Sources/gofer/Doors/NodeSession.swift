@@ -9,9 +9,18 @@ struct NodeSession {
     private let timeout: Duration
 
     /// Connects to the node that is meant.
-    init(door: String?, timeout: Duration, folders: [SocketFolder] = SocketFolder.all()) throws(CommandFailure) {
+    init(
+        door: String?,
+        timeout: Duration,
+        security: SecurityOptions = SecurityOptions(),
+        folders: [SocketFolder] = SocketFolder.all()
+    ) throws(CommandFailure) {
         let finder = DoorFinder(folders: folders) { (door: String) throws(GoferBrokeError) in
-            try ClientConnection(door: door, timeout: timeout)
+            do throws(GoferBrokeError) {
+                return try ClientConnection(door: door, timeout: timeout, security: security)
+            } catch {
+                throw ClientCredentials.explain(error, options: security, isSocket: door.contains("/"))
+            }
         }
         self.connection = try finder.find(door)
         self.timeout = timeout
@@ -69,7 +78,7 @@ struct NodeSession {
         let code = failure.failure.code
         let lacksSync = message.sync != nil && code == .badRequest && failure.failure.message.hasPrefix("unknown field \"sync\"")
         guard code == .unknownVerb || lacksSync else { return failure }
-        let command = "gofer \(message.verb.rawValue)\(lacksSync ? " --sync" : "")"
+        let command = "gofer \(message.verb == .security ? "cert status" : message.verb.rawValue)\(lacksSync ? " --sync" : "")"
         let advice = lacksSync ? "nothing was changed; upgrade the node or omit --sync" : "upgrade the node"
         return CommandFailure(
             .failed,

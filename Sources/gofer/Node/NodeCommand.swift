@@ -26,7 +26,8 @@ struct NodeCommand: AsyncParsableCommand {
             Flags override GOFERBROKE_* environment variables, which override the configuration files. \
             docs/CONFIGURATION.md lists every setting.
 
-            SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files. \
+            SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files and the \
+            credentials. \
             The exit status is 1 if changes could not be written to the data directory.
 
             Examples:
@@ -42,6 +43,10 @@ struct NodeCommand: AsyncParsableCommand {
               A node that others reach at another address, as in a container:
                 gofer node --name web-2 --cluster shop --cluster-network PRIVATE \\
                   --node-ip 0.0.0.0 --advertise 10.0.0.9:18081 --seed 10.0.0.7
+
+              A node that accepts only members with the cluster's shared key:
+                gofer keygen > cluster.key
+                gofer node --name web-1 --cluster-key-file cluster.key
 
               Settings from files, and a check of the result:
                 gofer node --config node.conf --cluster-config cluster.conf
@@ -89,7 +94,8 @@ struct NodeCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Opens a TCP port for clients on --node-ip, without authentication. 0 picks a free port.",
+            "Opens a TCP port for clients on --node-ip. 0 picks a free port. Clients need credentials only with --client-token-file "
+                + "or in the TLS mode require.",
             valueName: "port"
         )
     )
@@ -116,6 +122,7 @@ struct NodeCommand: AsyncParsableCommand {
     var showConfig = false
     @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
     @OptionGroup var go: GoOptions
+    @OptionGroup(title: "Security") var security: NodeSecurityOptions
 
     /// The flags that were given.
     var flags: NodeFlags {
@@ -136,6 +143,7 @@ struct NodeCommand: AsyncParsableCommand {
                 clusterConfigFile: self.clusterConfig,
                 advertise: self.advertise
             )
+            flags.security = self.security.given
             try self.go.apply(to: &flags)
             return flags
         }
@@ -206,7 +214,9 @@ struct NodeCommand: AsyncParsableCommand {
             return try GossipNode(configuration: configuration, logger: logger)
         } catch {
             switch error.code {
-            case .configuration: throw CommandFailure(.configuration, .configuration, error.description)
+            case .configuration, .tls: throw CommandFailure(.configuration, .configuration, error.description)
+            case .invalidArgument where (try? SecurityOptions(settings.node.configuration).check()) == nil:
+                throw CommandFailure(.configuration, .configuration, error.description)
             case .busy: throw NodeCommand.occupied(error, settings, socketPath: configuration.clientSocketPath)
             case .addressInUse:
                 var explained = error
@@ -238,7 +248,7 @@ struct NodeCommand: AsyncParsableCommand {
         var metadata: Logger.Metadata = ["node": "\(node.name)", "cluster": "\(node.cluster)"]
         if let port = node.clientPort { metadata["clients"] = "\(Endpoint(host: node.nodeConfiguration.host, port: port))" }
         if let path = node.clientSocketPath { metadata["client-socket"] = "\(path)" }
-        logger.info("node started", metadata: metadata)
+        logger.info("node started", metadata: metadata.merging(node.security.logMetadata) { first, _ in first })
     }
 }
 
@@ -320,13 +330,25 @@ struct ReloadService: Service {
         EarlySignals.raiseAgain()
         for await _ in signals.cancelOnGracefulShutdown() {
             do {
-                let new = try self.load()
-                self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new)
-                current = new
+                current = self.apply(try self.load(), over: current)
             } catch {
                 self.logger.error("configuration not reloaded", metadata: ["error": "\(error.description)"])
             }
         }
+    }
+
+    /// Applies what was read, and returns the settings to compare the next reload with.
+    func apply(_ read: NodeSettings, over current: NodeSettings) -> NodeSettings {
+        var new = read
+        do {
+            // Also if no key has changed, because the files may have.
+            try self.node.setSecurity(from: new.node.configuration)
+        } catch {
+            self.logger.error("security settings not reloaded; the previous ones stay in force", metadata: ["error": "\(error.reason)"])
+            new.node.configuration = new.node.configuration.withSecurity(of: current.node.configuration)
+        }
+        self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new)
+        return new
     }
 
     private func apply(_ reload: SettingsReload, _ new: NodeSettings) {
@@ -356,6 +378,7 @@ struct ReloadService: Service {
         case .seeds, .seedServers: try self.node.setSeeds(new.seeds)
         case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
         case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
+        case nil where key.isSecurity: break
         case nil: throw GoferBrokeError(code: .configuration, operation: "change \(key.path)", reason: "it takes effect after a restart")
         }
     }

@@ -22,6 +22,8 @@ struct NodeFlags: Sendable, Equatable {
     var clusterConfigFile: String?
     var advertise: [String] = []
     var isSeed: String?
+    /// The values of ``NodeSecurityOptions``, by flag.
+    var security: [String: String] = [:]
 
     /// What the flags say of the node document: flag, key, value.
     private var nodeSettings: [(flag: String, key: String, value: String?)] {
@@ -51,7 +53,14 @@ struct NodeFlags: Sendable, Equatable {
         where addresses.contains(where: { $0.allSatisfy { $0.isWhitespace || $0 == "," } }) {
             throw .usage("\(flag): expected HOST:PORT, found an empty value")
         }
-        return try NodeFlags.checked(self.nodeSettings, NodeConfiguration.self)
+        let security = NodeSecurityOptions.keys.sorted { $0.key < $1.key }.map {
+            (flag: $0.key, key: $0.value, value: self.security[$0.key])
+        }
+        // An unset shell variable must not start a node without TLS.
+        for setting in security where setting.value?.allSatisfy(\.isWhitespace) == true {
+            throw .usage("\(setting.flag) is empty; give a value or omit the option")
+        }
+        return try NodeFlags.checked(self.nodeSettings + security, NodeConfiguration.self)
     }
 
     /// Values by key of the cluster document, each checked.
@@ -138,7 +147,7 @@ struct NodeSettings: Sendable {
     }
 }
 
-/// The keys of a node's own that count as soon as they were read again.
+/// The keys of a node's own that count as soon as they were read again. The security keys do too, but all together.
 enum LiveKey: String, CaseIterable {
     case seeds = "Seeds"
     case seedServers = "SeedServers"

@@ -57,6 +57,8 @@ extension GossipNode: NodeEventSink {
         case .fact(.selfAccused(let accuser), _):
             self.logger.notice("another member suspects this node; refuting the suspicion", metadata: ["by": "\(accuser)"])
         case .client(let input): self.clientDoor.handle(input)
+        case .refused(let refused): self.log(refused)
+        case .securityReloaded(let error): self.onSecurityReload(error)
         case .member, .delta, .fact: break
         }
     }

@@ -11,6 +11,9 @@ extension GossipNode {
         self.metrics.record(statistics, phi: self.detector.linkedPhis())
         self.tellWork()
         self.checkProblems(load: statistics.load, at: .now)
+        let security = self.security
+        self.metrics.record(security)
+        self.checkSecurity(security, at: .now)
         self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
     }
 

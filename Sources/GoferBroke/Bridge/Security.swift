@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+// Converts security options and status between Swift and C.
+
+internal import CGoferBroke
+internal import GoferBrokeConfiguration
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+extension SecurityOptions.Mode {
+    fileprivate static let constants: [Self: Int] = [
+        .automatic: GB_TLS_MODE_DEFAULT, .off: GB_TLS_MODE_OFF, .accept: GB_TLS_MODE_ACCEPT, .prefer: GB_TLS_MODE_PREFER,
+        .require: GB_TLS_MODE_REQUIRE,
+    ]
+}
+
+extension SecurityOptions {
+    /// The options for C, lent as long as `pool` lives.
+    func lend(from pool: CStringPool, operation: String) throws(GoferBrokeError) -> UnsafePointer<gb_security_options>? {
+        func invalid(_ reason: String) -> GoferBrokeError { GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason) }
+        // C reads an empty source as "not used", which would turn a missing secret into plain TCP.
+        func source(_ source: Source?, _ name: String) throws(GoferBrokeError) -> gb_source {
+            switch source?.content {
+            case nil: return gb_source()
+            case .file(""), .bytes([]): throw invalid("\(name) is empty; give a file or its content, or nil")
+            case .file(let path): return gb_source(path: try pool.copy(path, of: operation), bytes: gb_slice())
+            case .bytes(let bytes): return gb_source(path: nil, bytes: gb_slice(base: pool.copy(bytes), len: bytes.count))
+            }
+        }
+        // C reads zero as "the default", and checks the upper limits.
+        func limit(_ value: Int?, _ name: String) throws(GoferBrokeError) -> UInt32 {
+            guard let value else { return 0 }
+            guard value > 0 else { throw invalid("\(name) must be positive, but it is \(value)") }
+            return UInt32(clamping: value)
+        }
+        guard let mode = Mode.constants[self.mode] else {
+            throw invalid("unknown TLS mode \(self.mode.rawValue.clientQuoted); the modes are auto, off, accept, prefer and require")
+        }
+        var c = gb_security_options()
+        c.size = MemoryLayout<gb_security_options>.stride
+        c.mode = UInt32(mode)
+        c.is_client_tls_required = self.isClientTLSRequired ? 1 : 0
+        c.cluster_keys = try source(self.clusterKeys, "clusterKeys")
+        c.ca = try source(self.ca, "ca")
+        c.certificate = try source(self.certificate, "certificate")
+        c.key = try source(self.key, "key")
+        c.key_password = try source(self.keyPassword, "keyPassword")
+        c.crl = try source(self.crl, "crl")
+        c.client_tokens = try source(self.clientTokens, "clientTokens")
+        if let identity = self.identity {
+            guard !identity.isEmpty else { throw invalid("identity is empty; give a pattern, or nil") }
+            c.identity = try pool.copy(identity, of: operation)
+        }
+        c.socket_user_ids = pool.copy(self.socketUserIDs)
+        c.socket_user_count = UInt32(clamping: self.socketUserIDs.count)
+        c.handshake_size_max = try limit(self.maxHandshakeSize, "maxHandshakeSize")
+        c.handshake_count_max = try limit(self.maxHandshakes, "maxHandshakes")
+        c.handshake_count_per_address_max = try limit(self.maxHandshakesPerAddress, "maxHandshakesPerAddress")
+        c.handshake_timeout_us = self.handshakeTimeout.map { max(1, $0.clampedMicroseconds) } ?? 0
+        return pool.copy([c])
+    }
+
+    func checkInCore(cluster: String?, name: String?) throws(GoferBrokeError) -> SecurityStatus {
+        let operation = "check the credentials"
+        let pool = CStringPool()
+        let options = try self.lend(from: pool, operation: operation)
+        let cluster = try cluster.map { text throws(GoferBrokeError) in try pool.copy(text, of: operation) }
+        let name = try name.map { text throws(GoferBrokeError) in try pool.copy(text, of: operation) }
+        var status = gb_security_status()
+        status.size = MemoryLayout<gb_security_status>.stride
+        var info = gb_err_info()
+        let err = withExtendedLifetime(pool) { gb_security_check(options, cluster, name, &status, &info) }
+        try GoferBrokeError.check(err, info, operation)
+        return SecurityStatus(status)
+    }
+}
+
+extension SecurityStatus {
+    fileprivate init(_ c: gb_security_status) {
+        func text<Characters>(_ characters: Characters) -> String {
+            withUnsafeBytes(of: characters) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+        }
+        func validity(_ start: Int64, _ end: Int64) -> ClosedRange<Date> {
+            Date(timeIntervalSince1970: Double(min(start, end)))...Date(timeIntervalSince1970: Double(end))
+        }
+        self.init()
+        self.mode = SecurityOptions.Mode.constants.first { $0.value == Int(c.mode) }?.key ?? .off
+        switch Int(c.proof) {
+        case GB_PROOF_SHARED_KEY: self.proof = .sharedKey
+        case GB_PROOF_CA: self.proof = .ca
+        case GB_PROOF_IDENTITY: self.proof = .identity
+        default: self.proof = .unauthenticated
+        }
+        switch Int(c.client_access) {
+        case GB_CLIENT_ACCESS_TLS: self.clientAccess = .tls
+        case GB_CLIENT_ACCESS_PLAIN_TOKEN: self.clientAccess = .plainToken
+        default: self.clientAccess = .open
+        }
+        if c.has_certificate != 0 {
+            self.certificate = Certificate(
+                subject: text(c.subject),
+                issuer: text(c.issuer),
+                validity: validity(c.not_before, c.not_after),
+                caValidity: c.ca_not_after == 0 ? nil : validity(c.ca_not_before, c.ca_not_after)
+            )
+        }
+        self.trustedIDs = text(c.trusted_ids).split(separator: ",").map(String.init)
+        self.ownID = c.own_id.0 == 0 ? nil : text(c.own_id)
+        if c.reload_error.code != GB_OK {
+            self.reloadError = GoferBrokeError(c.reload_error.code, operation: "reload the credentials", reason: text(c.reload_error.text))
+        }
+        self.reloads = c.reloads
+        self.handshakes = c.handshakes
+        withUnsafeBytes(of: c.refusals) { counts in
+            for (reason, count) in zip(Refusal.allCases, counts.bindMemory(to: UInt64.self)) where count > 0 {
+                self.refusals[reason] = count
+            }
+        }
+        self.tlsLinks = Int(c.tls_links)
+        self.plainLinks = Int(c.plain_links)
+    }
+}
+
+extension RefusedConnection {
+    init(_ event: gb_event) {
+        let reasons = SecurityStatus.Refusal.allCases
+        self.init(
+            address: Endpoint(host: event.host, port: event.port)?.description,
+            reason: Int(event.reason) < reasons.count ? reasons[Int(event.reason)] : .init(rawValue: "\(event.reason)"),
+            detail: event.text.text,
+            isDialled: event.flags & GB_REFUSED_IS_DIALLED != 0,
+            isClient: event.flags & GB_REFUSED_IS_CLIENT != 0,
+            suppressedCount: UInt64(event.count)
+        )
+    }
+}
+
+extension NodeHandle {
+    /// Nil if the node was closed.
+    func security() -> SecurityStatus? {
+        var status = gb_security_status()
+        status.size = MemoryLayout<gb_security_status>.stride
+        return self.withCore { gb_node_read_security($0, &status) } == GB_OK ? SecurityStatus(status) : nil
+    }
+
+    /// Nil `options` reads the current files again.
+    func setSecurity(_ options: SecurityOptions?, operation: String) throws(GoferBrokeError) {
+        let pool = CStringPool()
+        let c = try options?.lend(from: pool, operation: operation)
+        var info = gb_err_info()
+        let err = withExtendedLifetime(pool) { self.withCore { gb_node_set_security($0, c, &info) } }
+        guard let err else { throw .closed(operation) }
+        try GoferBrokeError.check(err, info, operation)
+    }
+
+    /// The text of a member's TLS status delta; nil if it has published none.
+    func publishedSecurity(of member: String) -> [UInt8]? {
+        self.value(lane: .membership, group: DeltaLabel(GB_GROUP_TLS), key: DeltaLabel(GB_KEY_TLS_STATUS), type: .string, from: member)
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns configuration keys into security options.
+
+public import GoferBrokeConfiguration
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+extension SecurityOptions {
+    /// The options that the keys of a node configuration describe. No credentials are read.
+    ///
+    /// - Throws: ``GoferBrokeError`` with the code `configuration` if `ClientSocketUsers` names an unknown user.
+    public init(_ node: NodeConfiguration) throws(GoferBrokeError) {
+        func file(_ paths: String...) -> Source? { paths.first { !$0.isEmpty }.map(Source.file) }
+        let (tls, defaults) = (node.tls, NodeConfiguration.TLS())
+        // The core applies no limits to a plain node unless one is given, so a default must stay nil.
+        func given<Value: Equatable>(_ property: KeyPath<NodeConfiguration.TLS, Value>) -> Value? {
+            tls[keyPath: property] == defaults[keyPath: property] ? nil : tls[keyPath: property]
+        }
+        self.init(
+            mode: tls.mode,
+            clusterKeys: file(tls.clusterKeyFile),
+            ca: file(tls.caFile, node.fallbackCAFile),
+            certificate: file(tls.certificateFile, node.fallbackCertificateFile),
+            key: file(tls.keyFile, node.fallbackKeyFile),
+            keyPassword: file(tls.keyPasswordFile),
+            crl: file(tls.crlFile),
+            identity: given(\.identity),
+            clientTokens: file(node.clientTokenFile)
+        )
+        self.socketUserIDs = try node.clientSocketUserList.map(Self.userID)
+        self.handshakeTimeout = given(\.handshakeTimeout)
+        self.maxHandshakeSize = given(\.maxHandshakeSize)
+        self.maxHandshakes = given(\.maxHandshakes)
+        self.maxHandshakesPerAddress = given(\.maxHandshakesPerAddress)
+        self.isFromFallbackKeys = tls == defaults && (self.ca ?? self.certificate ?? self.key) != nil
+    }
+
+    private static func userID(_ user: String) throws(GoferBrokeError) -> UInt32 {
+        if let id = UInt32(user) { return id }
+        var entry = passwd()
+        var found: UnsafeMutablePointer<passwd>?
+        var buffer = [CChar](repeating: 0, count: 16_384)
+        guard getpwnam_r(user, &entry, &buffer, buffer.count, &found) == 0, found != nil else {
+            let reason = "no user is named \(user.clientQuoted); give an existing user or a numeric id"
+            throw GoferBrokeError(code: .configuration, operation: "read ClientSocketUsers", reason: reason)
+        }
+        return entry.pw_uid
+    }
+
+    /// Adds what `Cluster.NodeMTLSRequired` and `Cluster.ClientMTLSRequired` demand, and decides the mode of the fallback keys.
+    func constrained(by cluster: ClusterConfiguration, operation: String) throws(GoferBrokeError) -> SecurityOptions {
+        func refusal(_ reason: String) -> GoferBrokeError { GoferBrokeError(code: .configuration, operation: operation, reason: reason) }
+        var options = self
+        // An application may have changed the options after it derived them from the keys.
+        options.isFromFallbackKeys =
+            self.isFromFallbackKeys && self.mode == .automatic && self.clusterKeys == nil && self.identity == nil && self.crl == nil
+            && !self.isClientTLSRequired && !cluster.isNodeMTLSRequired && !cluster.isClientMTLSRequired
+        if options.isFromFallbackKeys { options.mode = .accept }
+        let demands = [
+            ("Cluster.NodeMTLSRequired", cluster.isNodeMTLSRequired), ("Cluster.ClientMTLSRequired", cluster.isClientMTLSRequired),
+        ]
+        for (key, isRequired) in demands where isRequired {
+            guard self.clusterKeys != nil || self.certificate != nil else {
+                throw refusal(
+                    "\(key) is true, but the node has no credentials; set TLS.CAFile, TLS.CertFile and TLS.KeyFile, or TLS.ClusterKeyFile"
+                )
+            }
+            guard self.mode != .off else { throw refusal("\(key) is true, but TLS.Mode is off; change one of them") }
+        }
+        if cluster.isNodeMTLSRequired {
+            guard self.mode == .automatic || self.mode == .require else {
+                throw refusal(
+                    "Cluster.NodeMTLSRequired is true, but TLS.Mode is \(self.mode); set the mode to require, or the key to false"
+                )
+            }
+            options.mode = .require
+        }
+        options.isClientTLSRequired = self.isClientTLSRequired || cluster.isClientMTLSRequired
+        return options
+    }
+
+    /// If the files of the fallback keys cannot be used, switches to plain TCP and returns the reason.
+    mutating func dropUnusableFallbackFiles(cluster: String, name: String) -> String? {
+        guard self.isFromFallbackKeys else { return nil }
+        do {
+            // Without the tokens, because an unusable token file must stay an error.
+            let files = SecurityOptions(
+                mode: .accept,
+                ca: self.ca,
+                certificate: self.certificate,
+                key: self.key,
+                keyPassword: self.keyPassword
+            )
+            _ = try files.check(cluster: cluster, name: name)
+            return nil
+        } catch {
+            (self.mode, self.ca, self.certificate, self.key, self.keyPassword) = (.automatic, nil, nil, nil, nil)
+            self.isFromFallbackKeys = false
+            return error.reason
+        }
+    }
+}

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+// The node's keys for TLS and for the authentication of clients.
+
+extension NodeConfiguration {
+    /// The `TLS` block of the node configuration. It holds paths, never the content of a file. An empty path means "not used".
+    public struct TLS: Sendable, Hashable {
+        /// How a node uses TLS on its gossip port. Later releases may add modes, so a `switch` needs a `default`.
+        public struct Mode: RawRepresentable, CaseIterable, Sendable, Hashable, CustomStringConvertible {
+            /// The name, as in a configuration file.
+            public let rawValue: String
+
+            /// Creates a mode from its name. A node refuses a mode that this release does not know.
+            public init(rawValue: String) {
+                self.rawValue = rawValue
+            }
+
+            /// The name.
+            public var description: String { self.rawValue }
+
+            /// ``require`` if a shared key or a certificate is given, otherwise ``off``.
+            public static let automatic = Self(rawValue: "auto")
+            /// Plain TCP only. Keys and certificates are not read.
+            public static let off = Self(rawValue: "off")
+            /// Dials plain TCP, and accepts both plain TCP and TLS.
+            public static let accept = Self(rawValue: "accept")
+            /// Dials TLS, and accepts both. A TLS dial never falls back to plain TCP.
+            public static let prefer = Self(rawValue: "prefer")
+            /// TLS only.
+            public static let require = Self(rawValue: "require")
+
+            /// The modes of this release.
+            public static let allCases: [Self] = [.automatic, .off, .accept, .prefer, .require]
+        }
+
+        /// How the node uses TLS.
+        public var mode = Mode.automatic
+        /// The file with the cluster's shared keys.
+        public var clusterKeyFile = ""
+        /// The PEM file with the trusted CAs.
+        public var caFile = ""
+        /// The PEM file with this node's certificate and any intermediate CAs.
+        public var certificateFile = ""
+        /// The PEM file with the certificate's private key.
+        public var keyFile = ""
+        /// The file whose first line decrypts the private key.
+        public var keyPasswordFile = ""
+        /// The PEM file with certificate revocation lists.
+        public var crlFile = ""
+        /// The pattern that a DNS or URI name in a peer's certificate must match; empty for any name.
+        public var identity = ""
+        /// How long an incoming connection may take to authenticate.
+        public var handshakeTimeout = Duration.seconds(5)
+        /// How many bytes an incoming connection may send before it is authenticated.
+        public var maxHandshakeSize = 32 << 10
+        /// The maximum number of unauthenticated connections on each port.
+        public var maxHandshakes = 256
+        /// The maximum number of those from one address.
+        public var maxHandshakesPerAddress = 64
+
+        /// Creates the block with every default, which is plain TCP.
+        public init() {}
+    }
+
+    /// The entries of ``clientSocketUsers``.
+    package var clientSocketUserList: [String] {
+        self.clientSocketUsers.split { $0 == "," || $0.isWhitespace }.map(String.init)
+    }
+
+    /// The paths in ``securitySettings``, with their keys.
+    var securityPaths: [(String, String)] {
+        [
+            ("ClientTokenFile", self.clientTokenFile), ("TLS.ClusterKeyFile", self.tls.clusterKeyFile), ("TLS.CAFile", self.tls.caFile),
+            ("TLS.CertFile", self.tls.certificateFile), ("TLS.KeyFile", self.tls.keyFile),
+            ("TLS.KeyPasswordFile", self.tls.keyPasswordFile), ("TLS.CRLFile", self.tls.crlFile),
+        ]
+    }
+
+    static let securitySettings: [Setting<NodeConfiguration>] = [
+        file("ClientTokenFile", \.clientTokenFile, "File with the tokens that the client port accepts, one `TOKEN [read-only]` per line"),
+        .name(
+            "ClientSocketUsers",
+            \.clientSocketUsers,
+            bytes: 0...4_096,
+            .live,
+            "Names or ids of up to 64 users who may use the Unix socket, in addition to root and the node's user"
+        ),
+        .choice("TLS.Mode", \.tls.mode, .live, "How the gossip port uses TLS; auto means require with credentials and off without"),
+        file("TLS.ClusterKeyFile", \.tls.clusterKeyFile, "File with shared keys from `gofer keygen`; the first is used for dialling"),
+        file("TLS.CAFile", \.tls.caFile, "PEM file with the trusted CAs"),
+        file("TLS.CertFile", \.tls.certificateFile, "PEM file with this node's certificate, followed by any intermediate CAs"),
+        file("TLS.KeyFile", \.tls.keyFile, "PEM file with the certificate's private key"),
+        file("TLS.KeyPasswordFile", \.tls.keyPasswordFile, "File whose first line decrypts the private key"),
+        file("TLS.CRLFile", \.tls.crlFile, "PEM file with certificate revocation lists"),
+        .name(
+            "TLS.Identity",
+            \.tls.identity,
+            bytes: 0...1_024,
+            .live,
+            "Pattern for a DNS or URI name in a peer's certificate, with the placeholders `{name}` and `{cluster}`"
+        ),
+        .duration(
+            "TLS.HandshakeTimeout",
+            \.tls.handshakeTimeout,
+            .milliseconds(100)...(.seconds(300)),
+            .live,
+            "How long an incoming connection may take to authenticate"
+        ),
+        .size(
+            "TLS.MaxHandshakeSize",
+            \.tls.maxHandshakeSize,
+            (4 << 10)...(1 << 20),
+            .live,
+            "Maximum size of what an incoming connection sends before it is authenticated"
+        ),
+        .integer("TLS.MaxHandshakes", \.tls.maxHandshakes, 1...4_096, .live, "Maximum number of unauthenticated connections on each port"),
+        .integer(
+            "TLS.MaxHandshakesPerAddress",
+            \.tls.maxHandshakesPerAddress,
+            1...4_096,
+            .live,
+            "Maximum number of unauthenticated connections from one address or IPv6 /64"
+        ),
+    ]
+
+    /// The original Go program's keys. They follow the other `Internal` keys, so that a rendered file has one such block.
+    static let fallbackSecuritySettings: [Setting<NodeConfiguration>] = [
+        file("Internal.CACertFilePath", \.fallbackCAFile, "Used if `TLS.CAFile` is empty"),
+        file("Internal.CertFilePath", \.fallbackCertificateFile, "Used if `TLS.CertFile` is empty"),
+        file("Internal.KeyFilePath", \.fallbackKeyFile, "Used if `TLS.KeyFile` is empty"),
+    ]
+
+    private static func file(
+        _ path: String,
+        _ property: any WritableKeyPath<NodeConfiguration, String> & Sendable,
+        _ meaning: String
+    ) -> Setting<NodeConfiguration> {
+        .name(path, property, bytes: 0...4_096, .live, meaning)
+    }
+
+    /// This configuration with the security keys of another one.
+    package func withSecurity(of other: NodeConfiguration) -> NodeConfiguration {
+        var copy = self
+        for setting in Self.securitySettings + Self.fallbackSecuritySettings {
+            setting.write(&copy, setting.read(other))
+        }
+        return copy
+    }
+}
+
+extension ConfigurationKey {
+    private static let securityPaths = Set(
+        (NodeConfiguration.securitySettings + NodeConfiguration.fallbackSecuritySettings).map(\.key.path)
+    )
+
+    /// Whether this is one of the node's keys for TLS and client authentication, which are applied together.
+    package var isSecurity: Bool { self.document == .node && Self.securityPaths.contains(self.path) }
+}

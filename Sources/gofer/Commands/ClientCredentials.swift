@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// The credentials with which a command connects to a client port.
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// The credentials with which a command connects to a client port. A Unix socket needs none.
+struct ClientCredentials: ParsableArguments {
+    @Option(name: .long, help: .file("The CA of the node's certificate. Turns TLS on. (default: $GOFER_TLS_CA)"), completion: .file())
+    var tlsCa: String?
+    @Option(name: .long, help: .file("The client's certificate. (default: $GOFER_TLS_CERT)"), completion: .file()) var tlsCert: String?
+    @Option(name: .long, help: .file("The client's private key. (default: $GOFER_TLS_KEY)"), completion: .file()) var tlsKey: String?
+    @Option(name: .long, help: .file("The password of that key. (default: $GOFER_TLS_KEY_PASSWORD_FILE)"), completion: .file())
+    var tlsKeyPasswordFile: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp("A DNS or URI name that the node's certificate must have. (default: $GOFER_TLS_IDENTITY)", valueName: "pattern")
+    )
+    var tlsIdentity: String?
+    @Option(name: .long, help: .file("The cluster's shared key. Turns TLS on. (default: $GOFER_CLUSTER_KEY_FILE)"), completion: .file())
+    var clusterKeyFile: String?
+    @Option(name: .long, help: .file("A file whose first token is sent. (default: $GOFER_TOKEN_FILE)"), completion: .file())
+    var tokenFile: String?
+
+    /// The names of these options. Each takes a value.
+    static let flags = [
+        "--tls-ca", "--tls-cert", "--tls-key", "--tls-key-password-file", "--tls-identity", "--cluster-key-file", "--token-file",
+    ]
+
+    /// Each flag, or else its environment variable. An empty variable counts as not set.
+    func options(environment: [String: String]) throws(CommandFailure) -> SecurityOptions {
+        func value(_ flag: String, _ given: String?) throws(CommandFailure) -> String? {
+            guard given?.isEmpty != true else { throw .usage("\(flag) is empty; give a value or omit the option") }
+            let variable = "GOFER_" + String(flag.dropFirst(2).uppercased().map { $0 == "-" ? "_" : $0 })
+            return given ?? environment[variable].flatMap { $0.isEmpty ? nil : $0 }
+        }
+        return SecurityOptions(
+            clusterKeys: try value("--cluster-key-file", self.clusterKeyFile).map { .file($0) },
+            ca: try value("--tls-ca", self.tlsCa).map { .file($0) },
+            certificate: try value("--tls-cert", self.tlsCert).map { .file($0) },
+            key: try value("--tls-key", self.tlsKey).map { .file($0) },
+            keyPassword: try value("--tls-key-password-file", self.tlsKeyPasswordFile).map { .file($0) },
+            identity: try value("--tls-identity", self.tlsIdentity),
+            clientTokens: try value("--token-file", self.tokenFile).map { .file($0) }
+        )
+    }
+
+    /// Adds the flags to pass to an error of a connection that was made with these options.
+    static func explain(_ error: GoferBrokeError, options: SecurityOptions, isSocket: Bool) -> GoferBrokeError {
+        guard let advice = self.advice(for: error.code, options: options, isSocket: isSocket) else { return error }
+        var explained = error
+        explained.reason += "; \(advice)"
+        return explained
+    }
+
+    private static func advice(for code: GoferBrokeError.Code, options: SecurityOptions, isSocket: Bool) -> String? {
+        guard !isSocket else { return code == .unauthorized ? "run gofer as the node's user, or add yours to ClientSocketUsers" : nil }
+        let usesTLS = options.ca != nil || options.clusterKeys != nil
+        switch code {
+        case .unauthorized where options.clientTokens != nil: return "check that the token in --token-file is one of the node's"
+        case .unauthorized where usesTLS: return "pass --tls-cert and --tls-key, or --token-file"
+        case .unauthorized: return "pass --token-file, or --cluster-key-file, or --tls-ca with --tls-cert and --tls-key"
+        case .tls where options.clusterKeys != nil: return "check --cluster-key-file, and that the node has the same key"
+        case .tls where usesTLS && options.certificate == nil: return "check --tls-ca; the node may also need --tls-cert and --tls-key"
+        case .tls where usesTLS: return "check --tls-ca, --tls-cert and --tls-key"
+        case .tls: return "for TLS, pass --cluster-key-file, or --tls-ca with --tls-cert and --tls-key or with --token-file"
+        case .invalidArgument where !usesTLS && (options.certificate != nil || options.identity != nil): return "pass --tls-ca as well"
+        case .invalidArgument where (options.certificate == nil) != (options.key == nil): return "pass both --tls-cert and --tls-key"
+        default: return nil
+        }
+    }
+}
