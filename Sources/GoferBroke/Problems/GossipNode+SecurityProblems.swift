@@ -19,13 +19,13 @@ extension GossipNode {
                 self.resolveProblem(kind, subject: subject)
             }
         }
-        func exposed(_ port: UInt16?, if isUnsafe: Bool) -> String? {
-            guard isUnsafe, !self.listensOnLoopback, let port else { return nil }
-            return "listening on \(Endpoint(host: self.nodeConfiguration.host, port: port))"
+        let exposures = status.exposures(isLoopback: self.listensOnLoopback, hasClientPort: self.clientPort != nil)
+        for (kind, port) in [
+            (ProblemKind.gossipNotEncrypted, self.port), (.clientPortOpen, self.clientPort), (.clientTokenNotEncrypted, self.clientPort),
+        ] {
+            let address = Endpoint(host: self.nodeConfiguration.host, port: port ?? 0)
+            note(kind, exposures.contains(kind.code) ? "listening on \(address) with the TLS mode \(status.mode)" : nil)
         }
-        note(.gossipNotEncrypted, exposed(self.port, if: status.mode != .require).map { "\($0) with TLS mode \(status.mode)" })
-        note(.clientPortOpen, exposed(self.clientPort, if: status.clientAccess == .open))
-        note(.clientTokenNotEncrypted, exposed(self.clientPort, if: status.clientAccess == .plainToken))
         note(.tlsReloadFailed, status.reloadError?.reason)
         note(.tlsFilesUnusable, self.securityState.withLock { $0.unusable?.reason })
         let validities = [
@@ -44,5 +44,16 @@ extension GossipNode {
             note(.certificateExpiring, subject: subject, expiring)
             note(.certificateExpired, subject: subject, expired)
         }
+    }
+}
+
+extension SecurityStatus {
+    /// The problems of ports that other machines can reach.
+    func exposures(isLoopback: Bool, hasClientPort: Bool) -> [Problem.Code] {
+        guard !isLoopback else { return [] }
+        var codes: [Problem.Code] = self.mode == .require ? [] : [.gossipNotEncrypted]
+        if hasClientPort, self.clientAccess == .open { codes.append(.clientPortOpen) }
+        if hasClientPort, self.clientAccess == .plainToken { codes.append(.clientTokenNotEncrypted) }
+        return codes
     }
 }
