@@ -191,10 +191,6 @@ import Testing
             "Cluster { ClusterNetworkType = WAN }",
             "test.conf:1:32: expected one of UNDEFINED, LOCAL, PRIVATE, PUBLIC, DYNAMIC, found \"WAN\" (key Cluster.ClusterNetworkType)"
         ),
-        (
-            "Cluster { NodeMTLSRequired = true }",
-            "test.conf:1:30: expected false (TLS is not supported yet), found \"true\" (key Cluster.NodeMTLSRequired)"
-        ),
         ("Cluster = 5", "test.conf:1:11: expected a block { … }, found \"5\" (key Cluster)"),
         ("Name = \"\"", "test.conf:1:8: expected a string of 1 to 255 bytes, found an empty string (key Name)"),
         ("Name = \"a\\nb\"", "test.conf:1:8: expected a string without control characters, found \"a\\nb\" (key Name)"),

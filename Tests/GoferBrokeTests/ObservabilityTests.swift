@@ -53,6 +53,24 @@ import Tracing
         await cluster.shutdown()
     }
 
+    @Test func handshakesAndRefusalsAreCounted() async throws {
+        let metrics = Self.metrics
+        var cluster = TestCluster()
+        let security = SecurityOptions(clusterKeys: .text(randomKey()))
+        let node = try await cluster.add(Unique.name("metered")) { $0.security = security }
+        try await cluster.add(Unique.name("other")) { $0.security = security }
+        let plain = try GossipNode(configuration: .init(cluster: cluster.name, name: "plain", seeds: cluster.seeds), logger: quietLogger())
+        try plain.start()
+        let dimensions = [("node", node.name)]
+        try await eventually("the metrics have grown") {
+            try metrics.expectCounter("goferbroke.tls_handshakes", dimensions).totalValue > 0
+                && metrics.expectCounter("goferbroke.connections_refused", dimensions + [("reason", "plain")]).totalValue > 0
+                && metrics.expectGauge("goferbroke.tls_links", dimensions).lastValue == 1
+        }
+        await plain.shutdown()
+        await cluster.shutdown()
+    }
+
     /// As the metrics system, the tracer can be set up once.
     static let tracer: InMemoryTracer = {
         let tracer = InMemoryTracer()

@@ -202,6 +202,22 @@ struct ClientDoorTests {
         #expect(sent[4].text == #"{"before":"","key":"a","value":"b"}"#)
     }
 
+    @Test func aReadOnlyClientCannotChangeAnything() async {
+        let changes = [
+            #"{"verb":"set","group":"g","key":"k","value":"v"}"#, #"{"verb":"delete","group":"g","key":"k"}"#, #"{"verb":"leave"}"#,
+            #"{"verb":"config_set","key":"a","value":"b"}"#, #"{"verb":"join","addresses":["a:1"]}"#, #"{"verb":"forget","node":"x"}"#,
+        ]
+        #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
+        for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {
+            self.door.handle(.request(ClientRequest(link: 1, requestID: UInt32(index + 1), payload: Array(text.utf8), isReadOnly: true)))
+        }
+        let sent = await self.node.sent(changes.count + 2)
+        #expect(sent.prefix(changes.count).allSatisfy { $0.text.contains(#""code":"forbidden""#) })
+        #expect(sent[changes.count].text.contains(#""code":"not_found""#))
+        #expect(sent.last?.text == #"{"cluster":"c","members":[],"self":"n"}"#)
+        #expect(!self.node.hasLeft)
+    }
+
     @Test func requestsOfAClientKeepTheirOrder() async {
         for index in UInt32(0)..<20 {
             self.ask(index * 2 + 1, #"{"verb":"set","group":"g","key":"k","type":"int","value":\#(index)}"#)

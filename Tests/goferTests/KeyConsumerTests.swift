@@ -24,6 +24,13 @@ struct KeyConsumerTests {
     private static let engine: Consumer = { cluster, node in
         String(describing: EngineSettings(cluster, leaveTimeout: node.leaveTimeout).c)
     }
+    private static let security: Consumer = { cluster, node in
+        do {
+            return String(describing: try SecurityOptions(node).constrained(by: cluster, operation: "start"))
+        } catch {
+            return "\(error)"
+        }
+    }
     private static let detector: Consumer = { cluster, _ in String(describing: DetectorSettings(cluster)) }
     private static let sizes: Consumer = { cluster, _ in String(describing: SizeLimits(cluster)) }
     /// What the node tells of its machine in two minutes.
@@ -109,6 +116,8 @@ struct KeyConsumerTests {
         "cluster Cluster.MaxValueSize": sizes,
         "cluster Cluster.MaxLinkQueueSize": engine,
         "cluster Cluster.MaxConnections": options,
+        "cluster Cluster.NodeMTLSRequired": security,
+        "cluster Cluster.ClientMTLSRequired": security,
         "node Name": options,
         "node Id": options,
         "node Host": options,
@@ -125,6 +134,23 @@ struct KeyConsumerTests {
         "node Internal.LogOutput": log,
         "node Internal.DisableStartupMessage": startMessages,
         "node Internal.DisableInternalGossipSystemUpdate": facts,
+        "node ClientTokenFile": security,
+        "node ClientSocketUsers": security,
+        "node TLS.Mode": security,
+        "node TLS.ClusterKeyFile": security,
+        "node TLS.CAFile": security,
+        "node TLS.CertFile": security,
+        "node TLS.KeyFile": security,
+        "node TLS.KeyPasswordFile": security,
+        "node TLS.CRLFile": security,
+        "node TLS.Identity": security,
+        "node TLS.HandshakeTimeout": security,
+        "node TLS.MaxHandshakeSize": security,
+        "node TLS.MaxHandshakes": security,
+        "node TLS.MaxHandshakesPerAddress": security,
+        "node Internal.CACertFilePath": security,
+        "node Internal.CertFilePath": security,
+        "node Internal.KeyFilePath": security,
     ]
 
     /// The consumers that are asked again when the cluster's configuration changes.
@@ -161,17 +187,8 @@ struct KeyConsumerTests {
         return (cluster, node)
     }
 
-    private static func isFixed(_ key: ConfigurationKey) -> Bool {
-        if case .booleanFixedOff = key.type { return true }
-        return false
-    }
-
     @Test func everyKeyIsReadBySomebody() throws {
         for key in Self.keys {
-            if Self.isFixed(key) {
-                #expect(throws: ConfigurationError.self, "\(key.path) is refused, so nobody has to read it") { try Self.changed(key) }
-                continue
-            }
             guard let consumer = Self.consumers[Self.name(key)] else {
                 Issue.record("\(Self.name(key)) is read by nobody: name its consumer above, or take the key out of the table")
                 continue
@@ -202,7 +219,7 @@ struct KeyConsumerTests {
     @Test func theColumnLiveIsTrueOfSharedKeys() throws {
         var member = ReplicatedConfiguration(selfName: "n", file: .init())
         _ = member.foundNoCluster()
-        for key in Self.keys where key.isReplicated && !Self.isFixed(key) {
+        for key in Self.keys where key.isReplicated {
             var copy = member
             guard key.change == .live else {
                 #expect(throws: ConfigurationError.self, "\(key.path)") { try copy.change(key.path, to: Self.otherValue(of: key)) }
@@ -216,16 +233,16 @@ struct KeyConsumerTests {
 
     @Test func theColumnLiveIsTrueOfANodesOwnKeys() throws {
         let old = NodeSettings(cluster: .init(), node: .init(), warnings: [])
-        for key in Self.keys where !key.isReplicated && !Self.isFixed(key) {
+        for key in Self.keys where !key.isReplicated {
             let changed = try Self.changed(key)
             let new = NodeSettings(cluster: .init(changed.cluster), node: .init(changed.node), warnings: [])
             let reload = SettingsReload(from: old, to: new, startedWith: old)
             #expect(reload.clusters.isEmpty)
             #expect(reload.applied.map(\.key) == (key.change == .live ? [key] : []), "\(Self.name(key))")
             #expect(reload.postponed.map(\.key) == (key.change == .live ? [] : [key]), "\(Self.name(key))")
-            #expect((LiveKey(rawValue: key.path) != nil) == (key.change == .live), "\(Self.name(key))")
+            #expect((LiveKey(rawValue: key.path) != nil || key.isSecurity) == (key.change == .live), "\(Self.name(key))")
         }
-        let live = Self.keys.filter { !$0.isReplicated && $0.change == .live }.map(\.path)
+        let live = Self.keys.filter { !$0.isReplicated && $0.change == .live && !$0.isSecurity }.map(\.path)
         #expect(Set(LiveKey.allCases.map(\.rawValue)) == Set(live))
     }
 }

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+// Real nodes with TLS on loopback.
+
+import Foundation
+import Testing
+
+@testable import GoferBroke
+
+@Suite(.timeLimit(.minutes(2))) struct SecurityTests {
+    private let log = LogRecorder()
+
+    private func node(
+        cluster: String = Unique.name("secure"),
+        seeds: [Endpoint] = [],
+        _ configure: (inout GossipNode.Configuration) throws -> Void
+    ) throws -> GossipNode {
+        var configuration = GossipNode.Configuration(cluster: cluster, name: "n", seeds: seeds)
+        try configure(&configuration)
+        let node = try GossipNode(configuration: configuration, logger: self.log.logger())
+        try node.start()
+        return node
+    }
+
+    private func ask(_ node: GossipNode, _ request: String, with security: SecurityOptions) throws -> String {
+        let door = "127.0.0.1:\(try #require(node.clientPort))"
+        let connection = try ClientConnection(door: door, timeout: .seconds(10), security: security)
+        _ = try connection.send(Array(request.utf8), timeout: .seconds(10))
+        return String(decoding: try #require(try connection.receive(timeout: .seconds(10))).payload, as: UTF8.self)
+    }
+
+    @Test func membersWithASharedKeyReplicateAndPublishTheirStatus() async throws {
+        var cluster = TestCluster()
+        let key = randomKey()
+        let first = try await cluster.add("a") { $0.security = SecurityOptions(clusterKeys: .text(key)) }
+        let changes = first.changes(group: "tls")
+        let second = try await cluster.add("b") { $0.security = SecurityOptions(clusterKeys: .text(key)) }
+        try await eventually("a has the status of both") { first.memberSecurity.map(\.mode) == [.require, .require] }
+        #expect(first.memberSecurity.allSatisfy { $0.proof == .sharedKey && $0.ownID == first.security.ownID && $0.issuer == nil })
+        try await eventually("the link is counted") { first.security.tlsLinks == 1 && first.security.plainLinks == 0 }
+
+        // The status is in another lane, so an application can use the same group and key.
+        #expect(first.deltas(of: "b") == [] && first.delta(group: "tls", key: "status", from: "b") == nil)
+        try await second.set(group: "tls", key: "status", type: .string, bytes: [1])
+        let change = try await within("the value arrives") { await changes.first { _ in true } }
+        #expect(change?.delta?.bytes == [1])
+        #expect(first.memberSecurity.last?.mode == .require)
+        let gossip = DeltaLane.allCases.flatMap { first.deltas(of: "b", lane: $0) ?? [] }
+        #expect(!gossip.contains { String(decoding: $0.bytes, as: UTF8.self).contains(key) })
+        await cluster.shutdown()
+        #expect(first.security.mode == .require)
+    }
+
+    @Test(arguments: [true, false]) func aNodeWithoutTheKeyIsRefusedAndToldWhatToDo(hasOtherKey: Bool) async throws {
+        let seed = try self.node { $0.security = SecurityOptions(clusterKeys: .text(randomKey())) }
+        let outsider = try self.node(cluster: seed.cluster) {
+            $0.node.name = "outsider"
+            $0.security = hasOtherKey ? SecurityOptions(clusterKeys: .text(randomKey())) : nil
+        }
+        let outcome = try #require(try await outsider.join([Endpoint(host: "127.0.0.1", port: seed.port)]).first)
+        let error = #expect(throws: GoferBrokeError.self) { try outcome.result.get() }
+        #expect(error?.code == .tls && error?.reason.contains("--cluster-key-file") == true, "\(outcome)")
+        let reason: SecurityStatus.Refusal = hasOtherKey ? .key : .plain
+        try await eventually("the refusal is counted and logged") {
+            seed.security.refusals[reason] != nil && !self.log.with("refused a connection").isEmpty
+        }
+        let line = try #require(self.log.with("refused a connection").first)
+        #expect(line.metadata["reason"] == reason.rawValue && line.metadata["address"]?.hasPrefix("127.0.0.1:") == true)
+        if hasOtherKey {
+            try await eventually("the dial is logged") { !self.log.with("TLS connection failed").isEmpty }
+        }
+        #expect(seed.members.count == 1)
+        await outsider.shutdown()
+        await seed.shutdown()
+    }
+
+    @Test func aPlainClusterMovesToTLSWithoutADeath() async throws {
+        let authority = try TestAuthority()
+        try await withCluster(of: 3) { cluster in
+            #expect(cluster.nodes[0].memberSecurity.map(\.mode) == [.off, .off, .off])
+            let events = cluster.nodes[0].events.makeAsyncIterator()
+            var options = try authority.issue("wildcard")
+            for mode in [SecurityOptions.Mode.accept, .prefer, .require] {
+                options.mode = mode
+                for node in cluster.nodes {
+                    try node.setSecurity(options)
+                }
+                try await eventually("every node knows that all are in \(mode)") {
+                    cluster.nodes.allSatisfy { $0.memberSecurity.allSatisfy { $0.mode == mode } }
+                }
+            }
+            try await eventually("all links use TLS") {
+                cluster.nodes.allSatisfy { $0.security.tlsLinks == 2 && $0.security.plainLinks == 0 }
+            }
+            #expect(cluster.nodes[0].memberSecurity.allSatisfy { $0.issuer == "CN=Test CA" && $0.notAfter != nil })
+            await cluster.nodes[0].shutdown()
+            var rest = events
+            while let event = await rest.next() {
+                if case .memberDied(let member) = event { Issue.record("\(member.name) was declared dead") }
+            }
+        }
+    }
+
+    @Test func aRefusedChangeKeepsTheOldCredentials() async throws {
+        let node = try self.node {
+            $0.security = SecurityOptions(clusterKeys: .text(randomKey()))
+            $0.cluster.configuration.isNodeMTLSRequired = true
+        }
+        let before = node.security.ownID
+        let refused = [
+            SecurityOptions(clusterKeys: .text("not a key")), SecurityOptions(),
+            SecurityOptions(mode: .accept, clusterKeys: .text(randomKey())),
+            SecurityOptions(clusterKeys: .text("")),
+        ]
+        for options in refused {
+            let own = node.security.ownID
+            #expect(throws: GoferBrokeError.self) { try node.setSecurity(options) }
+            try await eventually("the problem begins") { node.problems.map(\.code) == [.tlsReloadFailed] }
+            #expect(node.security.mode == .require && node.security.ownID == own)
+            try node.setSecurity(SecurityOptions(clusterKeys: .text(randomKey())))
+            try await eventually("the problem ends") { node.problems.isEmpty }
+        }
+        #expect(node.security.ownID != before && node.security.reloads == 4)
+        #expect(!self.log.with("reloaded TLS credentials").isEmpty)
+        await node.shutdown()
+        #expect(#expect(throws: GoferBrokeError.self) { try node.reloadSecurity() }?.code == .closed)
+    }
+
+    @Test func unusableOldKeysStartAPlainNodeAndNeverDowngradeOne() async throws {
+        let authority = try TestAuthority()
+        let node = try self.node {
+            $0.node.fallbackCAFile = authority.path("ca.crt")
+            $0.node.fallbackCertificateFile = authority.path("n.crt")
+            $0.node.fallbackKeyFile = authority.path("n.key")
+        }
+        try await eventually("the problem begins") { node.problems.map(\.code) == [.tlsFilesUnusable] }
+        #expect(node.security.mode == .off && node.problems.first?.summary.contains("n.crt") == true)
+        try node.reloadSecurity()
+
+        _ = try authority.issue("n")
+        try node.reloadSecurity()
+        try await eventually("the node accepts TLS") { node.problems.isEmpty && node.security.mode == .accept }
+        let plain = try self.node(cluster: node.cluster, seeds: [Endpoint(host: "127.0.0.1", port: node.port)]) { $0.node.name = "plain" }
+        try await within("a plain node joins") { try await plain.waitUntilJoined() }
+
+        try FileManager.default.removeItem(atPath: authority.path("n.key"))
+        #expect(throws: GoferBrokeError.self) { try node.setSecurity(from: node.nodeConfiguration) }
+        #expect(node.security.mode == .accept)
+        await plain.shutdown()
+        await node.shutdown()
+    }
+
+    @Test func expiryBecomesAProblemInTheLastFifth() async throws {
+        // This node is stopped, so that its own checks do not interfere.
+        let node = try self.node { _ in }
+        await node.shutdown()
+        func day(_ number: Double) -> Date { Date(timeIntervalSince1970: number * 86_400) }
+        var status = SecurityStatus()
+        func codes(at number: Double) -> [Problem.Code] {
+            node.checkSecurity(status, at: .now, date: day(number))
+            return node.problems.map(\.code)
+        }
+        status.certificate = .init(subject: "", issuer: "", validity: day(0)...day(10), caValidity: day(0)...day(100))
+        #expect([7.9, 8.1, 10.1].map(codes) == [[], [.certificateExpiring], [.certificateExpired]])
+        status.certificate?.validity = day(79)...day(99)
+        #expect([79, 81].map(codes) == [[], [.certificateExpiring]])
+        #expect(node.problems.first?.summary.contains("CA certificate expires at 1970-04-11") == true)
+    }
+
+    @Test func exposedPortsAreProblemsOnlyOutsideLoopback() {
+        var status = SecurityStatus()
+        func codes(isLoopback: Bool = false, hasClientPort: Bool = true) -> [Problem.Code] {
+            status.exposures(isLoopback: isLoopback, hasClientPort: hasClientPort)
+        }
+        #expect(codes() == [.gossipNotEncrypted, .clientPortOpen])
+        #expect(codes(isLoopback: true) == [] && codes(hasClientPort: false) == [.gossipNotEncrypted])
+        (status.mode, status.clientAccess) = (.prefer, .plainToken)
+        #expect(codes() == [.gossipNotEncrypted, .clientTokenNotEncrypted])
+        (status.mode, status.clientAccess) = (.require, .tls)
+        #expect(codes() == [])
+    }
+
+    @Test func clientsGetTheRoleOfTheirCredentials() async throws {
+        let authority = try TestAuthority()
+        let (writer, reader) = (randomKey(), randomKey())
+        let node = try self.node {
+            $0.security = try authority.issue("n")
+            $0.security?.clientTokens = .text("\(writer)\n\(reader) read-only\n")
+            $0.node.clientPort = 0
+        }
+        func token(_ text: String) -> SecurityOptions { SecurityOptions(ca: .file(authority.path("ca.crt")), clientTokens: .text(text)) }
+        let set = #"{"verb":"set","group":"g","key":"k","value":"v"}"#
+        for security in [token(reader), try authority.issue("bob", role: "read-only")] {
+            #expect(try self.ask(node, set, with: security).contains(#""code":"forbidden""#))
+            #expect(try self.ask(node, #"{"verb":"security"}"#, with: security).contains(#""issuer":"CN=Test CA""#))
+            #expect(try self.ask(node, #"{"verb":"info"}"#, with: security).contains(#""client_access":"tls""#))
+        }
+        #expect(node.delta(group: "g", key: "k") == nil)
+        for security in [token(writer), try authority.issue("alice", role: "read-write")] {
+            #expect(try self.ask(node, set, with: security).contains(#""value":"v""#))
+        }
+        #expect(#expect(throws: GoferBrokeError.self) { try self.ask(node, set, with: token(randomKey())) }?.code == .unauthorized)
+        #expect(#expect(throws: GoferBrokeError.self) { try self.ask(node, set, with: SecurityOptions()) }?.code == .tls)
+        await node.shutdown()
+    }
+}

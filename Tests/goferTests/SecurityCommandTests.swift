@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+// The security flags of gofer node and of the client commands, SIGHUP, and the output of info and cert status.
+
+import ArgumentParser
+import GoferBrokeConfiguration
+import Logging
+import Testing
+
+@testable import GoferBroke
+@testable import gofer
+
+@Suite("Security on the command line", .timeLimit(.minutes(1)))
+struct SecurityCommandTests {
+    private let lines = Mutex<[String]>([])
+
+    private func settings(_ arguments: [String]) throws -> NodeSettings {
+        let command = try Gofer.parseAsRoot(["node", "--node-port", "0", "--node-ip", "127.0.0.1", "--client-socket", "off"] + arguments)
+        return try NodeSettings.load(try #require(command as? gofer.NodeCommand).flags, environment: [:])
+    }
+
+    private func sink() -> LogSink {
+        LogSink(format: .text, level: .info) { [lines] line in
+            lines.withLock { $0.append(line) }
+            return true
+        }
+    }
+
+    private func count(_ text: String) -> Int {
+        self.lines.withLock { $0.count { $0.contains(text) } }
+    }
+
+    private func key() -> String {
+        String((0..<64).compactMap { _ in "0123456789abcdef".randomElement() })
+    }
+
+    @Test(arguments: NodeSecurityOptions.keys.keys.sorted()) func aFlagSetsItsKeyAndCannotBeEmpty(flag: String) throws {
+        let key = try #require(NodeSecurityOptions.keys[flag])
+        #expect(try self.settings([flag, "accept"]).node.configuration.value(forKey: key) == "accept")
+        #expect(#expect(throws: CommandFailure.self) { try self.settings([flag, ""]) }?.status == .usage)
+    }
+
+    @Test(arguments: [["--cluster-key-file", "/nonexistent/key"], ["--tls-mode", "require"], ["--tls-cert", "/nonexistent/crt"]])
+    func badCredentialsAreAConfigurationError(arguments: [String]) throws {
+        let settings = try self.settings(arguments)
+        let failure = #expect(throws: CommandFailure.self) { try NodeCommand.makeNode(settings, logger: self.sink().logger(label: "x")) }
+        #expect(failure?.status == .configuration)
+    }
+
+    @Test func aReloadAppliesAllSecurityKeysOrNone() async throws {
+        let folder = try TemporaryFolder()
+        let path = try folder.file("key", self.key())
+        let first = try self.settings(["--tls-mode", "accept", "--cluster-key-file", path])
+        let sink = self.sink()
+        let node = try NodeCommand.makeNode(first, logger: sink.logger(label: "x"))
+        let service = ReloadService(settings: first, node: node, sink: sink, logger: node.logger) { first }
+        #expect(self.count("tls=accept") == 1 && self.count("proof=shared-key") == 1)
+
+        let refused = try self.settings(["--tls-mode", "require", "--cluster-key-file", path + ".missing", "--log-level", "notice"])
+        var current = service.apply(refused, over: first)
+        #expect(node.security.mode == .accept && current.node.configuration.tls == first.node.configuration.tls)
+        #expect(sink.level == .notice && self.count("key=TLS.") == 0 && self.count("security settings not reloaded") == 1)
+
+        let second = try self.settings(["--tls-mode", "require", "--cluster-key-file", path])
+        current = service.apply(second, over: current)
+        #expect(node.security.mode == .require && self.count("key=TLS.Mode") == 1)
+
+        let before = node.security.ownID
+        _ = try folder.file("key", self.key())
+        _ = service.apply(second, over: current)
+        #expect(node.security.ownID != before)
+        await node.shutdown()
+    }
+
+    @Test func aClientFlagOverridesItsVariable() throws {
+        let environment = ["GOFER_TLS_CA": "a", "GOFER_TOKEN_FILE": "t", "GOFER_TLS_CERT": "", "GOFER_TLS_KEY_PASSWORD_FILE": "p"]
+        let options = try ClientCredentials.parse(["--tls-ca", "b"]).options(environment: environment)
+        #expect(options == SecurityOptions(ca: .file("b"), keyPassword: .file("p"), clientTokens: .file("t")))
+        let arguments = CommandLineFixes.withDashedTextApart(["set", "g", "k", "-5", "--token-file", "t"])
+        #expect(arguments == ["set", "--token-file", "t", "--", "g", "k", "-5"])
+    }
+
+    @Test func aRefusedClientIsToldWhichFlagToPass() async throws {
+        let folder = try TemporaryFolder()
+        let (tokens, wrong) = (try folder.file("tokens", self.key()), try folder.file("wrong", self.key()))
+        let settings = try self.settings(["--client-port", "0", "--client-token-file", tokens])
+        let node = try NodeCommand.makeNode(settings, logger: self.sink().logger(label: "x"))
+        func session(_ arguments: [String]) throws -> NodeSession {
+            try ClientOptions.parse(["--node", "127.0.0.1:\(try #require(node.clientPort))"] + arguments).session()
+        }
+        for arguments in [[], ["--token-file", wrong]] {
+            let failure = try #require(#expect(throws: CommandFailure.self) { try session(arguments) })
+            #expect(failure.status == .failed && failure.failure.code.rawValue == "unauthorized")
+            #expect(failure.description.contains("--token-file"))
+        }
+        let info = try session(["--token-file", tokens]).ask(ClientRequestMessage(.info), InfoAnswer.self).answer
+        #expect(info.security?.clientAccess == "plain-token")
+        #expect(InfoText.text(info, for: .plain).contains("client access    plain-token"))
+        await node.shutdown()
+    }
+
+    @Test func certStatusMarksPlainMembersAndExpiredCertificates() {
+        let published = "mode=require\nproof=ca\ntrusted=0123abcd,ffffffff\nown=0123abcd\nissuer=CN=CA\nnot_after=86400"
+        let members = [
+            MemberSecurity(member: Member(name: "a", generation: 1, status: .alive), published: Array(published.utf8)),
+            MemberSecurity(member: Member(name: "b", generation: 1, status: .left)),
+        ]
+        let expected = """
+            MEMBER  STATUS  MODE     PROOF  ISSUER  EXPIRES                      OWN       TRUSTED
+            a       alive   require  ca     CN=CA   1970-01-02T00:00Z (expired)  0123abcd  0123abcd,ffffffff
+            b       left    plain    none   -       -                            -         -
+
+            """
+        #expect(CertStatusCommand.text(SecurityAnswer(cluster: "c", selfName: "a", members: members), for: .plain) == expected)
+    }
+}
