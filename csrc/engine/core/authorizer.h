@@ -8,12 +8,12 @@
 #include <goferbroke/limits.h>
 
 /* A HELLO or WELCOME that the engine has decoded and not acted on. Slices are lent for the call. */
-typedef struct gb_claim {
+typedef struct gb_greeting {
     uint64_t link;
     uint8_t role;  /* GB_ROLE_… that the peer states, or GB_ROLE_PROBE on this node's own probe */
     gb_slice name; /* may be empty for a client */
     gb_slice token; /* of a client; may be empty */
-} gb_claim;
+} gb_greeting;
 
 typedef struct gb_ruling {
     uint8_t client_flags;             /* GB_CLIENT_…, for each request of an accepted client */
@@ -21,6 +21,6 @@ typedef struct gb_ruling {
 } gb_ruling;
 
 /* Returns GB_OK, or the code to refuse the peer with. It must not call the engine. */
-typedef gb_err (*gb_authorizer)(void *user, const gb_claim *claim, gb_ruling *out);
+typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling *out);
 
 #endif

@@ -323,7 +323,7 @@ static bool is_authorized(gb_engine *e, gb_link *link, const gb_frame *frame, co
     if (e->authorizer.authorize == NULL) {
         return true;
     }
-    const gb_claim claim = {
+    const gb_greeting claim = {
         .link = link->id,
         .role = link->purpose == PURPOSE_PROBE ? GB_ROLE_PROBE : hello->role,
         .name = hello->name,

@@ -145,12 +145,14 @@ void gb_conn_resume_all(gb_loop *loop);
 /* The GB_CLOSE_… of a libuv error. */
 uint8_t gb_conn_cause(int status);
 
-/* ---- for the guard -------------------------------------------------------------------------- */
+/* ---- within this folder --------------------------------------------------------------------- */
 
 /* Gets a link for an accepted connection from the owner, or closes the connection. */
 void gb_conn_take_link(gb_conn *conn, const char *host, uint16_t port);
 /* Takes `buffer`, which goes on the wire as it is and carries `owed` bytes of the owner's. */
 void gb_conn_queue(gb_conn *conn, gb_out *buffer, size_t owed);
+/* Frees what is queued. No write may be in flight. */
+void gb_conn_drop_output(gb_conn *conn);
 /* Stops reading, and starts again. */
 void gb_conn_pause(gb_conn *conn);
 void gb_conn_resume(gb_conn *conn);

@@ -44,6 +44,11 @@ typedef struct gb_guard {
     uint8_t claim[GB_NAME_SIZE_MAX];
 } gb_guard;
 
+static inline bool gb_conn_is_tls(const gb_conn *conn)
+{
+    return conn->guard != NULL && conn->guard->session != NULL;
+}
+
 /* ---- guard.c --------------------------------------------------------------------------------- */
 
 /* Guards an accepted connection, and closes an older one if a limit is reached. Returns false if

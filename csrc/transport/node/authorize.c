@@ -157,7 +157,7 @@ static void report(gb_node *node, const gb_conn *conn, const gb_tls_failure *fai
     gb_node_report_refusal(node, &refusal);
 }
 
-static gb_err authorize(void *user, const gb_claim *claim, gb_ruling *out)
+static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
 {
     gb_node *node = user;
     gb_conn *conn = gb_conn_find(&node->net, claim->link);
