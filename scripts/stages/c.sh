@@ -51,12 +51,20 @@ stage_c-tsan() {
     run_unit tsan test_transport
 }
 
+# The linker refuses undefined symbols in the shared library, so this also shows that nothing needs OpenSSL.
+check_without_tls() {
+    configure without-tls -DGB_TLS=OFF -DCMAKE_BUILD_TYPE=Debug -DCMAKE_DISABLE_FIND_PACKAGE_OpenSSL=ON --no-warn-unused-cli &&
+        cmake --build "$c_scratch/without-tls" --target goferbroke test_transport &&
+        run_unit without-tls "test_transport tls_text."
+}
+
 # The build that users make, with the system's compiler and generator, its own tests through ctest, and the installed package used
 # from outside.
 stage_c-install() {
     build_user || return 1
     ctest --test-dir "$c_scratch/user" --output-on-failure || return 1
     scripts/symbols "$c_scratch/user/libgoferbroke.a" || return 1
+    check_without_tls || return 1
     cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
 }
 

@@ -8,6 +8,7 @@ fuzz_runs() {
     case $1 in
     messages) echo 500000 ;;
     parser) echo 30000 ;;
+    identity | secrets) echo 100000 ;;
     *) echo 20000 ;;
     esac
 }
@@ -34,11 +35,16 @@ build_fuzz_configuration() {
         -o "$c_scratch/fuzz/fuzz_configuration" "${sources[@]}" Tests/fuzz/ConfigurationFuzzer.swift
 }
 
-# The golden frames, and the documents that docs/CONFIGURATION.md shows; other programs begin with nothing.
+# The golden frames, samples of identities and secrets, and the documents that docs/CONFIGURATION.md shows; other programs begin with nothing.
 make_corpora() {
     local name
     for name in $1; do mkdir -p "$corpora/$name"; done
     python3 Tests/c/fuzz/seed.py Tests/Vectors "$corpora/parser" "$corpora/messages"
+    printf '\001.\002.svc\ntest\na\na.test.svc' >"$corpora/identity/dns"
+    printf '\001.svc\ntest\na\n*.svc' >"$corpora/identity/wildcard"
+    printf '\003\002/\001\na.b\na b\ns://a.b/a%%20b' >"$corpora/identity/uri"
+    printf '%064d # old\n%043d=\n' 1 0 >"$corpora/secrets/keys"
+    printf '%016d read-only\n%016d read-write\n' 1 2 >"$corpora/secrets/tokens"
     awk -v folder="$corpora/configuration" '
         /^```conf/ { number++; is_in = 1; next }
         /^```/ { is_in = 0 }

@@ -102,6 +102,12 @@ gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *inf
     return GB_OK;
 }
 
+/* `word` is longer than `role`. */
+static bool ends_in_role(gb_slice word, const char *role)
+{
+    return gb_text_equal_folded(gb_text_skip(word, word.len - strlen(role)), role);
+}
+
 static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_token *out,
                           gb_err_info *info)
 {
@@ -120,7 +126,7 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
                                number, GB_TOKEN_SIZE_MIN, GB_TOKEN_SIZE_MAX);
     }
     /* Read as part of the token, a role after a comma or colon would silently give read-write. */
-    if (gb_text_has_suffix(word, "read-only") || gb_text_has_suffix(word, "read-write")) {
+    if (ends_in_role(word, "read-only") || ends_in_role(word, "read-write")) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "line %u needs a space between the token and its role", number);
     }
