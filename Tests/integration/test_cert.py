@@ -329,3 +329,52 @@ class ShowTests(CertCase):
         text = (self.ca / "ca.crt").read_text()
         (self.folder / "cut").write_text(text + text[:200])
         self.refused(["show", "cut"], 1, "not valid PEM")
+
+
+class VerifyTests(CertCase):
+    def setUp(self):
+        super().setUp()
+        self.cert("init", "--cluster", "eu/prod 1")
+
+    def files(self, certificate):
+        return ["--tls-ca", self.ca / "ca.crt", "--tls-cert", certificate, "--tls-key", certificate.with_suffix(".key")]
+
+    def test_accepts_the_options_that_issue_prints(self):
+        for name in ("web-1", "é/x y%"):
+            options = printed_words(self.cert("issue", name))
+            self.assertIn("OK: a node", self.cert("verify", *options).output)
+            self.assertIn("OK: a node", self.cert("verify", name).output)
+
+    def test_a_certificate_is_held_to_its_name_and_cluster(self):
+        self.cert("issue", "a", "--dns", "a.example.com")
+        self.refused(["verify", "a", "--name", "b"], 1, "gofer://")
+        self.refused(["verify", "a", "--cluster", "other"], 1, "gofer://")
+        self.cert("verify", "a", "--tls-identity", "{name}.example.com")
+        self.refused(["verify", "a", "--tls-identity", "{name}.example.org"], 1, "example.org")
+        self.cert("issue", "pods", "--any-name")
+        self.cert("verify", "pods", "--name", "b", "--cluster", "other")
+
+    def test_a_client_certificate_is_checked_as_a_client(self):
+        options = printed_words(self.cert("client", "viewer", "--read-only"))
+        self.assertIn("OK: a read-only client", self.cert("verify", *options).output)
+        self.refused(["verify", *options, "--name", "viewer"], 1, "client")
+        self.cert("client", "deploy")
+        self.assertIn("OK: a read-write client", self.cert("verify", "deploy").output)
+
+    def test_unusable_files_are_refused_with_the_reason(self):
+        self.cert("init", "--dir", "other")
+        (self.folder / "password").write_text("secret\n")
+        for command, subject in (("issue", "/CN=old"), ("client", "/OU=read-write/CN=old")):
+            with self.subTest(command):
+                self.cert(command, command)
+                self.refused(["verify", command, "--tls-key", "other/ca.key"], 1, "match")
+                self.refused(["verify", *self.files(self.ca / f"{command}.crt")[2:], "--tls-ca", "other/ca.crt"], 1, "CA")
+                self.refused(["verify", *self.files(self.foreign("old", subject, "basicConstraints=CA:FALSE", days=-1))], 1, "expired")
+                self.openssl("pkey", "-in", self.ca / f"{command}.key", "-aes256", "-passout", "file:password", "-out", "locked.key")
+                self.refused(["verify", command, "--tls-key", "locked.key"], 1, "password")
+                self.cert("verify", command, "--tls-key", "locked.key", "--tls-key-password-file", "password")
+                self.cert("revoke", command)
+                self.refused(["verify", command], 1, "revoked")
+        self.refused(["verify", *self.files(self.foreign("server", "/CN=server", "extendedKeyUsage=serverAuth"))], 1, "client")
+        self.refused(["verify", "missing"], 1, "no certificate for")
+        self.refused(["verify", "--tls-ca", "other/ca.crt"], 64, "--tls-cert")

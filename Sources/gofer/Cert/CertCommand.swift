@@ -22,7 +22,7 @@ struct CertCommand: ParsableCommand {
             """,
         subcommands: [
             CertInitCommand.self, CertIssueCommand.self, CertClientCommand.self, CertRevokeCommand.self, CertShowCommand.self,
-            CertStatusCommand.self,
+            CertVerifyCommand.self, CertStatusCommand.self,
         ]
     )
 

@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer cert verify
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+/// `gofer cert verify`
+struct CertVerifyCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify",
+        abstract: "Checks a certificate and its key as a node does when it starts.",
+        discussion: """
+            Give a name from the CA's folder, or the options that the node gets. Options take precedence over the folder's files. A \
+            client certificate is checked for use by a client, unless --name asks whether a node can use it. The exit status is 0 \
+            if the files are usable, and 1 otherwise.
+
+            Examples:
+
+              gofer cert verify web-1
+              gofer cert verify --tls-ca ca.crt --tls-cert tls.crt --tls-key tls.key --name web-1 --cluster prod
+            """
+    )
+
+    @Argument(help: ArgumentHelp("A node or client in the CA's folder.", valueName: "name")) var issuedName: String?
+    @OptionGroup var authority: AuthorityOptions
+    @Option(name: .customLong("tls-ca"), help: Self.file("The trusted CAs."), completion: .file()) var ca: String?
+    @Option(name: .customLong("tls-cert"), help: Self.file("The certificate, then any intermediate CAs."), completion: .file())
+    var certificate: String?
+    @Option(name: .customLong("tls-key"), help: Self.file("The certificate's private key."), completion: .file()) var key: String?
+    @Option(name: .customLong("tls-key-password-file"), help: Self.file("Its first line decrypts the key."), completion: .file())
+    var passwordFile: String?
+    @Option(name: .customLong("tls-crl"), help: Self.file("The revocation lists."), completion: .file()) var crl: String?
+    @Option(
+        name: .customLong("tls-identity"),
+        help: ArgumentHelp("The pattern that a node's certificate must match.", valueName: "pattern")
+    )
+    var identity: String?
+    @Option(name: .long, help: "The node's full name. (default: the name argument, or any)") var name: String?
+    @Option(name: .long, help: ArgumentHelp("The cluster's name. (default: any)", valueName: "name")) var cluster: String?
+
+    private struct Paths {
+        var ca: String
+        var certificate: String
+        var key: String
+        var crl: String?
+    }
+
+    private static func file(_ help: String) -> ArgumentHelp { ArgumentHelp(help, valueName: "file") }
+
+    func run() throws {
+        for (value, what) in [(self.issuedName, "the name"), (self.name, "--name"), (self.cluster, "--cluster")] {
+            if let value { try CertificateNames.check(value, what) }
+        }
+        let paths = try self.paths()
+        let chain = try Certificate.read(paths.certificate)
+        let own = chain[0]
+        var use = "a node"
+        if self.name == nil, let role = own.clientRole {
+            try self.checkClient(own, intermediates: Array(chain.dropFirst()), paths)
+            use = "a \(role.rawValue) client (but not a node)"
+        } else {
+            try self.checkNode(paths)
+        }
+        try Console.write(line: "OK: \(use) can use \(paths.certificate.shown()). It expires at \(own.notAfter?.description ?? "unknown").")
+    }
+
+    private func paths() throws(CommandFailure) -> Paths {
+        guard let issuedName = self.issuedName else {
+            guard let ca = self.ca, let certificate = self.certificate, let key = self.key else {
+                throw .usage("give a name from the CA's folder, or all of --tls-ca, --tls-cert and --tls-key")
+            }
+            return try Self.checked(Paths(ca: ca, certificate: certificate, key: key, crl: self.crl))
+        }
+        let folder = try self.authority.folder()
+        let files = try folder.files(of: issuedName)
+        guard self.certificate != nil || PEMFile.exists(files.certificate) else {
+            throw .failed("\(folder.path.quoted) has no certificate for \(issuedName.quoted); check --dir, or give files with --tls-cert")
+        }
+        let crl = self.crl ?? (PEMFile.exists(folder.revocationList) ? folder.revocationList : nil)
+        return try Self.checked(
+            Paths(
+                ca: self.ca ?? folder.certificate,
+                certificate: self.certificate ?? files.certificate,
+                key: self.key ?? files.key,
+                crl: crl
+            )
+        )
+    }
+
+    private static func checked(_ paths: Paths) throws(CommandFailure) -> Paths {
+        guard ![paths.ca, paths.certificate, paths.key, paths.crl].contains("-") else {
+            throw .usage("a node cannot read credentials from standard input; give the path of a file")
+        }
+        return paths
+    }
+
+    private func checkNode(_ paths: Paths) throws(CommandFailure) {
+        let options = SecurityOptions(
+            mode: .require,
+            ca: .file(paths.ca),
+            certificate: .file(paths.certificate),
+            key: .file(paths.key),
+            keyPassword: self.passwordFile.map { .file($0) },
+            crl: paths.crl.map { .file($0) },
+            identity: self.identity
+        )
+        do {
+            _ = try options.check(cluster: self.cluster, name: self.name ?? self.issuedName)
+        } catch {
+            throw .failed(error.reason)
+        }
+    }
+
+    /// The library checks only members' credentials without a connection, so this repeats what a client port does.
+    private func checkClient(_ own: Certificate, intermediates: [Certificate], _ paths: Paths) throws(CommandFailure) {
+        guard own.matches(try PrivateKey(path: paths.key, passwordFile: self.passwordFile)) else {
+            throw .failed("the key \(paths.key.quoted) does not match the certificate \(paths.certificate.quoted); give the matching pair")
+        }
+        let chain = try own.clientChain(intermediates: intermediates, trusted: Certificate.read(paths.ca))
+        guard let crl = paths.crl else { return }
+        let lists = try RevocationList.all(in: PEMFile.read(crl))
+        guard !lists.isEmpty else { throw .failed("\(crl.quoted) has no PEM revocation list") }
+        for (certificate, issuer) in zip(chain, chain.dropFirst())
+        where lists.contains(where: { $0.contains(certificate) && $0.isSigned(by: issuer) }) {
+            throw .failed("the certificate \(certificate.subject.quoted) is revoked in \(crl.quoted); issue a new one")
+        }
+    }
+}
