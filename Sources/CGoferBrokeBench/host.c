@@ -48,16 +48,23 @@ static uint64_t probe_bit(void)
     return gb_watch_bit(GB_LANE_USER, gb_slice_from_str(PROBE_GROUP));
 }
 
-gb_bench_host *gb_bench_host_open(const char *name, uint16_t seed_port, gb_bench_host *beside)
+gb_bench_host *gb_bench_host_open(const char *name, uint16_t seed_port, gb_bench_host *beside,
+                                  const char *ca, const char *certificate, const char *key)
 {
     gb_bench_host *host = calloc(1, sizeof *host);
     const gb_endpoint seed = {"127.0.0.1", seed_port};
+    const gb_security_options security = {.size = sizeof security,
+                                          .mode = GB_TLS_MODE_REQUIRE,
+                                          .ca = {.path = ca},
+                                          .certificate = {.path = certificate},
+                                          .key = {.path = key}};
     gb_node_options options = {.size = sizeof options,
                                .cluster = CLUSTER,
                                .name = name,
                                .seeds = &seed,
                                .seed_count = seed_port == 0 ? 0 : 1,
-                               .no_delta_events = true};
+                               .no_delta_events = true,
+                               .security = ca == NULL ? NULL : &security};
     if (host == NULL) {
         return NULL;
     }

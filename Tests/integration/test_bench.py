@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import signal
+import subprocess
 
 from support import GOFER, Case, wait_until
 
@@ -21,15 +22,29 @@ def states(word):
     return found
 
 
-def folder_of(bench):
+def folder_of(bench, prefix="/tmp/gofer-bench-"):
     """The folder of the nodes that a benchmark has started; None: there are none yet."""
     for children in pathlib.Path(f"/proc/{bench}/task").glob("*/children"):
         # Threads and processes may end meanwhile.
         with contextlib.suppress(OSError):
             for child in children.read_text().split():
-                found = re.search(r"/tmp/gofer-bench-[^/\0]*", pathlib.Path(f"/proc/{child}/cmdline").read_text(errors="replace"))
+                found = re.search(prefix + r"[^/\0]*", pathlib.Path(f"/proc/{child}/cmdline").read_text(errors="replace"))
                 if found:
                     return found[0]
+    return None
+
+
+def listening_port(process):
+    """A TCP port on which the process listens, or None."""
+    sockets = set()
+    for descriptor in pathlib.Path(f"/proc/{process}/fd").iterdir():
+        # It may be closed meanwhile.
+        with contextlib.suppress(OSError):
+            sockets.add(os.readlink(descriptor))
+    for table in pathlib.Path("/proc/net").glob("tcp*"):
+        for fields in map(str.split, table.read_text().splitlines()[1:]):
+            if fields[3] == "0A" and f"socket:[{fields[9]}]" in sockets:
+                return int(fields[1].partition(":")[2], 16)
     return None
 
 
@@ -109,6 +124,36 @@ class BenchTests(Case):
             bench.send(number)
             bench.end()
             wait_until(lambda f=folder: not states(f) and not os.path.exists(f), f"{folder} and its nodes are gone")
+
+    def test_tls(self):
+        for arguments in (
+            ("sync", "--keys", "1000"),
+            ("throughput", "--seconds", "1", "--keys", "100", "--rate", "1000"),
+            ("overload", "--nodes", "3", "--seconds", "1", "--keys", "10"),
+            ("detect", "--nodes", "3", "--trials", "1"),
+        ):
+            self.assertEqual(self.bench(*arguments, "--tls")["transport"], "mtls")
+        self.assertEqual(self.bench("sync", "--keys", "2")["transport"], "tcp")
+        for name in ("codec", "api"):
+            self.assert_exit(self.place.gofer("bench", name, "--tls"), 64, "--tls")
+
+    def test_nodes_of_a_tls_run_speak_tls_and_its_keys_are_removed(self):
+        for arguments in (("throughput", "--rate", "1", "--seconds", "60"), ("propagation", "--nodes", "2", "--trials", "100000")):
+            bench = self.place.run([GOFER, "bench", *arguments, "--tls"])
+            folder = wait_until(lambda b=bench: folder_of(b.popen.pid, "/tmp/gofer-bench-ca-"), "its CA has a folder")
+            issued = pathlib.Path(folder, "issued")
+            wait_until(lambda i=issued: len(list(i.glob("*.pem"))) == 2, "both nodes have a certificate")
+            port = wait_until(lambda b=bench: listening_port(b.popen.pid), "a node listens")
+            connect = ["openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-alpn", "goferbroke/1", "-CAfile", f"{folder}/ca.crt"]
+
+            def presents_certificate(command=connect):
+                done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=30, check=False)
+                return "issuer=CN" in done.stdout and "Verification: OK" in done.stdout
+
+            wait_until(presents_certificate, "the node presents a certificate from the CA")
+            bench.send(signal.SIGKILL)
+            bench.end()
+            wait_until(lambda f=folder: not states(f) and not os.path.exists(f), f"{folder} is gone")
 
     def test_api(self):
         found = self.bench("api", "--seconds", "1")

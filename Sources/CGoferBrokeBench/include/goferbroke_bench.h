@@ -77,8 +77,10 @@ typedef struct gb_node gb_node; /* goferbroke/node.h */
 typedef struct gb_bench_host gb_bench_host;
 
 /* `seed_port` 0: it will begin the cluster. `beside`: on whose loop it runs, which must be closed
- * after it; NULL: on one of its own. Returns owned; NULL: no memory or no network. */
-gb_bench_host *gb_bench_host_open(const char *name, uint16_t seed_port, gb_bench_host *beside);
+ * after it; NULL: on one of its own. `ca`, `certificate` and `key` are paths, with which the node
+ * requires TLS; all NULL: plain TCP. Returns owned; NULL: no memory or no network. */
+gb_bench_host *gb_bench_host_open(const char *name, uint16_t seed_port, gb_bench_host *beside,
+                                  const char *ca, const char *certificate, const char *key);
 /* NULL is allowed. */
 void gb_bench_host_close(gb_bench_host *host);
 uint16_t gb_bench_host_port(const gb_bench_host *host);

@@ -3,6 +3,7 @@
 
 internal import CGoferBrokeBench
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 internal import Logging
 
 /// A cluster to measure.
@@ -27,7 +28,9 @@ struct BenchCluster: Sendable {
 
     /// Makes nodes that listen, on a thread of their own for their network. All of them are made by the calling thread, and have its
     /// network. With more than one loop they take turns on them; without `loopCount` there are as few as will do.
-    static func makeNodes(count: Int, areSystemFactsOff: Bool = true, loopCount: Int? = nil) throws -> [GossipNode] {
+    static func makeNodes(count: Int, transport: BenchTransport, areSystemFactsOff: Bool = true, loopCount: Int? = nil) throws
+        -> [GossipNode]
+    {
         let loopCount = loopCount ?? (count + Self.nodesPerLoop - 1) / Self.nodesPerLoop
         let files = UInt64(count * Self.filesPerNode + 200)
         let allowed = gb_bench_allow_files(files)
@@ -36,13 +39,21 @@ struct BenchCluster: Sendable {
             throw CommandFailure(.failed, .failed, text)
         }
         let loops = try (0..<loopCount).map { _ in try GossipLoop() }
-        let cluster = "bench-\(UInt64.random(in: .min ... .max))"
+        let cluster = transport.authority == nil ? "bench-\(UInt64.random(in: .min ... .max))" : BenchTransport.cluster
         var nodes: [GossipNode] = []
         for number in 1...count {
             let seeds = nodes.prefix(Self.seedCount).map { Endpoint(host: "127.0.0.1", port: $0.port) }
             var configuration = GossipNode.Configuration(cluster: cluster, name: "n\(number)", seeds: seeds)
             configuration.node.areSystemFactsOff = areSystemFactsOff
             configuration.loop = loops[number % loopCount]
+            if let files = try transport.credentials(for: "n\(number)") {
+                configuration.security = SecurityOptions(
+                    mode: .require,
+                    ca: .file(files.ca),
+                    certificate: .file(files.certificate),
+                    key: .file(files.key)
+                )
+            }
             nodes.append(try GossipNode(configuration: configuration, logger: Self.silence))
         }
         return nodes

@@ -14,14 +14,17 @@ final class BenchHost: @unchecked Sendable {
     private let host: OpaquePointer
     /// Whose loop it runs on: that one must outlive it.
     private let landlord: BenchHost?
+    let transport: BenchTransport
 
     /// Opens a node and joins.
-    init(_ name: String, seedPort: UInt16 = 0, beside landlord: BenchHost? = nil) throws(CommandFailure) {
-        guard let host = gb_bench_host_open(name, seedPort, landlord?.host) else {
+    init(_ name: String, seedPort: UInt16 = 0, beside landlord: BenchHost? = nil, transport: BenchTransport = BenchTransport()) throws {
+        let files = try transport.credentials(for: name)
+        guard let host = gb_bench_host_open(name, seedPort, landlord?.host, files?.ca, files?.certificate, files?.key) else {
             throw CommandFailure(.failed, .failed, "no network on this machine, or not enough memory")
         }
         self.host = host
         self.landlord = landlord
+        self.transport = transport
         guard gb_bench_host_join(host) else { throw CommandFailure(.failed, .failed, "the node \(name) cannot join") }
     }
 

@@ -80,15 +80,18 @@ struct BenchChild: AsyncParsableCommand {
     @Option(name: .long) var group: Int32 = 0
     /// A folder of sockets that goes with it.
     @Option(name: .long) var folder: String?
+    /// The folder of a temporary CA that is removed with it.
+    @Option(name: .long) var authority: String?
     @Argument(parsing: .captureForPassthrough) var command: [String]
 
     func run() async throws {
         setpgid(0, self.group)
-        let folder = self.folder
+        let (folder, authority) = (self.folder, self.authority)
         // Blocks: not on a thread that tasks share.
         DispatchQueue(label: "gofer.bench.parent").async {
             _ = FileHandle.standardInput.readDataToEndOfFile()
             if let folder { SocketFolder(path: folder).remove() }
+            if let authority { TemporaryTransport.remove(authority) }
             // The whole group: one that was stopped would not see the end.
             kill(0, SIGKILL)
         }

@@ -17,6 +17,8 @@ struct BenchReport {
 
     /// Which benchmark it was, or which process of one.
     var bench: String
+    /// How its nodes were linked; nil if the benchmark offers no choice.
+    var transport: BenchTransport?
     /// With what it was run.
     var title = ""
     /// In the order in which they are shown.
@@ -44,7 +46,8 @@ struct BenchReport {
 
     /// One object with the name of the benchmark, and a number for each name of a figure.
     var json: String {
-        JSONText.object([("bench", .text(self.bench))] + self.figures.map { ($0.name, .number($0.value)) })
+        let transport: [(String, JSONText.Value)] = self.transport.map { [("transport", .text($0.name))] } ?? []
+        return JSONText.object([("bench", .text(self.bench))] + transport + self.figures.map { ($0.name, .number($0.value)) })
     }
 
     /// A table.
@@ -54,7 +57,8 @@ struct BenchReport {
             let value = figure.value.map { SimulationText.number($0) } ?? "none"
             table.rows.append([Table.Cell(figure.name), Table.Cell(value), Table.Cell(figure.beside)])
         }
-        return "\(self.bench): \(self.title)\n" + table.rendered(for: terminal)
+        let transport = self.transport.map { $0.authority == nil ? ", plain TCP" : ", mutual TLS" } ?? ""
+        return "\(self.bench): \(self.title)\(transport)\n" + table.rendered(for: terminal)
     }
 
     /// Writes it to standard output.

@@ -27,6 +27,7 @@ struct BenchDetect: AsyncParsableCommand {
     @Option(name: .long, help: "The number of trials, 1 to 1000. (default: 5)", transform: ValueInput.count)
     var trials = 5
     @Option(name: .long, help: "The kind of failure: crash or silence.") var mode = Mode.crash
+    @Flag(name: .long, help: BenchTransport.help) var tls = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// A death that nobody has heard of by then is missing.
@@ -36,8 +37,11 @@ struct BenchDetect: AsyncParsableCommand {
         try BenchCommand.check(self.nodes, 3...64, "--nodes")
         try BenchCommand.check(self.trials, 1...1_000, "--trials")
         let roundTrip = gb_bench_rtt_us()
+        let temporary = try TemporaryTransport(usesTLS: self.tls)
+        defer { temporary.close() }
+        let transport = temporary.transport
         let progress = ProgressBar(isShown: true)
-        let cluster = try await ProcessCluster(count: self.nodes)
+        let cluster = try await ProcessCluster(count: self.nodes, transport: transport)
         var times = Histogram<UInt64>(highestTrackableValue: 60_000_000, numberOfSignificantValueDigits: .three)
         for trial in 0..<self.trials {
             let victim = 1 + trial % (self.nodes - 1)
@@ -49,7 +53,11 @@ struct BenchDetect: AsyncParsableCommand {
             progress.show(Double(trial + 1) / Double(self.trials))
         }
         progress.end()
-        var report = BenchReport(bench: "detect", title: "\(self.mode.rawValue), \(self.nodes) processes, \(self.trials) trials")
+        var report = BenchReport(
+            bench: "detect",
+            transport: transport,
+            title: "\(self.mode.rawValue), \(self.nodes) processes, \(self.trials) trials"
+        )
         let median = Double(times.valueAtPercentile(50))
         let roundTrips = BenchReport.inRoundTrips(microseconds: median, roundTrip)
         report.add("detect_ms_median", median / 1_000, beside: "until the last node detected it; \(roundTrips)")

@@ -32,6 +32,7 @@ struct BenchIdle: AsyncParsableCommand {
     @Option(name: .long, help: "User keys of each node, 0 to 100000. (default: 10)", transform: ValueInput.count)
     var keys = 10
     @Flag(name: .long, help: "Do not publish host facts.") var noFacts = false
+    @Flag(name: .long, help: BenchTransport.help) var tls = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// What is counted.
@@ -46,11 +47,14 @@ struct BenchIdle: AsyncParsableCommand {
         try BenchCommand.check(self.seconds, 1...3_600, "--seconds")
         try BenchCommand.check(self.keys, 0...100_000, "--keys")
         let roundTrip = gb_bench_rtt_us()
+        let temporary = try TemporaryTransport(usesTLS: self.tls)
+        defer { temporary.close() }
+        let transport = temporary.transport
         let memoryBefore = OwnMemory.kilobytes
         // Nothing is awaited between these: it is this thread's network that nodes and counters have.
         let isAlone = gb_bench_isolate_network()
         let interface = gb_bench_interface_open()
-        let nodes = try BenchCluster.makeNodes(count: self.nodes, areSystemFactsOff: self.noFacts)
+        let nodes = try BenchCluster.makeNodes(count: self.nodes, transport: transport, areSystemFactsOff: self.noFacts)
         defer { if interface >= 0 { close(interface) } }
         let progress = ProgressBar(isShown: true)
         // Keys come with their nodes: the first changes of a thousand at once are more than one machine carries in time.
@@ -69,7 +73,11 @@ struct BenchIdle: AsyncParsableCommand {
         await cluster.stop()
 
         let nodeSeconds = Double(self.nodes * self.seconds)
-        var report = BenchReport(bench: "idle", title: "\(self.nodes) nodes in one process, \(self.seconds) s, \(self.keys) keys each")
+        var report = BenchReport(
+            bench: "idle",
+            transport: transport,
+            title: "\(self.nodes) nodes in one process, \(self.seconds) s, \(self.keys) keys each"
+        )
         report.add("nodes", Double(self.nodes))
         let processor = (after.processor - before.processor) / .microseconds(1) / nodeSeconds
         report.add("cpu_us_per_node_s", processor, beside: BenchReport.inRoundTrips(microseconds: processor, roundTrip))

@@ -22,6 +22,7 @@ struct BenchOverload: AsyncParsableCommand {
     var seconds = 60
     @Option(name: .long, help: "Keys of each node, 1 to 100000. (default: 1000)", transform: ValueInput.count)
     var keys = 1_000
+    @Flag(name: .long, help: BenchTransport.help) var tls = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// Who writes leaves one processor to the network, and both when it ends.
@@ -34,9 +35,13 @@ struct BenchOverload: AsyncParsableCommand {
         try BenchCommand.check(self.seconds, 1...3_600, "--seconds")
         try BenchCommand.check(self.keys, 1...100_000, "--keys")
         let roundTrip = gb_bench_rtt_us()
+        let temporary = try TemporaryTransport(usesTLS: self.tls)
+        defer { temporary.close() }
+        let transport = temporary.transport
         let memoryBefore = OwnMemory.kilobytes
         let progress = ProgressBar(isShown: true)
-        let cluster = try await BenchCluster(of: BenchCluster.makeNodes(count: self.nodes, loopCount: Self.loopCount), progress: progress)
+        let nodes = try BenchCluster.makeNodes(count: self.nodes, transport: transport, loopCount: Self.loopCount)
+        let cluster = try await BenchCluster(of: nodes, progress: progress)
         let deaths = DeathCount(cluster.nodes)
 
         let clock = ContinuousClock()
@@ -71,7 +76,11 @@ struct BenchOverload: AsyncParsableCommand {
         let falseDeaths = deaths.stop()
         await cluster.stop()
 
-        var report = BenchReport(bench: "overload", title: "\(self.nodes) nodes with \(self.keys) keys each, \(self.seconds) s")
+        var report = BenchReport(
+            bench: "overload",
+            transport: transport,
+            title: "\(self.nodes) nodes with \(self.keys) keys each, \(self.seconds) s"
+        )
         let kilobytes = (memory - memoryBefore) / Double(self.nodes)
         let perKey = Int(kilobytes * 1_024 / Double(self.nodes * self.keys))
         report.add(

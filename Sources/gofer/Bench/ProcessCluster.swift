@@ -26,7 +26,8 @@ final class ProcessCluster {
         var heard: Set<Int> = []
     }
 
-    private let name = "bench-\(UInt32.random(in: .min ... .max))"
+    private let name: String
+    private let transport: BenchTransport
     private let folder: String
     private let news = Mutex(News())
     private var processes: [BenchProcess] = []
@@ -35,7 +36,9 @@ final class ProcessCluster {
     private static let joinPatience = Duration.seconds(60)
 
     /// Starts them, and returns when all know all.
-    init(count: Int) async throws {
+    init(count: Int, transport: BenchTransport) async throws {
+        self.name = transport.authority == nil ? "bench-\(UInt32.random(in: .min ... .max))" : BenchTransport.cluster
+        self.transport = transport
         guard let folder = Self.makeFolder() else { throw CommandFailure(.failed, .failed, "no folder for sockets in /tmp") }
         self.folder = folder
         for place in 0..<count {
@@ -69,6 +72,9 @@ final class ProcessCluster {
         // DYNAMIC: a LOCAL cluster has a seed by default, where somebody else's node may listen.
         arguments += ["--cluster-network", "DYNAMIC", "--client-socket", self.socket(place), "--log-level", "error"]
         if place > 0, let seed = self.seed { arguments += ["--seed", seed] }
+        if let files = try self.transport.credentials(for: self.nodeName(place)) {
+            arguments += ["--tls-mode", "require", "--tls-ca", files.ca, "--tls-cert", files.certificate, "--tls-key", files.key]
+        }
         let options = ["--group", "\(self.processes.first?.id ?? 0)", "--folder", self.folder]
         return try BenchProcess(arguments, options: options, isSilent: true)
     }

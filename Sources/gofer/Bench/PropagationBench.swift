@@ -22,6 +22,7 @@ struct BenchPropagation: AsyncParsableCommand {
     @Option(name: .long, help: "The number of changes, 1 to 100000. (default: 200)", transform: ValueInput.count)
     var trials = 200
     @Flag(name: .long, help: "Run each node in its own process (at most 64).") var processes = false
+    @Flag(name: .long, help: BenchTransport.help) var tls = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// A cluster that has just formed closes its links to seeds, and changes take other ways for a moment.
@@ -39,9 +40,12 @@ struct BenchPropagation: AsyncParsableCommand {
         try BenchCommand.check(self.nodes, 2...(self.processes ? 64 : 1_000), "--nodes")
         try BenchCommand.check(self.trials, 1...100_000, "--trials")
         let roundTrip = gb_bench_rtt_us()
-        let found = try await self.processes ? self.acrossProcesses() : self.inOneProcess()
+        let temporary = try TemporaryTransport(usesTLS: self.tls)
+        defer { temporary.close() }
+        let transport = temporary.transport
+        let found = try await self.processes ? self.acrossProcesses(transport) : self.inOneProcess(transport)
         let place = self.processes ? "a process each" : "in one process"
-        var report = BenchReport(bench: "propagation", title: "\(self.nodes) nodes \(place), \(self.trials) changes")
+        var report = BenchReport(bench: "propagation", transport: transport, title: "\(self.nodes) nodes \(place), \(self.trials) changes")
         report.add("nodes", Double(self.nodes))
         report.add("trials", Double(self.trials))
         let times = found.missing < self.trials ? found.times : nil
@@ -56,9 +60,9 @@ struct BenchPropagation: AsyncParsableCommand {
         guard times != nil else { throw CommandFailure(.failed, .failed, "no change was everywhere within \(Self.patience)") }
     }
 
-    private func inOneProcess() async throws -> Found {
+    private func inOneProcess(_ transport: BenchTransport) async throws -> Found {
         let progress = ProgressBar(isShown: true)
-        let cluster = try await BenchCluster(of: BenchCluster.makeNodes(count: self.nodes), progress: progress)
+        let cluster = try await BenchCluster(of: BenchCluster.makeNodes(count: self.nodes, transport: transport), progress: progress)
         try await Task.sleep(for: Self.settling)
         let (news, sink) = AsyncStream.makeStream(of: News.self)
         let watchers = cluster.nodes.map { node in
@@ -76,8 +80,8 @@ struct BenchPropagation: AsyncParsableCommand {
         return found
     }
 
-    private func acrossProcesses() async throws -> Found {
-        let cluster = try await ProcessCluster(count: self.nodes)
+    private func acrossProcesses(_ transport: BenchTransport) async throws -> Found {
+        let cluster = try await ProcessCluster(count: self.nodes, transport: transport)
         try await Task.sleep(for: Self.settling)
         let (news, sink) = AsyncStream.makeStream(of: News.self)
         cluster.watchNumbers(Self.key.group, Self.key.key) { trial, time in sink.yield(.seen(trial: trial, at: time)) }

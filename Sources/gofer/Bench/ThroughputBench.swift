@@ -31,6 +31,7 @@ struct BenchThroughput: AsyncParsableCommand {
     )
     var rate = 0
     @Flag(name: .long, help: "Cut a link of a random node each second.") var cutLinks = false
+    @Flag(name: .long, help: BenchTransport.help) var tls = false
     @Flag(name: .long, help: "Print JSON.") var json = false
 
     /// Until everybody is linked and the first keys have come.
@@ -42,14 +43,17 @@ struct BenchThroughput: AsyncParsableCommand {
         try BenchCommand.check(self.nodes, 2...Int(GB_BENCH_HOSTS_MAX), "--nodes")
         try BenchCommand.check(self.rate, 0...10_000_000, "--rate")
         let roundTrip = gb_bench_rtt_us()
-        let writer = try BenchHost("writer")
+        let temporary = try TemporaryTransport(usesTLS: self.tls)
+        defer { temporary.close() }
+        let transport = temporary.transport
+        let writer = try BenchHost("writer", transport: transport)
         let duration = Duration.seconds(self.seconds)
         let figures = try await ProgressBar(isShown: true).show(during: Self.warmUp + duration) {
             self.nodes == 2 && !self.cutLinks ? try await self.besideAnother(writer, duration) : try await self.among(writer, duration)
         }
         let conditions = (self.rate > 0 ? ", \(self.rate) changes a second" : "") + (self.cutLinks ? ", a link cut each second" : "")
         let title = "\(self.keys) keys changed in turn, \(self.nodes) nodes, \(self.seconds) s\(conditions)"
-        var report = BenchReport(bench: "throughput", title: title)
+        var report = BenchReport(bench: "throughput", transport: transport, title: title)
         let updates = figures["updates_per_s", default: 0]
         report.add("updates_per_s", updates, beside: "distinct values, mean of the nodes; \(BenchReport.perRoundTrip(updates, roundTrip))")
         report.add("updates_per_s_min_node", figures["updates_per_s_min_node", default: 0])
@@ -62,7 +66,7 @@ struct BenchThroughput: AsyncParsableCommand {
 
     /// The other node in a process of its own.
     private func besideAnother(_ writer: BenchHost, _ duration: Duration) async throws -> [String: Double] {
-        let hearer = try BenchProcess(["bench", "hearer", "\(writer.port)", "\(self.seconds)"])
+        let hearer = try BenchProcess(["bench", "hearer", "\(writer.port)", "\(self.seconds)"] + writer.transport.childOptions)
         async let offered = writer.write(keys: self.keys, for: duration + Self.warmUp + .seconds(1), rate: self.rate)
         try await Task.sleep(for: Self.warmUp)
         let memory = OwnMemory.kilobytes
@@ -74,7 +78,9 @@ struct BenchThroughput: AsyncParsableCommand {
 
     /// All of them in this process, on one loop.
     private func among(_ writer: BenchHost, _ duration: Duration) async throws -> [String: Double] {
-        let others = try (1..<self.nodes).map { try BenchHost("n\($0)", seedPort: writer.port, beside: writer) }
+        let others = try (1..<self.nodes).map {
+            try BenchHost("n\($0)", seedPort: writer.port, beside: writer, transport: writer.transport)
+        }
         async let offered = writer.write(keys: self.keys, for: duration + Self.warmUp + .seconds(1), rate: self.rate)
         _ = HeardUpdates(others, for: Self.warmUp)
         let heard = HeardUpdates(others, for: duration) {
@@ -94,9 +100,10 @@ struct BenchHearer: AsyncParsableCommand {
 
     @Argument var port: UInt16
     @Argument var seconds: Int
+    @Option(name: .long) var authority: String?
 
     func run() async throws {
-        let hearer = try BenchHost("hearer", seedPort: self.port)
+        let hearer = try BenchHost("hearer", seedPort: self.port, transport: BenchTransport(authority: self.authority))
         _ = HeardUpdates([hearer], for: BenchThroughput.warmUp)
         var report = BenchReport(bench: "hearer")
         for (name, value) in HeardUpdates([hearer], for: .seconds(self.seconds)).figures {
