@@ -36,9 +36,8 @@ class CertCase(Case):
         self.assert_exit(self.place.gofer("cert", *arguments), code, *words)
 
     def openssl(self, *arguments, check=True):
-        done = subprocess.run(
-            ["openssl", *map(str, arguments)], cwd=self.folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE
-        )
+        command = ["openssl", *map(str, arguments)]
+        done = subprocess.run(command, cwd=self.folder, input="", capture_output=True, text=True, timeout=PATIENCE, check=False)
         if check:
             self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout + done.stderr
@@ -286,7 +285,8 @@ class ShowTests(CertCase):
         self.cert("issue", "a", "--dns", "a.example.com")
         self.cert("client", "b", "--read-only")
         self.cert("revoke", "b")
-        (self.folder / "all.pem").write_text("".join((self.ca / name).read_text() for name in ("a.key", "a.crt", "b.crt", "ca.crl", "ca.crt")))
+        names = ("a.key", "a.crt", "b.crt", "ca.crl", "ca.crt")
+        (self.folder / "all.pem").write_text("".join((self.ca / name).read_text() for name in names))
         shown = self.cert("show", "all.pem", "--json").json
         node, client, ca = shown["certificates"]
         path = self.ca / "a.crt"
