@@ -360,6 +360,11 @@ class VerifyTests(CertCase):
         self.refused(["verify", *options, "--name", "viewer"], 1, "client")
         self.cert("client", "deploy")
         self.assertIn("OK: a read-write client", self.cert("verify", "deploy").output)
+        capitals = self.files(self.foreign("capitals", "/OU=Read-Write/CN=a", "basicConstraints=CA:FALSE"))
+        self.assertIn("OK: a read-write client", self.cert("verify", *capitals).output)
+        no_role = self.files(self.foreign("no-role", "/CN=a", "extendedKeyUsage=clientAuth"))
+        self.assertIn("OK: a read-only client", self.cert("verify", *no_role).output)
+        self.refused(["verify", *no_role, "--tls-identity", "{name}.example.com"], 1, "no-role.crt")
 
     def test_unusable_files_are_refused_with_the_reason(self):
         self.cert("init", "--dir", "other")

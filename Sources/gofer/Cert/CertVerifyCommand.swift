@@ -56,7 +56,8 @@ struct CertVerifyCommand: ParsableCommand {
         let chain = try Certificate.read(paths.certificate)
         let own = chain[0]
         var use = "a node"
-        if self.name == nil, let role = own.clientRole {
+        // With an identity pattern, a node accepts only clients whose subject states a role.
+        if self.name == nil, let role = own.clientRole, self.identity == nil || own.statedRole != nil {
             try self.checkClient(own, intermediates: Array(chain.dropFirst()), paths)
             use = "a \(role.rawValue) client (but not a node)"
         } else {

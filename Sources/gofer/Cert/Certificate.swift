@@ -78,12 +78,17 @@ final class Certificate {
     /// The role of a client certificate. Nil for any other, such as a member's.
     var clientRole: CertificateRole? {
         guard self.hasClientPurpose else { return nil }
-        let units = self.organizationalUnits
-        let stated = [CertificateRole.readOnly, .readWrite].first { units.contains(Array($0.rawValue.utf8)) }
-        return stated ?? (self.hasServerPurpose ? nil : .readOnly)
+        return self.statedRole ?? (self.hasServerPurpose ? nil : .readOnly)
     }
 
-    private var organizationalUnits: [[UInt8]] {
+    /// The role in the subject, by the rules of csrc/transport/tls/verify.c.
+    var statedRole: CertificateRole? {
+        let units = self.organizationalUnits
+        return [CertificateRole.readOnly, .readWrite].first { units.contains($0.rawValue) }
+    }
+
+    /// In lower case. A unit that cannot be read counts as `read-only`.
+    private var organizationalUnits: [String] {
         let subject = X509_get_subject_name(self.pointer)
         return (0..<X509_NAME_entry_count(subject)).compactMap { index in
             let entry = X509_NAME_get_entry(subject, index)
@@ -91,7 +96,8 @@ final class Certificate {
             var text: UnsafeMutablePointer<UInt8>?
             let count = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry))
             defer { CRYPTO_free(text, #fileID, #line) }
-            return count < 0 ? nil : Array(UnsafeBufferPointer(start: text, count: Int(count)))
+            guard count >= 0 else { return CertificateRole.readOnly.rawValue }
+            return String(decoding: UnsafeBufferPointer(start: text, count: Int(count)), as: UTF8.self).lowercased()
         }
     }
 
@@ -146,7 +152,10 @@ final class Certificate {
         defer { X509_STORE_CTX_free(context) }
         try OpenSSL.check(X509_STORE_CTX_init(context, store, self.pointer, untrusted))
         try OpenSSL.check(X509_STORE_CTX_set_purpose(context, X509_PURPOSE_SSL_CLIENT))
+        // The same rules as in csrc/transport/tls/verify.c.
         X509_STORE_CTX_set_flags(context, UInt(X509_V_FLAG_PARTIAL_CHAIN))
+        X509_STORE_CTX_set_depth(context, 8)
+        X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(context), 2)
         guard X509_verify_cert(context) == 1 else {
             let reason = String(cString: X509_verify_cert_error_string(Int(X509_STORE_CTX_get_error(context))))
             throw .failed("the client certificate is not valid: \(reason); issue a new one from the cluster's CA with gofer cert client")
