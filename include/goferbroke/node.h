@@ -139,6 +139,7 @@ GB_EXTERN gb_slice gb_node_cluster(const gb_node *node);
 /* Reads and checks the credentials on the caller's thread, then replaces the node's. NULL `options`
  * reads the current files again, as the node does by itself within 3 s of a change. Connections
  * that the new mode or credentials do not allow are closed, and GB_EVENT_SECURITY follows.
+ * Only an explicit GB_TLS_MODE_OFF turns TLS off.
  * Errors: as gb_security_check. The previous options and credentials then stay in force. */
 GB_EXTERN gb_err gb_node_set_security(gb_node *node, const gb_security_options *options,
                                       gb_err_info *info);

@@ -83,7 +83,8 @@ typedef struct gb_security_options {
     const char *identity;
 
     /* Up to 256 lines "TOKEN [read-write|read-only]". A token has 16 to 255 printable ASCII
-     * characters and no spaces. The default role is read-write. */
+     * characters and no spaces. The default role is read-write. A node whose source has no
+     * token accepts none. */
     gb_source client_tokens;
     /* Users who may use the Unix socket, in addition to root, this process's user and the owner of
      * the socket file. */

@@ -228,8 +228,8 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         return;
     }
     if (got < 0) {
-        if (conn->guard != NULL) {
-            gb_guard_ended(conn->guard);
+        if (conn->guard != NULL && gb_guard_defer_end(conn->guard, (int)got)) {
+            return;
         }
         if (conn->state == GB_CONN_DRAINING) {
             gb_conn_abort(conn);

@@ -3,6 +3,7 @@
 #include "transport/net/guard.h"
 
 #include "platform/alloc.h"
+#include "platform/hash.h"
 #include "transport/loop/descriptors.h"
 #include "transport/net/address.h"
 
@@ -150,6 +151,7 @@ static void crowd_add(crowd *group, gb_guard *guard)
  * stalled until its first bytes arrive, so a few stalled ones are not singled out. */
 static void crowd_evict(const crowd *group, const char *which, uint32_t limit)
 {
+    GB_ASSERT(group->oldest != NULL); /* every limit is at least 1 */
     if (group->closing != NULL) {
         gb_conn_abort(group->closing->conn);
         return;
@@ -164,14 +166,38 @@ static void crowd_evict(const crowd *group, const char *which, uint32_t limit)
     gb_conn_lost(victim->conn, GB_CLOSE_BY_US, 0);
 }
 
-static void make_room_for(const gb_guard *newcomer)
+/* The connections of the source that has the most, so that a flood from a few addresses evicts only
+ * its own. Sources that share a bucket count as one. */
+static crowd largest_crowd(const gb_list *list)
 {
-    crowd all = {0};
-    crowd same_source = {0};
-    GB_LIST_EACH(at, unauthenticated_of(newcomer->conn))
+    uint16_t counts[UINT8_MAX + 1] = {0};
+    uint16_t most = 0;
+    GB_LIST_EACH(at, list)
+    {
+        uint8_t bucket = GB_CONTAINER_OF(at, gb_guard, unauthenticated)->bucket;
+        counts[bucket]++;
+        most = counts[bucket] > most ? counts[bucket] : most;
+    }
+    crowd largest = {0};
+    GB_LIST_EACH(at, list)
     {
         gb_guard *guard = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
-        crowd_add(&all, guard);
+        if (counts[guard->bucket] == most) {
+            crowd_add(&largest, guard);
+        }
+    }
+    return largest;
+}
+
+static void make_room_for(const gb_guard *newcomer)
+{
+    const gb_list *list = unauthenticated_of(newcomer->conn);
+    uint32_t count = 0;
+    crowd same_source = {0};
+    GB_LIST_EACH(at, list)
+    {
+        gb_guard *guard = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
+        count++;
         if (memcmp(guard->source, newcomer->source, sizeof guard->source) == 0) {
             crowd_add(&same_source, guard);
         }
@@ -180,10 +206,11 @@ static void make_room_for(const gb_guard *newcomer)
     uint32_t share = gb_fd_share();
     uint32_t limit = policy->handshake_count_max < share ? policy->handshake_count_max : share;
     uint32_t source_limit = policy->handshake_count_per_address_max;
-    if (same_source.oldest != NULL && same_source.count >= source_limit) {
+    if (same_source.count >= source_limit) {
         crowd_evict(&same_source, "from this address", source_limit);
-    } else if (all.oldest != NULL && all.count >= limit) {
-        crowd_evict(&all, "in total", limit);
+    } else if (count >= limit) {
+        crowd largest = largest_crowd(list);
+        crowd_evict(&largest, "in total", limit);
     }
 }
 
@@ -210,6 +237,9 @@ bool gb_guard_accepted(gb_conn *conn, const struct sockaddr_storage *peer)
         return false;
     }
     source_of(peer, guard->source);
+    /* The set's address is a seed that peers do not know. */
+    guard->bucket = (uint8_t)gb_hash_bytes((uintptr_t)conn->set,
+                                           gb_slice_make(guard->source, sizeof guard->source));
     make_room_for(guard);
     gb_list_push_back(unauthenticated_of(conn), &guard->unauthenticated);
     conn->set->unauthenticated_count++;

@@ -31,12 +31,14 @@ typedef struct gb_guard {
     gb_first_bytes first;
     gb_out early;    /* what the owner sent while the handshake was running */
     size_t received; /* bytes before authentication */
+    int end_status;  /* see gb_guard_defer_end; 0: reading has not ended */
     bool is_paused;  /* reading waits for the handshake's next step */
     bool is_stale;   /* the credentials were replaced during the handshake */
     bool is_decided; /* its HELLO was accepted, or a refusal was reported */
     uint16_t port;
     char host[64];
     uint8_t source[16]; /* what the limit per address counts */
+    uint8_t bucket;     /* a hash of it */
 
     /* What the peer claimed, to be checked again after a reload: a member's name or a token. */
     gb_access access; /* of a client */
@@ -86,9 +88,9 @@ void gb_guard_watch_expiry(gb_guard *guard);
 void gb_guard_start_tls(gb_guard *guard);
 /* Bytes from the socket. They may lie in loop->read_buffer, which this overwrites. */
 void gb_guard_received(gb_guard *guard, gb_slice bytes);
-/* The peer has closed the connection. Reads what it sent last, which may be an alert that says why.
- */
-void gb_guard_ended(gb_guard *guard);
+/* Reading has ended with this libuv status. Returns true if a queued handshake step will close the
+ * connection, after it has read the peer's last bytes. They may be an alert that says why. */
+bool gb_guard_defer_end(gb_guard *guard, int status);
 /* Encrypts and queues what the owner sends, and recycles `buffer`. Needs a session. */
 void gb_guard_send(gb_guard *guard, gb_out *buffer);
 /* Queues close_notify, if the connection uses TLS. */

@@ -130,7 +130,9 @@ static void step_handshake(gb_guard *guard)
         lose_for_memory(guard);
     }
     gb_guard_enforce_size(guard);
-    if (guard->is_paused) {
+    if (guard->end_status != 0) {
+        gb_conn_lost(conn, gb_conn_cause(guard->end_status), guard->end_status);
+    } else if (guard->is_paused) {
         guard->is_paused = false;
         gb_conn_resume(conn);
     }
@@ -154,14 +156,16 @@ void gb_guard_run_handshakes(gb_loop *loop)
     }
 }
 
-void gb_guard_ended(gb_guard *guard)
+bool gb_guard_defer_end(gb_guard *guard, int status)
 {
     /* A caller that hangs up after its first flight is not worth a signature. */
-    if (guard->conn->state == GB_CONN_OPEN && guard->conn->has_output &&
-        gb_list_node_is_linked(&guard->handshaking)) {
-        gb_list_remove(&guard->handshaking);
-        step_handshake(guard);
+    if (guard->conn->state != GB_CONN_OPEN || !guard->conn->has_output ||
+        !gb_list_node_is_linked(&guard->handshaking)) {
+        return false;
     }
+    guard->end_status = status;
+    gb_conn_pause(guard->conn);
+    return true;
 }
 
 /* Outsiders cannot make a node dial, so its own dials and probes never wait behind a flood. */

@@ -204,8 +204,9 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
             return GB_ETLS;
         }
     }
-    if (!conn->is_authorized) {
-        return GB_OK; /* its HELLO meets the new policy */
+    /* A dial is checked now, because the engine obeys a REJECT without asking the authorizer. */
+    if (!conn->is_authorized && (conn->is_accepted || session_of(conn) != NULL)) {
+        return GB_OK; /* its HELLO or WELCOME meets the new policy */
     }
     gb_slice claim =
         guard == NULL ? gb_slice_make(NULL, 0) : gb_slice_make(guard->claim, guard->claim_size);

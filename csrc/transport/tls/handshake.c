@@ -241,8 +241,9 @@ bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *sec
     } else {
         SSL_set_accept_state(ssl);
         SSL_set_psk_find_session_callback(ssl, on_find_key);
-        /* OpenSSL allocates a message's announced size before the message arrives. */
-        (void)SSL_set_max_cert_list(ssl, security->settings.policy.handshake_size_max);
+        /* OpenSSL allocates a message's announced size before the message arrives, and decodes
+         * every certificate in it before any is checked. */
+        (void)SSL_set_max_cert_list(ssl, security->settings.policy.handshake_size_max / 2);
     }
     return SSL_set_app_data(ssl, handshake) == 1;
 }

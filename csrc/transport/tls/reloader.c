@@ -324,6 +324,14 @@ gb_err gb_reloader_load(gb_reloader *reloader, const gb_security_options *option
     uv_mutex_lock(&reloader->load_lock);
     gb_err err = options != NULL ? gb_sources_replace(reloader->current, options, &sources, &error)
                                  : gb_sources_read_again(reloader->current, &sources, &error);
+    if (err == GB_OK && options != NULL && options->mode == GB_TLS_MODE_DEFAULT &&
+        sources->settings.policy.mode == GB_TLS_MODE_OFF &&
+        reloader->current->settings.policy.mode != GB_TLS_MODE_OFF) {
+        /* A configuration that was cut short or rolled back must not open the node to anyone. */
+        err = gb_err_info_set(&error, GB_EINVAL, 0,
+                              "the new options have no key or certificate; to turn TLS off on a "
+                              "running node, set the TLS mode to off");
+    }
     if (err == GB_OK && gb_sources_equal(sources, reloader->current)) {
         gb_sources_close(sources);
         has_changed = clear_error(reloader);

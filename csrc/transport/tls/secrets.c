@@ -170,15 +170,21 @@ static gb_err parse_tokens(gb_slice text, gb_token *items, gb_err_info *info)
     return GB_OK;
 }
 
-gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_tokens *out,
-                       gb_err_info *info)
+size_t gb_tokens_count(gb_slice text)
 {
-    *out = (gb_tokens){0};
     size_t count = 0;
     gb_lines lines = gb_lines_make(text);
     for (gb_slice line; gb_lines_next(&lines, &line);) {
         count += gb_text_take_word(&line).len > 0;
     }
+    return count;
+}
+
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_tokens *out,
+                       gb_err_info *info)
+{
+    *out = (gb_tokens){0};
+    size_t count = gb_tokens_count(text);
     if (count == 0) {
         return gb_err_info_set(info, GB_ETLS, 0, "no token found; make one with `gofer keygen`");
     }

@@ -36,6 +36,8 @@ gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *inf
 gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_tokens *out,
                        gb_err_info *info);
 /* Wipes and frees the tokens. */
+/* The lines of a token file that are neither empty nor a comment. */
+size_t gb_tokens_count(gb_slice text);
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
 /* The time taken depends only on the number of tokens and on the length of `token`. */
 gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);

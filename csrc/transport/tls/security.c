@@ -9,9 +9,12 @@
 
 static gb_err load_tokens(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
+    gb_slice text = gb_sources_text(sources, GB_SOURCE_TOKENS);
+    if (!sources->settings.is_client && gb_tokens_count(text) == 0) {
+        return GB_OK; /* removing the last token must revoke it */
+    }
     gb_err_info cause;
-    gb_err err = gb_tokens_parse(security->allocator, gb_sources_text(sources, GB_SOURCE_TOKENS),
-                                 &security->tokens, &cause);
+    gb_err err = gb_tokens_parse(security->allocator, text, &security->tokens, &cause);
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
     }

@@ -241,10 +241,10 @@ static bool refuse_name(const gb_security *security, const X509 *leaf, gb_claim 
                   names[0] != '\0' ? names : "no DNS or URI name");
 }
 
-bool gb_verify_name(const gb_security *security, const X509 *leaf, const gb_slice *name,
-                    gb_fault *fault)
+/* An empty `pattern` checks only the gofer:// URI. */
+static bool check_names(const gb_security *security, const char *pattern, const X509 *leaf,
+                        const gb_slice *name, gb_fault *fault)
 {
-    const char *pattern = security->settings.identity;
     gb_slice cluster = gb_slice_from_str(security->settings.cluster);
     gb_claim claim = {.cluster = cluster.len > 0 ? &cluster : NULL, .name = name};
     int found = 0;
@@ -272,6 +272,12 @@ bool gb_verify_name(const gb_security *security, const X509 *leaf, const gb_slic
     return is_pattern_matched || refuse_name(security, leaf, claim, false, fault);
 }
 
+bool gb_verify_name(const gb_security *security, const X509 *leaf, const gb_slice *name,
+                    gb_fault *fault)
+{
+    return check_names(security, security->settings.identity, leaf, name, fault);
+}
+
 static bool check_node(const gb_security *security, STACK_OF(X509) * chain, bool is_member,
                        gb_fault *fault)
 {
@@ -289,7 +295,8 @@ static bool check_node(const gb_security *security, STACK_OF(X509) * chain, bool
 
 static gb_access check_client(const gb_security *security, STACK_OF(X509) * chain, gb_fault *fault)
 {
-    if (!check_purpose(chain, X509_PURPOSE_SSL_CLIENT, fault)) {
+    if (!check_purpose(chain, X509_PURPOSE_SSL_CLIENT, fault) ||
+        !check_names(security, "", sk_X509_value(chain, 0), NULL, fault)) {
         return GB_ACCESS_NONE;
     }
     gb_access role = client_role(sk_X509_value(chain, 0));

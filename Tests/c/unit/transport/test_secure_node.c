@@ -72,13 +72,22 @@ static void expect_seed_failure(kit *k, gb_node *node)
     gb_event_release(node, event);
 }
 
-static int connect_to(gb_test *t, const gb_node *node)
+/* Connects from 127.0.0.`source`. */
+static int connect_from(gb_test *t, const gb_node *node, uint32_t source)
 {
     int fd = socket(AF_INET, SOCK_STREAM, 0);
+    struct sockaddr_in own = {.sin_family = AF_INET};
+    own.sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + source);
+    expect_int(bind(fd, (const struct sockaddr *)&own, sizeof own), 0);
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(gb_node_port(node))};
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     expect_int(connect(fd, (const struct sockaddr *)&address, sizeof address), 0);
     return fd;
+}
+
+static int connect_to(gb_test *t, const gb_node *node)
+{
+    return connect_from(t, node, 1);
 }
 
 static void wait_closed(int fd)
@@ -186,6 +195,9 @@ GB_TEST(secure_node, running_nodes_move_to_tls_and_rotate_their_key)
     gb_security_options broken = with_keys(GB_TLS_MODE_REQUIRE, "too short\n");
     expect_err(gb_node_set_security(a, &broken, NULL), GB_ETLS);
     expect_int(status_of(a).reload_error.code, GB_ETLS);
+    const gb_security_options forgotten = {.size = sizeof forgotten};
+    expect_err(gb_node_set_security(a, &forgotten, NULL), GB_EINVAL);
+    expect_uint(status_of(a).mode, GB_TLS_MODE_REQUIRE);
     expect_str(status_of(a).own_id, status_of(b).own_id);
     expect_ok(gb_node_close(b));
     expect_ok(gb_node_close(a));
@@ -266,6 +278,31 @@ GB_TEST(secure_node, health_checks_are_not_reported_and_the_limits_are)
     kit_close(&k);
 }
 
+/* An address may share its bucket with the flood, so there are three and one must survive. */
+GB_TEST(secure_node, at_the_total_limit_the_address_with_the_most_connections_loses_one)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_security_options security = with_keys(GB_TLS_MODE_DEFAULT, KEY_A);
+    security.handshake_count_max = 16;
+    security.handshake_timeout_us = 2 * TIMEOUT_US;
+    gb_node *node = join(&k, "a", &security, NULL);
+    int fds[43];
+    for (uint32_t i = 0; i < 43; i++) {
+        fds[i] = connect_from(t, node, i < 3 ? 2 + i : 1);
+    }
+    wait_closed(dup(fds[20]));
+    uint32_t survivors = 0;
+    for (uint32_t i = 0; i < 43; i++) {
+        char byte;
+        survivors += i < 3 && recv(fds[i], &byte, 1, MSG_DONTWAIT) < 0 ? 1 : 0;
+        (void)close(fds[i]);
+    }
+    expect_true(survivors > 0);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
 GB_TEST(secure_node, every_refusal_is_counted_but_few_are_reported)
 {
     kit k;
@@ -341,7 +378,11 @@ GB_TEST(secure_node, a_client_gets_the_role_of_its_token_until_the_token_is_remo
     gb_frame frame;
     expect_err(gb_client_receive(writer, TIMEOUT_US, &frame), GB_EOF);
     expect_uint(flags_of_request(&k, node, reader), GB_CLIENT_IS_READ_ONLY);
+    security.client_tokens.bytes = gb_slice_from_str("# none is left\n");
+    expect_ok(gb_node_set_security(node, &security, NULL));
+    expect_err(gb_client_receive(reader, TIMEOUT_US, &frame), GB_EOF);
     gb_client_close(writer);
+    expect_err(open_client(node, NULL, NULL, &writer), GB_EUNAUTHORIZED);
     gb_client_close(reader);
     gb_client_close(holder);
     expect_ok(gb_node_close(node));

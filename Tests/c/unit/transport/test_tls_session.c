@@ -480,7 +480,9 @@ GB_TEST(tls_session, a_client_gets_the_role_that_it_proves)
     expect_int(access_of(t, reader, node), GB_ACCESS_READ_ONLY);
     expect_int(access_of(t, writer, node), GB_ACCESS_READ_WRITE);
     expect_int(access_of(t, other, node), GB_ACCESS_READ_ONLY);
-    expect_int(access_of(t, foreign, node), GB_ACCESS_READ_ONLY);
+    pair refused = connect_sides(t, foreign, node, true);
+    expect_refusal(t, &refused.acceptor, GB_REFUSAL_IDENTITY, "gofer://other/a");
+    close_pair(&refused);
     expect_int(access_of(t, node, node), GB_ACCESS_READ_WRITE);
 
     node.identity = "{name}.svc";
