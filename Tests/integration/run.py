@@ -48,7 +48,7 @@ def main():
     sys.path.insert(0, str(folder))
     # Those are stages of their own.
     apart = ("test_compatibility", "test_examples", "test_hosts")
-    names = sys.argv[1:] or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart)
+    names = sys.argv[1:] or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart and not p.stem.startswith("test_tls_"))
     suite = unittest.defaultTestLoader.loadTestsFromNames(names)
     result = Result()
     suite.run(result)

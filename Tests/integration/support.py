@@ -130,11 +130,11 @@ class Stream(Process):
 class Node(Process):
     """A `gofer node`."""
 
-    def __init__(self, place, name, arguments, socket, within=()):
+    def __init__(self, place, name, arguments, socket, within=(), executable=GOFER):
         self.name = name
         self.socket = socket
         self.place = place
-        super().__init__([*within, GOFER, "node", "--name", name, *arguments], place.environment)
+        super().__init__([*within, executable, "node", "--name", name, *arguments], place.environment)
 
     @property
     def address(self):
@@ -162,7 +162,8 @@ class Place:
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="gb-"))
         (self.folder / "run").mkdir(mode=0o700)
         self.environment = {k: v for k, v in os.environ.items() if not k.startswith("GOFERBROKE_") or k == "GOFERBROKE_LIBRARY"}
-        self.environment.pop("GOFER_NODE", None)
+        # These would choose a node or credentials for every client command.
+        self.environment = {k: v for k, v in self.environment.items() if not k.startswith("GOFER_")}
         self.environment.update(XDG_RUNTIME_DIR=str(self.folder / "run"), LC_ALL="C.UTF-8", PYTHONDONTWRITEBYTECODE="1")
         self.processes = []
 
@@ -201,11 +202,11 @@ class Place:
         self.processes.append(stream)
         return stream
 
-    def launch(self, name, *arguments, cluster="test", host="127.0.0.1", socket=None, within=()):
+    def launch(self, name, *arguments, cluster="test", host="127.0.0.1", socket=None, within=(), executable=GOFER):
         """Starts a node without waiting for anything. Its socket is `NAME.sock` in the folder. `within`: words before the command."""
         path = socket or str(self.folder / f"{name}.sock")
         given = ["--cluster", cluster, "--node-ip", host, *([] if path == "default" else ["--client-socket", path]), *arguments]
-        node = Node(self, name, given, path, within)
+        node = Node(self, name, given, path, within, executable)
         self.processes.append(node)
         return node
 
