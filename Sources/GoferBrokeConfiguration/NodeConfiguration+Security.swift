@@ -155,3 +155,13 @@ extension ConfigurationKey {
     /// Whether this is one of the node's keys for TLS and client authentication, which are applied together.
     package var isSecurity: Bool { self.document == .node && Self.securityPaths.contains(self.path) }
 }
+
+extension String {
+    /// Whether this is PEM text or begins with a shared key, which a user may have given in place of a path. It must never be shown.
+    var looksLikeSecret: Bool {
+        let line = self.prefix { !$0.isWhitespace }
+        let isBase64 = line.dropLast().allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "+" || $0 == "/") }
+        return line.hasPrefix("-----BEGIN") || (line.count == 44 && line.last == "=" && isBase64)
+            || (line.count == 64 && line.allSatisfy(\.isHexDigit))
+    }
+}

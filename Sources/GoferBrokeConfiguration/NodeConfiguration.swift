@@ -116,6 +116,15 @@ public struct NodeConfiguration: KeyedConfiguration {
                 found: "\(nodeName.utf8.count) bytes"
             )
         }
+        if let (key, _) = securityPaths.first(where: { $0.1.looksLikeSecret }) {
+            throw ConfigurationError(
+                .outOfRange,
+                key: key,
+                expected: "a path",
+                found: "what looks like a secret",
+                hint: "put the secret in a file, and give that file's path"
+            )
+        }
         let paths = [("DataDirectory", dataDirectory), ("ClientSocket", clientSocketText)] + securityPaths
         for (key, path) in paths where path.utf8.first == UInt8(ascii: "~") {
             throw ConfigurationError(

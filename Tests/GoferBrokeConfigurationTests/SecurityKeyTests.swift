@@ -29,6 +29,13 @@ import Testing
         #expect(node.tls.clusterKeyFile == "k" && node.tls.mode == .require)
     }
 
+    @Test(arguments: [
+        String(repeating: "ab12", count: 16), "ab12/" + String(repeating: "Z", count: 38) + "=", "-----BEGIN PRIVATE KEY-----\nab12",
+    ]) func aSecretInPlaceOfAPathIsNotShown(secret: String) throws {
+        let error = try #require(throws: ConfigurationError.self) { try self.layered("", ["GOFERBROKE_TLS_KEY_FILE": secret]) }
+        #expect("\(error)".contains("looks like") && !"\(error)".contains("ab12"))
+    }
+
     @Test func aTildeIsRefusedOnlyInTheNewKeys() throws {
         #expect(throws: ConfigurationError.self) { try self.layered("TLS.KeyFile = \"~/k\"") }
         #expect(try self.layered("Internal.KeyFilePath = \"~/k\"").fallbackKeyFile == "~/k")

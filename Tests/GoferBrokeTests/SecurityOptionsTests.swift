@@ -53,7 +53,7 @@ import Testing
     @Test(arguments: [
         ("", "", SecurityOptions.Mode.accept), ("TLS.Mode = prefer", "", .prefer), ("TLS.CAFile = new", "", .automatic),
         ("", "Cluster.NodeMTLSRequired = true", .require), ("", "Cluster.ClientMTLSRequired = true", .automatic),
-        ("ClientTokenFile = t", "", .accept),
+        ("ClientTokenFile = t", "", .accept), ("TLS.MaxHandshakes = 9", "", .accept),
     ]) func theOldKeysAloneMeanAccept(node: String, cluster: String, mode: SecurityOptions.Mode) throws {
         let options = try self.options(
             node: "Internal { CACertFilePath = a, CertFilePath = b, KeyFilePath = c }\n\(node)",
@@ -65,6 +65,11 @@ import Testing
         )
         #expect(options.isFromFallbackKeys == (mode == .accept))
         #expect(options.isClientTLSRequired == cluster.contains("Client"))
+    }
+
+    @Test func aSharedKeyIgnoresTheOldKeys() throws {
+        let options = try self.options(node: "Internal.CertFilePath = b\nTLS.ClusterKeyFile = k", cluster: "")
+        #expect(options.clusterKeys == .file("k") && options.certificate == nil)
     }
 
     @Test(arguments: [

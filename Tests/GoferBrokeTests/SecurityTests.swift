@@ -142,6 +142,15 @@ import Testing
         let plain = try self.node(cluster: node.cluster, seeds: [Endpoint(host: "127.0.0.1", port: node.port)]) { $0.node.name = "plain" }
         try await within("a plain node joins") { try await plain.waitUntilJoined() }
 
+        var preferring = node.nodeConfiguration
+        preferring.tls.mode = .prefer
+        try node.setSecurity(from: preferring)
+        preferring.tls.mode = .automatic
+        #expect(throws: GoferBrokeError.self) { try node.setSecurity(from: preferring) }
+        #expect(node.security.mode == .prefer)
+        preferring.tls.mode = .accept
+        try node.setSecurity(from: preferring)
+
         try FileManager.default.removeItem(atPath: authority.path("n.key"))
         #expect(throws: GoferBrokeError.self) { try node.setSecurity(from: node.nodeConfiguration) }
         #expect(node.security.mode == .accept)

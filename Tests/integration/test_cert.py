@@ -172,6 +172,12 @@ class IssueTests(CertCase):
             self.assertIn("error 26 ", self.verdict(path, "sslserver"))
             self.assert_private(self.ca / f"{name}.key")
 
+    def test_a_key_that_this_ca_did_not_issue_is_never_overwritten(self):
+        self.cert("init")
+        (self.ca / "cluster.key").write_text("a shared key")
+        self.refused(["issue", "cluster"], 1, "was not issued by this CA")
+        self.assertEqual((self.ca / "cluster.key").read_text(), "a shared key")
+
     def test_nodes_and_clients_do_not_share_a_name(self):
         self.cert("init")
         self.cert("issue", "a")

@@ -68,6 +68,10 @@ extension GossipNode {
             do throws(GoferBrokeError) {
                 given = try wanted()
                 options = try given?.constrained(by: self.configuration, operation: operation)
+                if options?.isFromFallbackKeys == true, [.prefer, .require].contains(self.security.mode) {
+                    let reason = "the Internal.*FilePath keys alone would weaken the mode to accept; set TLS.Mode"
+                    throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
+                }
             } catch {
                 self.securityState.withLock { $0.refusal = error }
                 throw error

@@ -18,6 +18,8 @@ extension SecurityOptions {
     public init(_ node: NodeConfiguration) throws(GoferBrokeError) {
         func file(_ paths: String...) -> Source? { paths.first { !$0.isEmpty }.map(Source.file) }
         let (tls, defaults) = (node.tls, NodeConfiguration.TLS())
+        // Released files may have placeholders in the fallback keys, which must not block a move to a shared key.
+        func fallback(_ path: String) -> String { tls.clusterKeyFile.isEmpty ? path : "" }
         // The core applies no limits to a plain node unless one is given, so a default must stay nil.
         func given<Value: Equatable>(_ property: KeyPath<NodeConfiguration.TLS, Value>) -> Value? {
             tls[keyPath: property] == defaults[keyPath: property] ? nil : tls[keyPath: property]
@@ -25,9 +27,9 @@ extension SecurityOptions {
         self.init(
             mode: tls.mode,
             clusterKeys: file(tls.clusterKeyFile),
-            ca: file(tls.caFile, node.fallbackCAFile),
-            certificate: file(tls.certificateFile, node.fallbackCertificateFile),
-            key: file(tls.keyFile, node.fallbackKeyFile),
+            ca: file(tls.caFile, fallback(node.fallbackCAFile)),
+            certificate: file(tls.certificateFile, fallback(node.fallbackCertificateFile)),
+            key: file(tls.keyFile, fallback(node.fallbackKeyFile)),
             keyPassword: file(tls.keyPasswordFile),
             crl: file(tls.crlFile),
             identity: given(\.identity),
@@ -38,7 +40,9 @@ extension SecurityOptions {
         self.maxHandshakeSize = given(\.maxHandshakeSize)
         self.maxHandshakes = given(\.maxHandshakes)
         self.maxHandshakesPerAddress = given(\.maxHandshakesPerAddress)
-        self.isFromFallbackKeys = tls == defaults && (self.ca ?? self.certificate ?? self.key) != nil
+        let newKeys = [tls.clusterKeyFile, tls.caFile, tls.certificateFile, tls.keyFile, tls.keyPasswordFile, tls.crlFile, tls.identity]
+        self.isFromFallbackKeys =
+            tls.mode == .automatic && newKeys.allSatisfy(\.isEmpty) && (self.ca ?? self.certificate ?? self.key) != nil
     }
 
     private static func userID(_ user: String) throws(GoferBrokeError) -> UInt32 {

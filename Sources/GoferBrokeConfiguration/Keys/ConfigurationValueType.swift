@@ -184,7 +184,8 @@ extension ConfigurationValueType {
                 )
             }
             guard !text.hasControlCharacters else {
-                throw ValueProblem(code: .outOfRange, expected: "a string without control characters", found: text.quotedForError)
+                let found = text.looksLikeSecret ? "what looks like the content of a key file" : text.quotedForError
+                throw ValueProblem(code: .outOfRange, expected: "a string without control characters", found: found)
             }
             return .text(text)
         case .host:

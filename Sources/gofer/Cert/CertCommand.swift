@@ -202,6 +202,9 @@ struct CertRevokeCommand: ParsableCommand {
             Adds certificates to ca.crl. A name stands for every unexpired certificate that was issued for it. A file stands for the \
             certificates in it. The revocation takes effect on each node when that node's --tls-crl file is replaced.
 
+            A node refuses a list that revokes its own certificate. To replace a leaked certificate that nodes still use, revoke the \
+            name first, issue it again, and install the new certificate before the new list.
+
             Examples:
 
               gofer cert revoke web-1

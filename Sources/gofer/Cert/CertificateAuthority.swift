@@ -65,6 +65,10 @@ struct CertificateAuthority {
         let made = try CertificateTemplate(kind: kind, commonName: name, names: names, notAfter: notAfter).signed(by: self.own)
         return try self.folder.withLock {
             let earlier = try self.certificates(in: files)
+            let isOwn = PEMFile.exists(files.record) || earlier.contains { $0.isSigned(by: self.certificate) }
+            if !isOwn, let foreign = [files.key, files.certificate].first(where: PEMFile.exists) {
+                throw CommandFailure.failed("\(foreign.quoted) exists and was not issued by this CA; move it, or choose another name")
+            }
             let isClient = made.certificate.clientRole != nil
             if earlier.contains(where: { ($0.clientRole != nil) != isClient }) {
                 throw CommandFailure.failed("\(name.quoted) already has a \(isClient ? "node" : "client") certificate; choose another name")

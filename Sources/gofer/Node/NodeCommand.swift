@@ -45,7 +45,7 @@ struct NodeCommand: AsyncParsableCommand {
                   --node-ip 0.0.0.0 --advertise 10.0.0.9:18081 --seed 10.0.0.7
 
               A node that accepts only members with the cluster's shared key:
-                gofer keygen > cluster.key
+                gofer keygen --out cluster.key
                 gofer node --name web-1 --cluster-key-file cluster.key
 
               Settings from files, and a check of the result:
