@@ -41,7 +41,7 @@ struct CertStatusCommand: ParsableCommand {
             table.rows.append([
                 Table.Cell(member.name),
                 Table.Cell(member.status, MembersText.look(member.status)),
-                Table.Cell(member.mode == "off" ? "plain" : member.mode, member.mode == "require" ? .good : .doubtful),
+                Table.Cell(member.mode, member.mode == "require" ? .good : .doubtful),
                 Table.Cell(member.proof),
                 Table.Cell(member.issuer ?? "-"),
                 Table.Cell(expires ?? "-", isExpired ? .bad : .plain),

@@ -100,10 +100,26 @@ static gb_err load_shared_keys(gb_security *security, const gb_sources *sources,
     return GB_OK;
 }
 
+/* A self-signed certificate that all nodes share is its own CA. */
+static bool has_authority(STACK_OF(X509) * cas)
+{
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        if ((X509_get_extension_flags(sk_X509_value(cas, i)) & (EXFLAG_CA | EXFLAG_SI)) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static gb_err load_cas(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
     gb_credentials *credentials = security->credentials;
     gb_err err = gb_pem_read_certificates(sources, GB_SOURCE_CA, &credentials->cas, info);
+    if (err == GB_OK && !has_authority(credentials->cas)) {
+        return gb_sources_fail(
+            sources, GB_SOURCE_CA, info,
+            "it has no CA's certificate; give the file of the CA, such as ca.crt");
+    }
     if (err != GB_OK || credentials->shared.count > 0) {
         return err;
     }
@@ -149,6 +165,32 @@ static gb_err load_crls(gb_credentials *credentials, const gb_sources *sources, 
         }
     }
     return err;
+}
+
+static bool has_crl_of_any(STACK_OF(X509_CRL) * crls, STACK_OF(X509) * cas)
+{
+    for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
+        for (int j = 0; j < sk_X509_num(cas); j++) {
+            if (X509_NAME_cmp(X509_CRL_get_issuer(sk_X509_CRL_value(crls, i)),
+                              X509_get_subject_name(sk_X509_value(cas, j))) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Another CA's file, such as one left over from a rotation, would silently revoke nothing. */
+static gb_err check_crls_apply(const gb_credentials *credentials, const gb_sources *sources,
+                               STACK_OF(X509) * intermediates, gb_err_info *info)
+{
+    if (sk_X509_CRL_num(credentials->crls) <= 0 ||
+        has_crl_of_any(credentials->crls, credentials->cas) ||
+        has_crl_of_any(credentials->crls, intermediates)) {
+        return GB_OK;
+    }
+    return gb_sources_fail(sources, GB_SOURCE_CRL, info,
+                           "none of its CRLs is from a trusted CA; use the current CA's CRL");
 }
 
 static bool can_sign_in_tls13(const EVP_PKEY *key)
@@ -248,6 +290,9 @@ static gb_err load_certificate(gb_security *security, const gb_sources *sources,
     }
     if (err == GB_OK) {
         err = check_certificate(security, sources, leaf, rest, info);
+    }
+    if (err == GB_OK) {
+        err = check_crls_apply(security->credentials, sources, rest, info);
     }
     if (err == GB_OK &&
         SSL_CTX_use_cert_and_key(security->credentials->context, leaf, key, rest, 1) != 1) {

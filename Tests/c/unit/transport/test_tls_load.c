@@ -121,6 +121,11 @@ GB_TEST(tls_load, mixed_up_files_get_advice)
     options = good;
     options.crl = pki_source(pki_crl(t, pki_ca(t, "ca"), ca));
     expect_refused(t, options, GB_ETLS, "not signed by the trusted CA");
+    options.crl = pki_source(pki_crl(t, pki_ca(t, "former"), ca));
+    expect_refused(t, options, GB_ETLS, "none of its CRLs is from a trusted CA");
+    options.ca = pki_source(leaf->pem);
+    expect_refused(t, options, GB_ETLS, "it has no CA's certificate");
+    options.ca = good.ca;
     options.crl = (gb_source){.path = "/"};
     expect_refused(t, options, GB_ETLS, "CRL file /: it is a directory");
     options.crl.path = leaf->key_pem;

@@ -380,10 +380,11 @@ GB_TEST(tls_session, a_reload_can_revoke_a_peer_or_its_intermediate_ca)
     int64_t left = gb_tls_expires_at(p.acceptor.session) - time(NULL);
     expect_true(left > 0 && left <= 1000);
 
-    node.crl = pki_source(pki_crl(t, pki_ca(t, "middle"), leaf));
+    const char *of_root = pki_crl(t, root, member(t, root, NULL));
+    node.crl = pki_source(pki_join(t, of_root, pki_crl(t, pki_ca(t, "middle"), leaf)));
     verify_again(t, &p.acceptor, node);
     expect_ok(p.acceptor.result);
-    node.crl = pki_source(pki_crl(t, middle, leaf));
+    node.crl = pki_source(pki_join(t, of_root, pki_crl(t, middle, leaf)));
     verify_again(t, &p.acceptor, node);
     expect_refusal(t, &p.acceptor, GB_REFUSAL_CERTIFICATE, "certificate has been revoked");
     node.crl = pki_source(pki_crl(t, root, middle));
