@@ -48,4 +48,4 @@ stage_examples() {
         GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
 }
 
-stage_demo() { GOFER=$(release_path gofer) scripts/demo; }
+stage_demo() { GOFER=$(release_path gofer) scripts/demo && GOFER=$(release_path gofer) scripts/demo --secure; }
