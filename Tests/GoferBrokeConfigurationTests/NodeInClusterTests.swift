@@ -99,7 +99,8 @@ import Testing
 
     @Test func whatIsEachNodesOwnIsNotReplicated() throws {
         let own = ConfigurationKeys.cluster.filter { !$0.isMeaningless && $0.aliasOf == nil && !$0.isReplicated }.map(\.path)
-        #expect(own == ["Name", "SeedServers", "Cluster.MaxNumberOfNodes", "Cluster.MaxConnections"])
+        let security = ["Cluster.NodeMTLSRequired", "Cluster.ClientMTLSRequired"]
+        #expect(own == ["Name", "SeedServers", "Cluster.MaxNumberOfNodes", "Cluster.MaxConnections"] + security)
         var file = ClusterConfiguration(name: "c", seedServers: [Endpoint(host: "a", port: 1)])
         file.maxConnections = 50
         file.maxValueSize = 1_024

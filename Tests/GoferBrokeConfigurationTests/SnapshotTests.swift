@@ -291,12 +291,12 @@ private struct TestFolder: ~Copyable {
     @Test func variablesThatSetNothingAreToldOf() {
         let environment = [
             "GOFERBROKE_CLUSTER_GOSIP_INTERVAL": "1s", "GOFERBROKE_PORT": "1", "HOME": "/", "GOFERBROKE_SOMETHING_ELSE": "",
-            "GOFERBROKE_LIBRARY": "/l", "GOFERBROKE_NODE_PORT": "1", "GOFERBROKE_INTERNAL_CERT_FILE_PATH": "/c",
+            "GOFERBROKE_LIBRARY": "/l", "GOFERBROKE_NODE_PORT": "1", "GOFERBROKE_INTERNAL_DEBUG_MODE": "1",
         ]
         #expect(
             ConfigurationEnvironment.warnings(environment) == [
                 "unknown environment variable GOFERBROKE_CLUSTER_GOSIP_INTERVAL is ignored; did you mean GOFERBROKE_CLUSTER_GOSSIP_INTERVAL?",
-                "the environment variable GOFERBROKE_INTERNAL_CERT_FILE_PATH has no effect: TLS is not supported yet",
+                "the environment variable GOFERBROKE_INTERNAL_DEBUG_MODE has no effect: Use `LogLevel`",
                 "unknown environment variable GOFERBROKE_NODE_PORT is ignored; did you mean GOFERBROKE_PORT?",
                 "unknown environment variable GOFERBROKE_SOMETHING_ELSE is ignored",
             ]

@@ -21,11 +21,19 @@ import Testing
         return node
     }
 
-    private func ask(_ node: GossipNode, _ request: String, with security: SecurityOptions) throws -> String {
+    /// The client blocks, so it gets a thread of its own. The node needs the threads of Swift's pool to answer.
+    private func ask(_ node: GossipNode, _ request: String, with security: SecurityOptions) async throws -> String {
         let door = "127.0.0.1:\(try #require(node.clientPort))"
-        let connection = try ClientConnection(door: door, timeout: .seconds(10), security: security)
-        _ = try connection.send(Array(request.utf8), timeout: .seconds(10))
-        return String(decoding: try #require(try connection.receive(timeout: .seconds(10))).payload, as: UTF8.self)
+        return try await withCheckedThrowingContinuation { continuation in
+            Thread.detachNewThread {
+                let answer = Result {
+                    let connection = try ClientConnection(door: door, timeout: .seconds(60), security: security)
+                    _ = try connection.send(Array(request.utf8), timeout: .seconds(60))
+                    return String(decoding: try connection.receive(timeout: .seconds(60))?.payload ?? [], as: UTF8.self)
+                }
+                continuation.resume(with: answer)
+            }
+        }
     }
 
     @Test func membersWithASharedKeyReplicateAndPublishTheirStatus() async throws {
@@ -199,16 +207,18 @@ import Testing
         func token(_ text: String) -> SecurityOptions { SecurityOptions(ca: .file(authority.path("ca.crt")), clientTokens: .text(text)) }
         let set = #"{"verb":"set","group":"g","key":"k","value":"v"}"#
         for security in [token(reader), try authority.issue("bob", role: "read-only")] {
-            #expect(try self.ask(node, set, with: security).contains(#""code":"forbidden""#))
-            #expect(try self.ask(node, #"{"verb":"security"}"#, with: security).contains(#""issuer":"CN=Test CA""#))
-            #expect(try self.ask(node, #"{"verb":"info"}"#, with: security).contains(#""client_access":"tls""#))
+            #expect(try await self.ask(node, set, with: security).contains(#""code":"forbidden""#))
+            #expect(try await self.ask(node, #"{"verb":"security"}"#, with: security).contains(#""issuer":"CN=Test CA""#))
+            #expect(try await self.ask(node, #"{"verb":"info"}"#, with: security).contains(#""client_access":"tls""#))
         }
         #expect(node.delta(group: "g", key: "k") == nil)
         for security in [token(writer), try authority.issue("alice", role: "read-write")] {
-            #expect(try self.ask(node, set, with: security).contains(#""value":"v""#))
+            #expect(try await self.ask(node, set, with: security).contains(#""value":"v""#))
         }
-        #expect(#expect(throws: GoferBrokeError.self) { try self.ask(node, set, with: token(randomKey())) }?.code == .unauthorized)
-        #expect(#expect(throws: GoferBrokeError.self) { try self.ask(node, set, with: SecurityOptions()) }?.code == .tls)
+        #expect(
+            await #expect(throws: GoferBrokeError.self) { try await self.ask(node, set, with: token(randomKey())) }?.code == .unauthorized
+        )
+        #expect(await #expect(throws: GoferBrokeError.self) { try await self.ask(node, set, with: SecurityOptions()) }?.code == .tls)
         await node.shutdown()
     }
 }

@@ -63,6 +63,11 @@ extension SecurityOptions {
         return pool.copy([c])
     }
 
+    /// Throws if the options cannot be expressed in C. It reads no file.
+    func validate(operation: String) throws(GoferBrokeError) {
+        _ = try self.lend(from: CStringPool(), operation: operation)
+    }
+
     func checkInCore(cluster: String?, name: String?) throws(GoferBrokeError) -> SecurityStatus {
         let operation = "check the credentials"
         let pool = CStringPool()

@@ -126,9 +126,7 @@ public final class GossipNode: Service {
         self.clientSocketPath = options.clientSocketPath
         self.nodeConfiguration = configuration.node
         let security = handle.security() ?? SecurityStatus()
-        self.securityState = Mutex(
-            SecurityState(isDefault: options.security == SecurityOptions(), unusable: options.unusableSecurity, last: security)
-        )
+        self.securityState = Mutex(SecurityState(unusable: options.unusableSecurity, last: security))
         self.listensOnLoopback = ListenAddress.isLoopback(options.listen.host)
         var logger = logger
         logger[metadataKey: "node"] = "\(handle.name)"

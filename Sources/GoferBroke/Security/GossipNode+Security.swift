@@ -7,8 +7,6 @@ package import Logging
 extension GossipNode {
     /// What the node knows about its security beyond the core's status.
     struct SecurityState {
-        /// Whether the options in force are the default ones, so that there is nothing to reload.
-        var isDefault: Bool
         /// The options from the fallback keys that could not be used, and why. They hold only paths.
         var unusable: (options: SecurityOptions, reason: String)?
         /// Why the latest change was refused before it reached the core.
@@ -72,24 +70,16 @@ extension GossipNode {
                     let reason = "the Internal.*FilePath keys alone would weaken the mode to accept; set TLS.Mode"
                     throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
                 }
+                try options?.validate(operation: operation)
             } catch {
                 self.securityState.withLock { $0.refusal = error }
                 throw error
             }
             // A node that has TLS keeps it when its files become unusable.
             let reason = self.security.mode == .off ? options?.dropUnusableFallbackFiles(cluster: self.cluster, name: self.name) : nil
-            let wasDefault = self.securityState.withLock { state in
-                state.refusal = nil
-                return state.isDefault
-            }
-            let isDefault = options.map { $0 == SecurityOptions() } ?? wasDefault
-            if !isDefault || !wasDefault || self.security.reloadError != nil {
-                try self.handle.setSecurity(options, operation: operation)
-            }
-            self.securityState.withLock { state in
-                state.isDefault = isDefault
-                state.unusable = given.flatMap { given in reason.map { (given, $0) } }
-            }
+            self.securityState.withLock { $0.refusal = nil }
+            try self.handle.setSecurity(options, operation: operation)
+            self.securityState.withLock { $0.unusable = given.flatMap { given in reason.map { (given, $0) } } }
         }
     }
 

@@ -63,6 +63,7 @@ struct ClientCredentials: ParsableArguments {
         case .tls where options.clusterKeys != nil: return "check --cluster-key-file, and that the node has the same key"
         case .tls where usesTLS && options.certificate == nil: return "check --tls-ca; the node may also need --tls-cert and --tls-key"
         case .tls where usesTLS: return "check --tls-ca, --tls-cert and --tls-key"
+        case .tls where options.clientTokens != nil: return "check --token-file; if the node requires TLS, also pass --tls-ca"
         case .tls: return "for TLS, pass --cluster-key-file, or --tls-ca with --tls-cert and --tls-key or with --token-file"
         case .invalidArgument where !usesTLS && (options.certificate != nil || options.identity != nil): return "pass --tls-ca as well"
         case .invalidArgument where (options.certificate == nil) != (options.key == nil): return "pass both --tls-cert and --tls-key"
