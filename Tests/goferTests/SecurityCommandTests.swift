@@ -108,7 +108,7 @@ struct SecurityCommandTests {
         let expected = """
             MEMBER  STATUS  MODE     PROOF  ISSUER  EXPIRES                      OWN       TRUSTED
             a       alive   require  ca     CN=CA   1970-01-02T00:00Z (expired)  0123abcd  0123abcd,ffffffff
-            b       left    plain    none   -       -                            -         -
+            b       left    off      none   -       -                            -         -
 
             """
         #expect(CertStatusCommand.text(SecurityAnswer(cluster: "c", selfName: "a", members: members), for: .plain) == expected)
