@@ -46,6 +46,7 @@ FROZEN(gb_engine_stats, 288);
 FROZEN(gb_endpoint, 16);
 FROZEN(gb_host_facts, 664);
 FROZEN(gb_source, 24);
+FROZEN(gb_own_address, 324);
 
 /* These structs may grow, but only after the last field of their first release. */
 #define GROWS_AFTER(type, field, size)                                                             \
@@ -64,7 +65,9 @@ GROWS_AFTER(gb_known, is_self, 97);
                    #type " must end with " #field " and have no padding after it")
 
 ENDS_WITH(gb_loop_options, allocator);
-ENDS_WITH(gb_node_options, security);
+ENDS_WITH(gb_node_options, network);
+ENDS_WITH(gb_network_options, strict_scope);
+ENDS_WITH(gb_network_status, reserved);
 ENDS_WITH(gb_security_options, handshake_timeout_us);
 ENDS_WITH(gb_security_status, plain_links);
 ENDS_WITH(gb_engine_options, reclaim_user);

@@ -53,6 +53,7 @@
     X(GB_EREJECTED_ROLE, -215, "rejected: wrong port for this kind of connection")                 \
     X(GB_EREJECTED_SELF, -216, "rejected: the node connected to itself")                           \
     X(GB_EREPLACED, -217, "a newer process with the same name took over")                          \
+    X(GB_EREJECTED_NETWORK, -218, "rejected: the address does not fit the network type")           \
     X(GB_EIO, -300, "input/output error")                                                          \
     X(GB_EADDRINUSE, -301, "address already in use")                                               \
     X(GB_ECONNREFUSED, -302, "connection refused")                                                 \

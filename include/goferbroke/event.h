@@ -39,11 +39,13 @@ enum {
     GB_EVENT_EXCHANGE = 12, /* name, duration_us, count (lanes asked for): an exchange has ended */
     GB_EVENT_SEED_ANSWERED = 13, /* address, name: this seed leads to that member, which may be this
                                     node itself */
-    GB_EVENT_REFUSED = 14,  /* address (empty for a Unix socket), reason (GB_REFUSAL_…), text,
-                               flags (GB_REFUSED_…), count (refusals since the previous event that
-                               got none): at most 20 events in a burst, then one a second */
-    GB_EVENT_SECURITY = 15, /* code GB_OK: new credentials or a new mode are in force; otherwise
-                               code and text say why a reload was refused */
+    GB_EVENT_REFUSED = 14,      /* address (empty for a Unix socket), reason (GB_REFUSAL_…), text,
+                                   flags (GB_REFUSED_…), count (refusals since the previous event that
+                                   got none): at most 20 events in a burst, then one a second */
+    GB_EVENT_SECURITY = 15,     /* code GB_OK: new credentials or a new mode are in force; otherwise
+                                   code and text say why a reload was refused */
+    GB_EVENT_LINK_STALLED = 16, /* name, generation, count (stalls in a row): links to this member
+                                   open, and then stop carrying data, as with a wrong MTU */
     /* --- facts for the host's detector (only where has_detector was given) --- */
     GB_EVENT_LINK_OPENED = 20, /* name, generation */
     GB_EVENT_LINK_CLOSED = 21, /* name, generation, cause */
@@ -102,6 +104,10 @@ enum {
 #define GB_MEMBER_IS_DIALLABLE 0x02u /* answered at its address in this generation */
 #define GB_MEMBER_IS_SELF 0x04u
 #define GB_MEMBER_IS_LINKED 0x08u
+#define GB_MEMBER_IS_PUBLIC 0x10u     /* it advertises an address of GB_SCOPE_PUBLIC */
+#define GB_MEMBER_IS_BEHIND_NAT 0x20u /* it has learned that members cannot dial it */
+#define GB_MEMBER_IS_PUNCHED 0x40u    /* this node's link to it was made by hole punching */
+#define GB_MEMBER_IS_RELAYED 0x80u    /* this node's link to it goes through another member */
 
 /* Why a link ended. */
 enum {
@@ -115,6 +121,7 @@ enum {
     GB_CLOSE_UNREACHABLE = 8, /* dial: no route, host unknown, … */
     GB_CLOSE_BYE = 9,         /* it said good-bye */
     GB_CLOSE_TLS = 10,        /* TLS failed or forbids the link; never evidence of a crash */
+    GB_CLOSE_RELAY = 11,      /* a relayed link ended; never evidence of a crash */
 };
 
 typedef struct gb_record gb_record; /* one delta; see gb_record_view */
@@ -182,7 +189,7 @@ typedef struct gb_member {
     uint64_t incarnation;
     uint8_t status;
     uint32_t flags; /* GB_MEMBER_… */
-    gb_slice host;  /* its first address; empty where none is known */
+    gb_slice host;  /* the address that answered last, else its first; empty where none is known */
     uint16_t port;
     uint32_t accusers; /* standing accusations against it */
 } gb_member;

@@ -54,6 +54,10 @@ enum {
     GB_FRAME_PROBE_RESULT = 19,
     GB_FRAME_BYE = 20,
     GB_FRAME_ERROR = 21,
+    /* With GB_FEATURE_TRAVERSAL. */
+    GB_FRAME_DIAL_BACK = 22,
+    GB_FRAME_PUNCH = 23,
+    GB_FRAME_TUNNEL = 24,
     /* Role client: payloads are JSON texts, docs/WIRE.md, section 8, and docs/CLIENT.md. */
     GB_FRAME_CLIENT_REQUEST = 64,
     GB_FRAME_CLIENT_RESPONSE = 65, /* the only or the last answer to a request */

@@ -30,6 +30,7 @@
 /* Layer 3, engine (event.h: what a node tells its host). */
 #include "goferbroke/event.h"
 #include "goferbroke/engine.h"
+#include "goferbroke/traversal.h"
 
 /* Layer 4, transport. */
 #include "goferbroke/node.h"

@@ -41,6 +41,8 @@ enum {
 /* Feature bits of HELLO. A node refuses a peer that lacks a bit which it requires (none yet). */
 #define GB_FEATURE_PUSH UINT64_C(0x1) /* eager push, I-HAVE, GRAFT, PRUNE */
 #define GB_FEATURE_LOAD UINT64_C(0x2) /* load in heartbeats and digests; direct exchanges */
+/* DIAL-BACK, PUNCH and TUNNEL; offered only after gb_engine_enable_traversal. */
+#define GB_FEATURE_TRAVERSAL UINT64_C(0x4)
 #define GB_FEATURES_OURS (GB_FEATURE_PUSH | GB_FEATURE_LOAD)
 
 #define GB_PROTOCOL_MIN 1u

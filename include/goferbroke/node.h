@@ -21,6 +21,7 @@
 #define GOFERBROKE_NODE_H
 
 #include <goferbroke/engine.h>
+#include <goferbroke/network.h>
 #include <goferbroke/security.h>
 
 #ifdef __cplusplus
@@ -95,6 +96,7 @@ typedef struct gb_node_options {
     gb_engine_settings settings; /* zeros: defaults */
     /* TLS and authentication of clients; copied. NULL: plain TCP and an open client port. */
     const gb_security_options *security;
+    const gb_network_options *network; /* copied; NULL: the defaults */
 } gb_node_options;
 
 /* Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as
@@ -133,6 +135,10 @@ GB_EXTERN uint64_t gb_node_generation(const gb_node *node);
 /* Name and cluster; lent for the node's life. */
 GB_EXTERN gb_slice gb_node_name(const gb_node *node);
 GB_EXTERN gb_slice gb_node_cluster(const gb_node *node);
+
+/* The node's addresses, which are checked every 10 s, and what it relays. Set `out->size` first.
+ * Errors: GB_EINVAL (`size`). */
+GB_EXTERN gb_err gb_node_read_network(gb_node *node, gb_network_status *out);
 
 /* ---- Security -------------------------------------------------------------------------------- */
 

@@ -39,7 +39,7 @@ void engine_fill_hello(const gb_engine *e, gb_hello *hello)
     memset(hello, 0, sizeof *hello);
     hello->protocol_min = GB_PROTOCOL_MIN;
     hello->protocol_max = GB_PROTOCOL_MAX;
-    hello->features = GB_FEATURES_OURS;
+    hello->features = e->features;
     hello->role = GB_ROLE_MEMBER;
     hello->flags = e->has_detector ? GB_HELLO_HAS_DETECTOR : 0;
     if (e->join.is_established) {

@@ -239,7 +239,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->heard_at = e->now;
     link->peer = peer;
     link->instance = hello->instance;
-    link->features = hello->features & GB_FEATURES_OURS;
+    link->features = hello->features & e->features;
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;

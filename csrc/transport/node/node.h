@@ -139,6 +139,7 @@ struct gb_node {
     uint16_t port;
     uint16_t client_port;
     uint32_t client_count_max;
+    gb_network_options network;
     struct gb_map *map;
 
     /* ---- any thread ---- */

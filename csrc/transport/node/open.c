@@ -448,6 +448,10 @@ static gb_err node_publish_first(gb_node *node)
 static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     gb_err err = node_copy_texts(node, options);
+    if (err == GB_OK && options->network != NULL) {
+        err = gb_options_copy(&node->network, sizeof node->network, options->network,
+                              GB_SIZE_THROUGH(gb_network_options, strict_scope), "open node", info);
+    }
     if (err == GB_OK) {
         err = gb_node_open_security(node, options, info);
     }
