@@ -39,11 +39,12 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
     ],
     targets: [
+        .systemLibrary(name: "CCares", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"]), .brew(["c-ares"])]),
         .systemLibrary(name: "CLibuv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"]), .brew(["libuv"])]),
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(
             name: "CGoferBroke",
-            dependencies: ["CLibuv", "COpenSSL"],
+            dependencies: ["CCares", "CLibuv", "COpenSSL"],
             path: ".",
             sources: ["csrc"],
             publicHeadersPath: "include",
@@ -51,7 +52,7 @@ let package = Package(
                 .headerSearchPath("csrc"),
                 .define("_GNU_SOURCE"),
             ] + cWarningSettings + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : []),
-            linkerSettings: [.linkedLibrary("uv"), .linkedLibrary("ssl"), .linkedLibrary("crypto")]
+            linkerSettings: [.linkedLibrary("uv"), .linkedLibrary("cares"), .linkedLibrary("ssl"), .linkedLibrary("crypto")]
         ),
         .target(
             name: "CGoferBrokeBench",

@@ -82,10 +82,10 @@ need_ruff() {
         die "cannot install ruff $version; check that pip can reach its package index"
 }
 
-# What is built on: libuv, OpenSSL, and for the executable mimalloc.
-demo_packages=(libuv1-dev libssl-dev libmimalloc-dev)
+# What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc.
+demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
 # of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
-# and an independent TLS peer.
+# an independent TLS peer, a name server, and a tool that empties the tables of a NAT router.
 test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
-    clang-tidy shellcheck mypy python3-venv openssl)
+    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack)

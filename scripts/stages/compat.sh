@@ -57,7 +57,7 @@ run_c_program() {
 
 run_c_name_clash() {
     gcc -Wall -Wextra -Werror -I "$today/include" Tests/Compatibility/name-clash/c/main.c \
-        "$(library_folder "$today")/libgoferbroke.a" -luv -lssl -lcrypto -pthread -o "$compat_scratch/name-clash" &&
+        "$(library_folder "$today")/libgoferbroke.a" -luv -lcares -lssl -lcrypto -pthread -o "$compat_scratch/name-clash" &&
         prints 'name clash ok' "$compat_scratch/name-clash"
 }
 

@@ -62,19 +62,19 @@ if(PKG_CONFIG)
     run(${COMPILER} -shared -fPIC -Wl,--no-undefined "${CMAKE_CURRENT_LIST_DIR}/consumer.c"
         -o "${WORK_DIR}/consumer_pc_plugin.so" ${archive_flags})
 
-    # Some distributions ship no archive of libuv, of OpenSSL or of the C library.
-    foreach(name libuv.a libuv_a.a libssl.a libc.a)
+    # Some distributions ship no archive of libuv, of c-ares, of OpenSSL or of the C library.
+    foreach(name libuv.a libuv_a.a libcares.a libssl.a libc.a)
         run(${COMPILER} -print-file-name=${name})
         string(STRIP "${output}" path_of_${name})
     endforeach()
-    if(IS_ABSOLUTE "${path_of_libc.a}"
+    if(IS_ABSOLUTE "${path_of_libc.a}" AND IS_ABSOLUTE "${path_of_libcares.a}"
             AND (IS_ABSOLUTE "${path_of_libssl.a}" OR NOT "-lssl" IN_LIST flags)
             AND (IS_ABSOLUTE "${path_of_libuv.a}" OR IS_ABSOLUTE "${path_of_libuv_a.a}"))
         run(${COMPILER} -static "${CMAKE_CURRENT_LIST_DIR}/consumer.c"
             -o "${WORK_DIR}/consumer_pc_static" ${flags})
         expect_version("${WORK_DIR}/consumer_pc_static")
     else()
-        message(STATUS "libuv, OpenSSL or the C library has no archive here, so -static is not tested")
+        message(STATUS "libuv, c-ares, OpenSSL or the C library has no archive here, so -static is not tested")
     endif()
 else()
     message(STATUS "no pkg-config here: goferbroke.pc is not tried")
