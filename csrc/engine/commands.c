@@ -70,12 +70,7 @@ gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice
     if (e->is_stopped || e->is_leaving) {
         return GB_ECLOSED;
     }
-    gb_err err = self_publish_kept(e);
-    const gb_record *old = gb_map_get(e->self, GB_LANE_MEMBERSHIP, group, key);
-    if (err != GB_OK || (old != NULL && gb_slice_equal(gb_record_value(old), value))) {
-        return err;
-    }
-    return self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, value, 0);
+    return self_set_fact(e, group, key, value);
 }
 
 void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)

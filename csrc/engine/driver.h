@@ -4,6 +4,7 @@
 #define GB_ENGINE_DRIVER_H
 
 #include "engine/core/authorizer.h"
+#include "engine/traversal/tunnel.h"
 
 /* Without an authorizer, every peer is accepted. */
 void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *user);
@@ -13,5 +14,23 @@ void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *
  * Errors: GB_ECLOSED, GB_EKEYS, GB_EVALUE_SIZE, GB_ENOMEM. */
 gb_err gb_engine_set_fact(gb_engine *engine, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value);
+
+/* From now on the driver gets the GB_EFFECT_TUNNEL_… effects, and GB_EFFECT_SEND and
+ * GB_EFFECT_CLOSE for relayed links too, so that it can run TLS inside a tunnel. */
+void gb_engine_wrap_tunnels(gb_engine *engine);
+/* Sends `bytes` through the tunnel of `link`. They stand for `owed` bytes of the link's send
+ * effects, which the engine then accounts for without gb_engine_sent. A flush must follow. */
+void gb_engine_tunnel_send(gb_engine *engine, gb_time_us now, uint64_t link, gb_slice bytes,
+                           size_t owed);
+/* The driver has finished with the tunnel of `link`. A flush must follow. */
+void gb_engine_tunnel_close(gb_engine *engine, gb_time_us now, uint64_t link);
+
+/* See gb_network_status. */
+typedef struct gb_traversal_status {
+    const char *observed; /* lent until the engine's next call */
+    uint64_t relayed_bytes;
+    uint32_t relayed_links;
+} gb_traversal_status;
+void gb_engine_read_traversal(const gb_engine *engine, gb_traversal_status *out);
 
 #endif

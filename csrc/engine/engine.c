@@ -2,6 +2,8 @@
 /* engine.c: opening an engine, input events, the tick, the flush and the output of effects. */
 #include "engine/engine.h"
 
+#include <goferbroke/traversal.h>
+
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -32,6 +34,9 @@
 #include "engine/session/leave.h"
 #include "engine/session/lifecycle.h"
 #include "engine/session/rounds.h"
+#include "engine/traversal/punch.h"
+#include "engine/traversal/traversal.h"
+#include "engine/tunnels.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/err_info.h"
@@ -190,6 +195,9 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->stall_at = GB_NO_TIME;
     e->links_look_at = GB_NO_TIME;
     gb_list_init(&e->probing.probes);
+    gb_list_init(&e->nat.attempts);
+    gb_list_init(&e->nat.tunnels);
+    e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     e->has_detector = options->has_detector;
@@ -242,6 +250,7 @@ void gb_engine_close(gb_engine *e)
     if (e == NULL) {
         return;
     }
+    traversal_deinit(e);
     ENGINE_EACH_LINK(e, link)
     {
         link_free(e, link);
@@ -300,11 +309,15 @@ void gb_engine_connected(gb_engine *e, gb_time_us now, uint64_t id)
         return;
     }
     e->table.dial_count--;
-    link->state = LINK_HELLO_SENT;
+    link->nat.round_trip_us = (uint32_t)earlier(e->now - link->opened_at, ENGINE_S);
+    /* One side of a hole punch acts as the acceptor. */
+    link->state = link->is_dialled ? LINK_HELLO_SENT : LINK_HELLO_WAIT;
     link->opened_at = e->now;
     link->heard_at = e->now;
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
-    handshake_begin(e, link);
+    if (link->is_dialled) {
+        handshake_begin(e, link);
+    }
     if (GB_PLANTED(GB_PLANTED_CONNECT_IS_LIFE) && link->purpose == PURPOSE_PROBE) {
         probe_planted_answer(e, link);
     }
@@ -432,6 +445,7 @@ static void flush_work(gb_engine *e)
     }
     if (e->rings.is_ring_dirty) {
         ring_update(e);
+        engine_look_at_nat(e);
     }
     gossip_round(e); /* tau may change with it, and with the next */
     gb_time_us at = flow_judge(e);
@@ -442,7 +456,11 @@ static void flush_work(gb_engine *e)
     at = earlier(at, gossip_due(e));
     join_check(e);
     at = earlier(at, join_due(e));
+    if (e->now >= e->nat.due_at) {
+        traversal_work(e);
+    }
     at = earlier(at, ring_due(e));
+    at = earlier(at, e->nat.due_at);
     e->next_due = earlier(at, self_refutation_due(e));
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -518,26 +536,31 @@ static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *o
         out->attempt = peer->dial_failures / peer->address_count;
     }
     /* A probe is given up early: a healthy peer answers within its timeout or not at all. */
-    out->timeout_us = link != NULL && link->purpose == PURPOSE_PROBE ? probe_timeout(e, link)
-                                                                     : peer_dial_timeout(e, link);
+    out->timeout_us = out->kind == GB_EFFECT_PUNCH                     ? ENGINE_PUNCH_TIMEOUT
+                      : link != NULL && link->purpose == PURPOSE_PROBE ? probe_timeout(e, link)
+                                                                       : peer_dial_timeout(e, link);
 }
 
 bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 {
     event_free(e, e->output.lent_event);
     e->output.lent_event = NULL;
-    while (e->output.effect_head < e->output.effect_count) {
+    while (e->output.effect_head < e->output.effect_count ||
+           (e->nat.needs_flush && tunnels_flush(e))) {
         gb_queued_effect *queued = &e->output.effects[e->output.effect_head];
         e->output.effect_head++;
         memset(out, 0, sizeof *out);
         out->kind = queued->kind;
         out->link = queued->link;
         out->buffer = queued->buffer;
-        if (queued->kind == GB_EFFECT_DIAL) {
+        if (queued->kind == GB_EFFECT_DIAL || queued->kind == GB_EFFECT_PUNCH) {
             fill_dial(e, queued, out);
             if (out->host.len == 0) {
                 continue; /* given up before the driver saw it */
             }
+        }
+        if (e->nat.has_tunnelled && queued->event == NULL && tunnels_consume(e, out)) {
+            continue;
         }
         e->output.lent_event = queued->event;
         out->event = queued->event;

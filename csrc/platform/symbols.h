@@ -141,6 +141,7 @@
 #define link_find gb_internal_link_find
 #define link_free gb_internal_link_free
 #define link_leave_state gb_internal_link_leave_state
+#define link_observed_host gb_internal_link_observed_host
 #define link_open gb_internal_link_open
 #define link_pong gb_internal_link_pong
 #define link_tell_close gb_internal_link_tell_close
@@ -162,6 +163,7 @@
 #define peer_departed gb_internal_peer_departed
 #define peer_dial_timeout gb_internal_peer_dial_timeout
 #define peer_fill_member gb_internal_peer_fill_member
+#define peer_find_live gb_internal_peer_find_live
 #define peer_forget_departed gb_internal_peer_forget_departed
 #define peer_free gb_internal_peer_free
 #define peer_hello gb_internal_peer_hello
@@ -210,6 +212,9 @@
 #define pull_state gb_internal_pull_state
 #define pull_state_at gb_internal_pull_state_at
 #define pull_wanted gb_internal_pull_wanted
+#define punch_due gb_internal_punch_due
+#define punch_frame gb_internal_punch_frame
+#define punch_request gb_internal_punch_request
 #define push_changed gb_internal_push_changed
 #define push_deltas gb_internal_push_deltas
 #define push_due gb_internal_push_due
@@ -222,6 +227,10 @@
 #define push_send_graft gb_internal_push_send_graft
 #define push_tell_soon gb_internal_push_tell_soon
 #define raise_known gb_internal_raise_known
+#define reachability_dial_back gb_internal_reachability_dial_back
+#define reachability_due gb_internal_reachability_due
+#define reachability_linked gb_internal_reachability_linked
+#define reachability_read gb_internal_reachability_read
 #define receive_bytes gb_internal_receive_bytes
 #define recount_accusations gb_internal_recount_accusations
 #define ring_check gb_internal_ring_check
@@ -240,8 +249,19 @@
 #define self_refute gb_internal_self_refute
 #define self_release_kept gb_internal_self_release_kept
 #define self_set gb_internal_self_set
+#define self_set_fact gb_internal_self_set_fact
 #define self_settle gb_internal_self_settle
 #define send_heartbeat gb_internal_send_heartbeat
+#define traversal_deinit gb_internal_traversal_deinit
+#define traversal_work gb_internal_traversal_work
+#define tunnel_carrier_lost gb_internal_tunnel_carrier_lost
+#define tunnel_deinit gb_internal_tunnel_deinit
+#define tunnel_dial gb_internal_tunnel_dial
+#define tunnel_end gb_internal_tunnel_end
+#define tunnel_frame gb_internal_tunnel_frame
+#define tunnel_write gb_internal_tunnel_write
+#define tunnels_consume gb_internal_tunnels_consume
+#define tunnels_flush gb_internal_tunnels_flush
 /* End of the generated list. */
 
 #endif

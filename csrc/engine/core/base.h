@@ -27,6 +27,10 @@
 /* Names, news and requests go so many to a frame, from the stack. */
 #define ENGINE_LIST_ENTRIES 64u
 
+/* A node behind NAT publishes this delta in the membership lane (traversal/reachability.c). */
+#define ENGINE_NAT_GROUP "nat"
+#define ENGINE_NAT_KEY "homes"
+
 typedef struct gb_link gb_link; /* core/link.h */
 typedef struct gb_peer gb_peer; /* core/peer.h */
 

@@ -230,6 +230,26 @@ struct gb_engine {
         gb_time_us dial_check_at;
     } rings;
 
+    /* traversal/ */
+    struct {
+        gb_time_us due_at;
+        bool may_relay;
+        bool has_seen_nat;  /* a member, or this node, has been behind NAT */
+        bool is_wrapped;    /* the driver takes the tunnel effects */
+        bool has_tunnelled; /* it has been the end of a tunnel */
+        bool needs_flush;   /* the engine has consumed such an effect since the last flush */
+        uint32_t home_count;
+        gb_time_us homeless_until; /* GB_NO_TIME: it has a home */
+        gb_time_us seek_at;        /* the next dial for another home */
+        char observed[64];         /* the host at which its homes see this node */
+        gb_list attempts;
+        uint32_t attempt_count;
+        gb_list tunnels;
+        uint32_t tunnel_count;
+        uint32_t relayed_count; /* of them, those between two other members */
+        uint64_t relayed_bytes;
+    } nat;
+
     /* session/rounds.c */
     struct {
         gb_time_us busy_at; /* see ENGINE_BUSY_ROUNDS */

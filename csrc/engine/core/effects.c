@@ -171,7 +171,7 @@ void effects_deinit(gb_engine *e)
     event_free(e, e->output.lent_event);
     for (uint32_t i = e->output.effect_head; i < e->output.effect_count; i++) {
         event_free(e, e->output.effects[i].event);
-        if (e->output.effects[i].kind == GB_EFFECT_SEND) {
+        if (e->output.effects[i].buffer.base != NULL) {
             gb_out_deinit(&e->output.effects[i].buffer);
         }
     }

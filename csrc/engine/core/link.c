@@ -3,7 +3,9 @@
 #include "engine/core/link.h"
 
 #include "engine/core/context.h"
+#include "codec/traversal.h"
 #include "engine/core/effects.h"
+#include "platform/utf8.h"
 #include "engine/core/peer.h"
 #include "platform/assert.h"
 #include "platform/list.h"
@@ -125,4 +127,17 @@ bool effect_send(gb_engine *e, gb_link *link)
         gb_out_init(&link->out, e->allocator);
     }
     return true;
+}
+
+gb_slice link_observed_host(const gb_link *link)
+{
+    const char *text = link->handshake.remote_host == NULL ? "" : link->handshake.remote_host;
+    /* A dual-stack listener sees IPv4 callers at mapped addresses. */
+    gb_slice host = gb_slice_from_str(text);
+    gb_slice mapped = gb_slice_from_str("::ffff:");
+    if (host.len > mapped.len && gb_slice_equal(gb_slice_make(host.base, mapped.len), mapped)) {
+        host = gb_slice_make(host.base + mapped.len, host.len - mapped.len);
+    }
+    bool is_valid = host.len <= GB_NUMERIC_HOST_SIZE_MAX && gb_name_validate(host) == GB_OK;
+    return is_valid ? host : gb_slice_from_str("");
 }

@@ -34,6 +34,8 @@ typedef enum gb_link_purpose {
     PURPOSE_PROBE,
 } gb_link_purpose;
 
+typedef enum gb_link_route { LINK_DIRECT, LINK_PUNCHED, LINK_RELAYED } gb_link_route;
+
 /* A queue of slots that forgets its memory when it runs empty. */
 typedef struct gb_feed_queue {
     uint32_t *items;
@@ -179,6 +181,23 @@ typedef struct gb_link {
         gb_time_us pull_at;  /* last progress of them */
     } pull;
 
+    /* traversal/ */
+    struct {
+        uint8_t route;       /* gb_link_route */
+        bool is_unreachable; /* the acceptor has reported that it cannot dial the dialler */
+        bool is_relay;       /* that acceptor relays */
+        bool is_home;
+        uint8_t dial_back_step;
+        uint8_t tunnel_count; /* that it carries */
+        uint16_t target_slot; /* LINK_PUNCHED */
+        uint32_t tunnel_no;
+        uint32_t round_trip_us;  /* of the dial */
+        gb_time_us dial_back_at; /* 0: no dial back is pending */
+        gb_time_us kept_until;
+        gb_time_us punch_at; /* LINK_PUNCHED */
+        uint64_t carrier;    /* LINK_PUNCHED: the link whose local port it uses */
+    } nat;
+
     /* session/leave.c */
     struct {
         bool leave_told; /* our leave is in its feed, or was */
@@ -212,6 +231,24 @@ bool link_encoded(gb_engine *e, gb_link *link, gb_err err);
 static inline bool link_is_member(const gb_link *link)
 {
     return link->state == LINK_OPEN && link->role == GB_ROLE_MEMBER && !link->is_doomed;
+}
+/* Whether punches can be timed and tunnels carried over it. NULL is allowed. */
+static inline bool link_is_carrier(const gb_link *link)
+{
+    return link != NULL && link_is_member(link) && link->nat.route == LINK_DIRECT &&
+           (link->features & GB_FEATURE_TRAVERSAL) != 0;
+}
+/* Whether NAT traversal needs it, although the rings may not. */
+static inline bool link_is_kept(const gb_engine *e, const gb_link *link)
+{
+    return link->nat.is_home || link->nat.tunnel_count > 0 || e->now < link->nat.kept_until;
+}
+/* Where an accepted link comes from; empty if the driver gave no numeric host. */
+gb_slice link_observed_host(const gb_link *link);
+/* Links or neighbours have changed, which matters to NAT traversal if there is a NAT. */
+static inline void engine_look_at_nat(gb_engine *e)
+{
+    e->nat.due_at = e->nat.has_seen_nat ? e->now : e->nat.due_at;
 }
 /* Is the detector to be told again that the peer speaks? Then it is not for a while. */
 static inline bool link_activity_due(const gb_engine *e, gb_link *link)

@@ -6,6 +6,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
+#include "engine/core/link.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/list.h"
@@ -38,6 +39,22 @@ void peer_free(gb_engine *e, gb_peer *peer)
     gb_free(e->allocator, peer);
 }
 
+gb_peer *peer_find_live(const gb_engine *e, gb_slice name, uint64_t generation)
+{
+    const gb_participant *p = gb_map_find(e->map, name);
+    gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    bool is_it = peer != NULL && peer->generation == generation && !peer_is_self(e, peer);
+    return is_it && peer_is_live(peer) ? peer : NULL;
+}
+
+static uint32_t nat_flags(const gb_peer *peer)
+{
+    uint8_t route = peer->link == NULL ? LINK_DIRECT : peer->link->nat.route;
+    return (peer->is_behind_nat ? GB_MEMBER_IS_BEHIND_NAT : 0) |
+           (route == LINK_PUNCHED ? GB_MEMBER_IS_PUNCHED : 0) |
+           (route == LINK_RELAYED ? GB_MEMBER_IS_RELAYED : 0);
+}
+
 void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
 {
     memset(out, 0, sizeof *out);
@@ -49,7 +66,7 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
     bool is_self = peer_is_self(e, peer);
     bool has_detector =
         is_self ? e->has_detector : (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0;
-    out->flags = (has_detector ? GB_MEMBER_HAS_DETECTOR : 0) |
+    out->flags = nat_flags(peer) | (has_detector ? GB_MEMBER_HAS_DETECTOR : 0) |
                  (peer->is_diallable ? GB_MEMBER_IS_DIALLABLE : 0) |
                  (is_self ? GB_MEMBER_IS_SELF : 0) | (peer->link != NULL ? GB_MEMBER_IS_LINKED : 0);
     gb_node_record memory;

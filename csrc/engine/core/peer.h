@@ -44,7 +44,8 @@ typedef struct gb_peer {
     uint16_t verdict_count;     /* those of them with GB_ACCUSE_VERDICT */
     uint16_t news_ms;           /* when its parent link brought the last; tree.h's short clock */
     uint8_t dial_failures;      /* stays at its greatest value */
-    uint8_t record_flags;       /* GB_NODE_RECORD_… */
+    uint8_t record_flags : 3;   /* GB_NODE_RECORD_… */
+    bool is_behind_nat : 1;     /* it publishes the fact ENGINE_NAT_GROUP */
     uint32_t status : 2;        /* gb_status */
     uint32_t address_count : 4; /* of `addresses`, or of its record */
     bool has_record : 1;
@@ -74,6 +75,8 @@ static inline gb_participant *peer_participant(const gb_engine *e, const gb_peer
 }
 gb_slice peer_name(const gb_engine *e, const gb_peer *peer);
 bool peer_is_self(const gb_engine *e, const gb_peer *peer);
+/* Another member with this name and generation that is neither dead nor gone, or NULL. */
+gb_peer *peer_find_live(const gb_engine *e, gb_slice name, uint64_t generation);
 bool peer_is_live(const gb_peer *peer); /* neither dead nor left */
 /* The status and `member_counts` alone: what follows from it is the caller's. */
 void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status);

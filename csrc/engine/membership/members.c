@@ -32,6 +32,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->has_record = false;
     peer->is_diallable = false;
     peer->is_link_lost = false;
+    peer->is_behind_nat = false;
     peer->is_forget_requested = false;
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     peer_put_status(e, peer, GB_STATUS_ALIVE);
@@ -181,7 +182,7 @@ void peer_hello(gb_engine *e, gb_peer *peer, const gb_hello *hello)
     }
     uint8_t flags = (hello->flags & GB_HELLO_HAS_DETECTOR) != 0 ? GB_NODE_RECORD_HAS_DETECTOR : 0;
     if (!peer->has_record && flags != peer->record_flags) {
-        peer->record_flags = flags;
+        peer->record_flags = flags & 7u;
         if (peer->is_announced) {
             e->rings.is_ring_dirty = true;
             peer_notify(e, peer, GB_CHANGE_UPDATED);

@@ -341,6 +341,10 @@ void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t genera
         }
         return;
     }
+    if (kind == PROBE_PROOF && (e->features & GB_FEATURE_TRAVERSAL) != 0) {
+        /* A distant member must not be taken for one behind NAT. */
+        op->timeout_us = e->settings.dial_timeout_us;
+    }
     op->link = link;
     op->request_id = request_id;
     if (asker != NULL) {

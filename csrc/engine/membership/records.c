@@ -6,6 +6,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
+#include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/core/watch.h"
@@ -39,7 +40,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     bool was_detector = (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0;
     peer->has_record = true;
     peer->instance = record.instance;
-    peer->record_flags = record.flags;
+    peer->record_flags = record.flags & 7u;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && was_detector != ((record.flags & GB_NODE_RECORD_HAS_DETECTOR) != 0)) {
         e->rings.is_ring_dirty = true;
@@ -62,6 +63,17 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
         peer->departed_at = GB_NO_TIME; /* it refuted */
     }
     announce(e, peer, is_changed);
+}
+
+static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
+{
+    bool was_behind_nat = peer->is_behind_nat;
+    peer->is_behind_nat = after != NULL && !gb_record_is_tombstone(after);
+    e->nat.has_seen_nat = true;
+    engine_look_at_nat(e);
+    if (peer->is_announced && was_behind_nat != peer->is_behind_nat) {
+        peer_notify(e, peer, GB_CHANGE_UPDATED);
+    }
 }
 
 void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
@@ -104,5 +116,8 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
         }
     } else if (gb_slice_equal(group, gb_slice_from_str("accuse"))) {
         on_accusation(e, participant, before, after);
+    } else if (gb_slice_equal(group, gb_slice_from_str(ENGINE_NAT_GROUP)) &&
+               gb_slice_equal(gb_record_key(named), gb_slice_from_str(ENGINE_NAT_KEY))) {
+        on_nat_fact(e, peer, after);
     }
 }

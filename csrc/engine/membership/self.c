@@ -145,6 +145,16 @@ gb_err self_publish_kept(gb_engine *e)
     return err;
 }
 
+gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value)
+{
+    gb_err err = self_publish_kept(e);
+    const gb_record *old = gb_map_get(e->self, GB_LANE_MEMBERSHIP, group, key);
+    if (err != GB_OK || (old != NULL && gb_slice_equal(gb_record_value(old), value))) {
+        return err;
+    }
+    return self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, value, 0);
+}
+
 /* Go on under a greater generation: somebody holds versions of ours that we don't know (a restored
  * data directory), or an older life of ours has left a greater one behind. Links are handshaken
  * under the old one and close; the rings dial them again.

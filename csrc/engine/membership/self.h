@@ -14,5 +14,7 @@ gb_err self_publish_kept(gb_engine *e);
 void self_release_kept(gb_engine *e);
 /* The part of engine_settle that concerns our own participant. */
 void self_settle(gb_engine *e);
+/* As gb_engine_set_fact. */
+gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value);
 
 #endif

@@ -15,6 +15,9 @@
 #include "engine/session/handshake.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/lifecycle.h"
+#include "engine/traversal/punch.h"
+#include "engine/traversal/reachability.h"
+#include "engine/traversal/tunnel.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
 
@@ -101,6 +104,19 @@ static void receive_list(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
 }
 
+static void receive_traversal(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    if ((link->features & GB_FEATURE_TRAVERSAL) == 0) {
+        receive_unknown(e, link, frame);
+    } else if (frame->type == GB_FRAME_DIAL_BACK) {
+        reachability_dial_back(e, link, frame);
+    } else if (frame->type == GB_FRAME_PUNCH) {
+        punch_frame(e, link, frame);
+    } else {
+        tunnel_frame(e, link, frame);
+    }
+}
+
 static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     bool is_ping = frame->type == GB_FRAME_PING || frame->type == GB_FRAME_PONG;
@@ -144,6 +160,11 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     case GB_FRAME_BYE:
         receive_bye(e, link, frame);
+        return;
+    case GB_FRAME_DIAL_BACK:
+    case GB_FRAME_PUNCH:
+    case GB_FRAME_TUNNEL:
+        receive_traversal(e, link, frame);
         return;
     case GB_FRAME_ERROR:
         link_doom(link, GB_CLOSE_PROTOCOL);

@@ -20,6 +20,8 @@
 #include "engine/replication/pull.h"
 #include "engine/replication/scuttlebutt.h"
 #include "engine/replication/tree.h"
+#include "engine/traversal/reachability.h"
+#include "engine/traversal/tunnel.h"
 #include "platform/limits.h"
 #include "platform/list.h"
 #include "platform/planted.h"
@@ -137,6 +139,9 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
     if (link->state == LINK_CLOSING) {
         return;
     }
+    if (link->nat.route == LINK_RELAYED && (cause == GB_CLOSE_ENDED || cause == GB_CLOSE_RESET)) {
+        cause = GB_CLOSE_RELAY;
+    }
     gb_link_state state = link->state;
     link_leave_state(e, link);
     link->state = LINK_CLOSING;
@@ -175,6 +180,12 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
                                                     : GB_OK;
         join_seed_closed(e, link, code, gb_slice_make(NULL, 0));
     }
+    if (link->nat.tunnel_count > 0) {
+        tunnel_carrier_lost(e, link);
+    }
+    if (state == LINK_OPEN) {
+        engine_look_at_nat(e);
+    }
     probe_link_lost(e, link->id);
     flow_link_lost(e, link);
 }
@@ -204,6 +215,9 @@ static void resolve_duplicate(gb_engine *e, gb_link *fresh, gb_link *old)
          */
         stays = fresh;
     }
+    if ((fresh->nat.route == LINK_RELAYED) != (old->nat.route == LINK_RELAYED)) {
+        stays = fresh->nat.route == LINK_RELAYED ? old : fresh;
+    }
     stays->duplicate_ping = engine_request_no(e);
     stays->duplicate_at = e->now;
     gossip_look_at(stays, e->now + ENGINE_DUPLICATE_BOUND);
@@ -216,6 +230,7 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
     if (link->duplicate_ping != 0 && request_id == link->duplicate_ping) {
         link->duplicate_ping = 0;
         link->peer->link = link;
+        engine_look_at_nat(e);
         ENGINE_EACH_LINK(e, other)
         {
             if (other != link && other->peer == link->peer && link_is_member(other)) {
@@ -257,9 +272,15 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     if (!is_visit) {
         know_set_lazy(e, link, e->self->slot, false);
     }
-    if (link->is_dialled) {
+    engine_look_at_nat(e);
+    if (link_is_carrier(link)) {
+        reachability_linked(e, link, hello);
+    }
+    if (link->nat.route != LINK_DIRECT) {
+        /* It says nothing about the peer's own addresses. */
+    } else if (link->is_dialled) {
         peer_proved_diallable(e, peer);
-    } else if (e->has_detector && !peer->is_diallable) {
+    } else if ((e->has_detector || link_is_carrier(link)) && !peer->is_diallable) {
         /* Only an address that answered before can prove a crash by refusing: see that it does. */
         probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
     }

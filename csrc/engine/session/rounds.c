@@ -150,7 +150,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
                        e->now >= link->opened_at + ENGINE_S;
         /* After a split a node that nobody can dial depends on whom it visits: until it has other
          * links the visit goes on. */
-        if ((is_done || e->now >= link->opened_at + ENGINE_VISIT_MAX) &&
+        if ((is_done || e->now >= link->opened_at + ENGINE_VISIT_MAX) && !link_is_kept(e, link) &&
             !engine_is_cut_off(e, link)) {
             link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "exchange finished");
             return GB_NO_TIME;

@@ -166,6 +166,9 @@ void gb_conn_abort(gb_conn *conn)
     if (conn->guard != NULL) {
         gb_guard_detach(conn->guard);
     }
+    if (conn->tunnel != 0) {
+        conn->set->owner->tunnel_close(conn->set->user, conn->tunnel);
+    }
     if (!conn->has_handle) {
         conn_free(conn);
     } else if (!uv_is_closing(&conn->uv.handle)) {
@@ -197,7 +200,9 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 
 void gb_conn_pause(gb_conn *conn)
 {
-    (void)uv_read_stop(&conn->uv.stream);
+    if (conn->tunnel == 0) {
+        (void)uv_read_stop(&conn->uv.stream);
+    }
 }
 
 void gb_conn_resume(gb_conn *conn)
@@ -221,6 +226,15 @@ static void conn_count_read(gb_conn *conn, size_t size)
     }
 }
 
+void gb_conn_received(gb_conn *conn, gb_slice bytes)
+{
+    if (conn->state == GB_CONN_OPEN && conn->guard != NULL) {
+        gb_guard_received(conn->guard, bytes);
+    } else if (conn->state == GB_CONN_OPEN) {
+        conn->set->owner->received(conn->set->user, conn->link, bytes);
+    }
+}
+
 static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 {
     gb_conn *conn = stream->data;
@@ -239,17 +253,13 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         return;
     }
     gb_slice bytes = gb_slice_make(buf->base, (size_t)got);
-    if (conn->state == GB_CONN_OPEN && conn->guard != NULL) {
-        gb_guard_received(conn->guard, bytes);
-    } else if (conn->state == GB_CONN_OPEN) {
-        conn->set->owner->received(conn->set->user, conn->link, bytes);
-    }
+    gb_conn_received(conn, bytes);
     conn_count_read(conn, (size_t)got);
 }
 
 static void conn_read(gb_conn *conn)
 {
-    int status = uv_read_start(&conn->uv.stream, on_alloc, on_read);
+    int status = conn->tunnel != 0 ? 0 : uv_read_start(&conn->uv.stream, on_alloc, on_read);
     if (status != 0 && status != UV_EALREADY) {
         gb_conn_lost(conn, gb_conn_cause(status), status);
     }
@@ -281,8 +291,9 @@ void gb_conn_finish(gb_conn *conn)
     if (conn->guard != NULL) {
         gb_guard_shutdown(conn->guard);
     }
-    if (conn->state != GB_CONN_OPEN) {
-        return; /* there was no memory for close_notify */
+    if (conn->state != GB_CONN_OPEN || conn->tunnel != 0) {
+        gb_conn_abort(conn); /* there was no memory for close_notify, or the tunnel has it all */
+        return;
     }
     conn->state = GB_CONN_DRAINING;
     gb_timer_set(&conn->timer, gb_now() + (gb_time_us)GB_DRAIN_TIMEOUT_MS * 1000);
@@ -327,18 +338,37 @@ static void conn_set_options(gb_conn *conn)
     }
 }
 
+/* The address is only for limits and reports, so a tunnel or a reset connection may lack it. */
+static bool conn_guard_connected(gb_conn *conn)
+{
+    const gb_security_policy *policy = gb_security_get_policy(conn->set->security);
+    if (conn->is_accepted ? !policy->has_limits : policy->mode < GB_TLS_MODE_PREFER) {
+        return true;
+    }
+    struct sockaddr_storage peer;
+    int size = sizeof peer;
+    memset(&peer, 0, sizeof peer);
+    if (conn->tunnel == 0) {
+        (void)uv_tcp_getpeername(&conn->uv.tcp, (struct sockaddr *)&peer, &size);
+    }
+    if (conn->is_accepted) {
+        return gb_guard_accepted(conn, &peer);
+    }
+    if (!gb_guard_dialled(conn, &peer)) {
+        return false;
+    }
+    gb_guard_start_tls(conn->guard);
+    return true;
+}
+
 void gb_conn_connected(gb_conn *conn)
 {
     conn->state = GB_CONN_OPEN;
     gb_timer_set(&conn->timer, UINT64_MAX);
     gb_dial_free(conn);
     conn_set_options(conn);
-    if (gb_security_get_policy(conn->set->security)->mode >= GB_TLS_MODE_PREFER) {
-        if (gb_guard_dialled(conn)) {
-            gb_guard_start_tls(conn->guard);
-        } else {
-            gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
-        }
+    if (!conn_guard_connected(conn)) {
+        gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
     }
     /* The engine's timeouts then cover the TLS handshake too. Its HELLO waits in the guard. */
     if (conn->state == GB_CONN_OPEN) {
@@ -369,6 +399,9 @@ void gb_conn_take_link(gb_conn *conn, const char *host, uint16_t port)
 {
     gb_conn_set *set = conn->set;
     uint64_t link = 0;
+    if (conn->link != 0) {
+        return; /* the engine asked for this punch or tunnel */
+    }
     if (set->owner->accepted(set->user, conn->role, gb_slice_from_str(host), port, &link) !=
         GB_OK) {
         gb_conn_abort(conn);
@@ -407,4 +440,20 @@ void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct socka
         conn_set_options(conn);
         conn_read(conn);
     }
+}
+
+void gb_conn_open_tunnel(gb_conn_set *set, uint64_t link, bool is_accepted)
+{
+    gb_conn *conn = gb_conn_open(set, link, GB_ROLE_MEMBER, on_drain_timeout);
+    if (conn == NULL) {
+        set->owner->tunnel_close(set->user, link);
+        set->owner->closed(set->user, link, GB_CLOSE_BY_US, gb_slice_make(NULL, 0));
+        return;
+    }
+    (void)uv_idle_init(&conn->loop->uv, &conn->uv.idle); /* cannot fail */
+    conn->uv.handle.data = conn;
+    conn->has_handle = true;
+    conn->tunnel = link;
+    conn->is_accepted = is_accepted;
+    gb_conn_connected(conn);
 }

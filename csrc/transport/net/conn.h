@@ -36,6 +36,9 @@ typedef struct gb_conn_owner {
     /* The connection or the dial failed. `cause` is a GB_CLOSE_… value. */
     void (*closed)(void *user, uint64_t link, uint8_t cause, gb_slice text);
     void (*refused)(void *user, const gb_refusal *refusal);
+    /* The output of a tunnel's connection, and its end. `owed` is as in gb_conn_queue. */
+    void (*tunnel_send)(void *user, uint64_t tunnel, gb_slice bytes, size_t owed);
+    void (*tunnel_close)(void *user, uint64_t tunnel);
     /* A connection was freed or a listener was closed. The owner may free the set during this
      * call if nothing else is open. */
     void (*released)(void *user);
@@ -85,6 +88,7 @@ typedef struct gb_conn {
     gb_conn_set *set;
     gb_loop *loop;
     uint64_t link;
+    uint64_t tunnel; /* the link that it was opened for, if it has a tunnel instead of a socket */
     gb_conn_state state;
     uint8_t role;
     bool is_accepted;    /* the other side dialled */
@@ -99,6 +103,7 @@ typedef struct gb_conn {
         uv_stream_t stream;
         uv_tcp_t tcp;
         uv_pipe_t pipe;
+        uv_idle_t idle; /* of a tunnel: never started, it only defers the freeing */
     } uv;
     uv_write_t write;
     size_t write_size;
@@ -120,6 +125,10 @@ void gb_conn_set_deinit(gb_conn_set *set);
 
 /* A listener has accepted `fd` (taken, also on failure) from `peer`. */
 void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);
+/* Opens the connection of a relayed link, whose bytes go through the owner instead of a socket. */
+void gb_conn_open_tunnel(gb_conn_set *set, uint64_t link, bool is_accepted);
+/* Bytes have arrived, from the socket or the tunnel. */
+void gb_conn_received(gb_conn *conn, gb_slice bytes);
 /* The owner has accepted the peer's HELLO or WELCOME. */
 void gb_conn_authorized(gb_conn *conn, bool is_member_link);
 /* NULL: the link has none. */

@@ -47,6 +47,13 @@ void gb_conn_queue(gb_conn *conn, gb_out *buffer, size_t owed)
         conn_release_buffer(conn, buffer);
         return;
     }
+    if (conn->tunnel != 0) {
+        conn->has_output = true;
+        gb_slice bytes = gb_slice_make(buffer->base, buffer->len);
+        conn->set->owner->tunnel_send(conn->set->user, conn->tunnel, bytes, owed);
+        conn_release_buffer(conn, buffer);
+        return;
+    }
     gb_conn_piece *piece =
         conn->first == NULL ? &conn->own_piece : gb_alloc(conn->set->allocator, sizeof *piece);
     if (piece == NULL) {

@@ -247,14 +247,9 @@ bool gb_guard_accepted(gb_conn *conn, const struct sockaddr_storage *peer)
     return true;
 }
 
-bool gb_guard_dialled(gb_conn *conn)
+bool gb_guard_dialled(gb_conn *conn, const struct sockaddr_storage *peer)
 {
-    struct sockaddr_storage peer;
-    int size = sizeof peer;
-    memset(&peer, 0, sizeof peer);
-    /* The address is only for reports, so a connection that was reset already may lack it. */
-    (void)uv_tcp_getpeername(&conn->uv.tcp, (struct sockaddr *)&peer, &size);
-    return guard_open(conn, &peer) != NULL;
+    return guard_open(conn, peer) != NULL;
 }
 
 static void stop_counting(gb_guard *guard)

@@ -57,7 +57,7 @@ static inline bool gb_conn_is_tls(const gb_conn *conn)
  * there is no memory. */
 bool gb_guard_accepted(gb_conn *conn, const struct sockaddr_storage *peer);
 /* Guards a dialled connection. Returns false if there is no memory. */
-bool gb_guard_dialled(gb_conn *conn);
+bool gb_guard_dialled(gb_conn *conn, const struct sockaddr_storage *peer);
 /* The connection was closed: it no longer counts against a limit. */
 void gb_guard_detach(gb_guard *guard);
 void gb_guard_free(gb_guard *guard);

@@ -2,6 +2,8 @@
 /* conn_owner.c: passes what happens on a node's connections to its engine. */
 #include "transport/node/node.h"
 
+#include "engine/driver.h"
+
 static gb_err on_accepted(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link)
 {
     gb_node *node = user;
@@ -59,6 +61,20 @@ static void on_refused(void *user, const gb_refusal *refusal)
     gb_node_report_refusal(user, refusal);
 }
 
+static void on_tunnel_send(void *user, uint64_t tunnel, gb_slice bytes, size_t owed)
+{
+    gb_node *node = user;
+    gb_engine_tunnel_send(node->engine, gb_now(), tunnel, bytes, owed);
+    gb_node_mark_dirty(node);
+}
+
+static void on_tunnel_close(void *user, uint64_t tunnel)
+{
+    gb_node *node = user;
+    gb_engine_tunnel_close(node->engine, gb_now(), tunnel);
+    gb_node_mark_dirty(node);
+}
+
 static void on_released(void *user)
 {
     gb_node_check_gone(user);
@@ -80,6 +96,8 @@ void gb_node_init_conns(gb_node *node)
         .recycle = on_recycle,
         .closed = on_closed,
         .refused = on_refused,
+        .tunnel_send = on_tunnel_send,
+        .tunnel_close = on_tunnel_close,
         .released = on_released,
         .is_at = is_at,
     };

@@ -10,6 +10,7 @@
  *   admission.c   limits on incoming connections
  *   security.c    credentials in force, their status, and refusals
  *   authorize.c   what a connection's credentials allow
+ *   traversal.c   hole punches and tunnels
  *   persist.c     what the node keeps in its data directory
  *   sync.c        waiting until own changes are on disk
  *   socket_folder.c  the folder of the client socket
@@ -225,6 +226,12 @@ bool gb_node_restore_socket_folder(const gb_node *node);
 void gb_node_init_conns(gb_node *node);
 /* admission.c. Starts a listener under the node's connection limits. Errors: GB_EIO, GB_ENOMEM. */
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
+
+/* traversal.c. Turns NAT traversal on in the new engine, unless the options or a loopback address
+ * rule it out. */
+void gb_node_enable_traversal(gb_node *node);
+/* Loop thread. Carries out an effect of NAT traversal. */
+void gb_node_traversal_effect(gb_node *node, gb_effect *effect);
 
 /* ---- security.c, authorize.c ----------------------------------------------------------------- */
 

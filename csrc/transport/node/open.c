@@ -373,6 +373,7 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     if (err == GB_OK) {
         node->map = gb_engine_map(node->engine);
         gb_node_secure_engine(node);
+        gb_node_enable_traversal(node);
         gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
     }
     return err;

@@ -472,6 +472,7 @@ static void node_effect(gb_node *node, gb_effect *effect)
         gb_node_notify(node, effect->event);
         break;
     default:
+        gb_node_traversal_effect(node, effect);
         break;
     }
 }

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "engine/traversal/reachability.h"
+
+#include "codec/traversal.h"
+#include "engine/core/addresses.h"
+#include "engine/membership/probe.h"
+#include "engine/membership/self.h"
+#include "engine/overlay/dial.h"
+#include "engine/replication/admission.h"
+
+#include <string.h>
+
+/* A caller whose address was translated is reported after this, while the dial back still runs. */
+#define FIRST_CHECK ENGINE_S
+#define RETRY_PAUSE_MAX (300 * ENGINE_S)
+/* A node stays "behind NAT" this long after it has lost its last home. */
+#define HOMELESS_MAX (60 * ENGINE_S)
+/* How often a node without a home, or with only one, dials a member that could become one. */
+#define FIRST_HOME_PAUSE (2 * ENGINE_S)
+#define SECOND_HOME_PAUSE (60 * ENGINE_S)
+
+/* ---- The published fact: the observed host, then the homes' names, one a line -----------------
+ */
+
+void reachability_read(const gb_engine *e, const gb_peer *peer, gb_homes *out)
+{
+    *out = (gb_homes){0};
+    const gb_record *record =
+        gb_map_get(peer_participant(e, peer), GB_LANE_MEMBERSHIP,
+                   gb_slice_from_str(ENGINE_NAT_GROUP), gb_slice_from_str(ENGINE_NAT_KEY));
+    gb_slice rest = record == NULL ? gb_slice_make(NULL, 0) : gb_record_value(record);
+    for (uint32_t line = 0; line <= ENGINE_HOMES_MAX && rest.len > 0; line++) {
+        const uint8_t *end = memchr(rest.base, '\n', rest.len);
+        if (end == NULL) {
+            return;
+        }
+        gb_slice text = gb_slice_make(rest.base, (size_t)(end - rest.base));
+        rest = gb_slice_make(end + 1, rest.len - text.len - 1);
+        *(line == 0 ? &out->observed : &out->names[line - 1]) = text;
+        out->count = line;
+    }
+}
+
+static size_t append_line(uint8_t *text, size_t size, gb_slice line)
+{
+    memcpy(text + size, line.base, line.len);
+    text[size + line.len] = '\n';
+    return size + line.len + 1;
+}
+
+static gb_err publish(gb_engine *e, gb_link *const *homes, uint32_t count)
+{
+    uint8_t text[sizeof e->nat.observed + (size_t)ENGINE_HOMES_MAX * (GB_NAME_SIZE_MAX + 1)];
+    size_t size = append_line(text, 0, gb_slice_from_str(e->nat.observed));
+    for (uint32_t i = 0; i < count; i++) {
+        size = append_line(text, size, peer_name(e, homes[i]->peer));
+    }
+    return self_set_fact(e, gb_slice_from_str(ENGINE_NAT_GROUP), gb_slice_from_str(ENGINE_NAT_KEY),
+                         gb_slice_make(text, size));
+}
+
+static bool is_hidden(const gb_engine *e)
+{
+    return peer_at(e, e->self->slot)->is_behind_nat;
+}
+
+/* ---- The side that dials back -----------------------------------------------------------------
+ */
+
+static bool is_numeric(gb_slice host)
+{
+    size_t digits = 0;
+    for (size_t i = 0; i < host.len; i++) {
+        digits += host.base[i] == '.' || (host.base[i] >= '0' && host.base[i] <= '9') ? 1 : 0;
+    }
+    return digits == host.len || memchr(host.base, ':', host.len) != NULL;
+}
+
+/* A host name may stand for the observed address, so it never counts as translated. */
+static bool is_translated(const gb_address *addresses, uint8_t count, gb_slice observed)
+{
+    for (uint8_t i = 0; i < count; i++) {
+        if (!is_numeric(addresses[i].host) || gb_slice_equal(addresses[i].host, observed)) {
+            return false;
+        }
+    }
+    return observed.len > 0;
+}
+
+static gb_time_us dial_back_time(const gb_engine *e)
+{
+    return e->settings.dial_timeout_us + ENGINE_S / 2;
+}
+
+static void report(gb_engine *e, gb_link *link, bool has_failed)
+{
+    const gb_dial_back message = {.has_failed = has_failed,
+                                  .is_relay = e->nat.may_relay,
+                                  .observed = link_observed_host(link)};
+    if (link->nat.is_unreachable != has_failed) {
+        link->nat.is_unreachable = has_failed;
+        (void)link_encoded(e, link, gb_dial_back_encode(&link->out, &message));
+    }
+}
+
+/* Odd steps dial again, and even steps look at the result. */
+static void check_dial_back(gb_engine *e, gb_link *link)
+{
+    const gb_peer *peer = link->peer;
+    if (peer->is_diallable) {
+        report(e, link, false);
+        link->nat.dial_back_at = 0;
+        return;
+    }
+    uint8_t step = link->nat.dial_back_step;
+    link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    if (step >= 2 || is_translated(addresses, count, link_observed_host(link))) {
+        report(e, link, true);
+    }
+    if (step % 2 == 1) {
+        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    }
+    link->nat.dial_back_at =
+        e->now + (step % 2 == 1 || step == 0 ? dial_back_time(e)
+                                             : earlier(ENGINE_S << (step / 2), RETRY_PAUSE_MAX));
+}
+
+void reachability_linked(gb_engine *e, gb_link *link, const gb_hello *hello)
+{
+    if (link->is_dialled) {
+        /* A link for one exchange would be closed before the report arrives. */
+        if (is_translated(e->addresses, e->address_count, hello->observed.host)) {
+            link->nat.kept_until = e->now + 3 * FIRST_CHECK;
+        }
+    } else if (!link->peer->is_diallable) {
+        link->nat.dial_back_at = e->now + FIRST_CHECK;
+        e->nat.due_at = earlier(e->nat.due_at, link->nat.dial_back_at);
+    }
+}
+
+/* ---- The side that cannot be dialled ----------------------------------------------------------
+ */
+
+void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_dial_back message;
+    if (gb_dial_back_decode(frame->payload, &message) != GB_OK) {
+        link_fail(e, link, GB_EMALFORMED, "malformed DIAL-BACK");
+        return;
+    }
+    if (!link->is_dialled || link->nat.route != LINK_DIRECT) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    link->nat.is_unreachable = message.has_failed;
+    link->nat.is_relay = message.is_relay;
+    if (message.has_failed && e->nat.home_count == 0) {
+        memcpy(e->nat.observed, message.observed.base, message.observed.len);
+        e->nat.observed[message.observed.len] = '\0';
+    } else if (!message.has_failed && link->nat.is_home) {
+        e->nat.homeless_until = e->now; /* if it was the only home, there is no NAT */
+    }
+    e->nat.due_at = e->now;
+}
+
+/* A member that others can dial is the better home, then one that relays, then the present one. */
+static uint32_t home_rank(const gb_link *link)
+{
+    if (!link_is_member(link) || !link->is_dialled || !link->nat.is_unreachable ||
+        link->peer->link != link) {
+        return 0;
+    }
+    return 1u + (link->peer->is_behind_nat ? 0u : 4u) + (link->nat.is_relay ? 2u : 0u) +
+           (link->nat.is_home ? 1u : 0u);
+}
+
+static uint32_t choose_homes(gb_engine *e, gb_link **homes)
+{
+    uint32_t count = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        /* Insertion into the sorted list; what falls off its end is no home. */
+        for (uint32_t i = 0; i < ENGINE_HOMES_MAX && link != NULL && home_rank(link) > 0; i++) {
+            if (i == count || home_rank(link) > home_rank(homes[i])) {
+                gb_link *displaced = i == count ? NULL : homes[i];
+                homes[i] = link;
+                count += displaced == NULL ? 1 : 0;
+                link = displaced;
+            }
+        }
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        link_of(node)->nat.is_home = false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        homes[i]->nat.is_home = true;
+    }
+    return count;
+}
+
+static void visit_possible_home(gb_engine *e)
+{
+    gb_peer *picked = NULL;
+    uint32_t seen = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->is_announced && peer->status == GB_STATUS_ALIVE &&
+            !peer->is_behind_nat && peer->link == NULL && peer->dialling == NULL) {
+            seen++;
+            picked = gb_rng_below(&e->rng, seen) == 0 ? peer : picked;
+        }
+    }
+    if (picked != NULL) {
+        (void)ring_dial(e, picked, PURPOSE_VISIT);
+    }
+}
+
+static gb_time_us keep_homes(gb_engine *e)
+{
+    gb_link *homes[ENGINE_HOMES_MAX];
+    uint32_t count = choose_homes(e, homes);
+    if (count == 0 && e->nat.home_count > 0 && e->nat.homeless_until == GB_NO_TIME) {
+        e->nat.homeless_until = e->now + HOMELESS_MAX;
+        e->nat.seek_at = e->now;
+    }
+    e->nat.homeless_until = count > 0 ? GB_NO_TIME : e->nat.homeless_until;
+    e->nat.home_count = count;
+    if (count == 0 && !is_hidden(e)) {
+        return GB_NO_TIME;
+    }
+    gb_err err = e->now >= e->nat.homeless_until
+                     ? self_delete(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_NAT_GROUP),
+                                   gb_slice_from_str(ENGINE_NAT_KEY))
+                     : publish(e, homes, count);
+    if (err != GB_OK) {
+        return e->now + ENGINE_S;
+    }
+    if (count == ENGINE_HOMES_MAX || !is_hidden(e)) {
+        return GB_NO_TIME;
+    }
+    if (e->now >= e->nat.seek_at) {
+        e->nat.seek_at = e->now + (count == 0 ? FIRST_HOME_PAUSE : SECOND_HOME_PAUSE);
+        visit_possible_home(e);
+    }
+    return earlier(e->nat.seek_at, e->nat.homeless_until);
+}
+
+gb_time_us reachability_due(gb_engine *e)
+{
+    gb_time_us next = keep_homes(e);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link->nat.dial_back_at == 0 || !link_is_member(link)) {
+            continue;
+        }
+        if (e->now >= link->nat.dial_back_at) {
+            check_dial_back(e, link);
+        }
+        next = link->nat.dial_back_at == 0 ? next : earlier(next, link->nat.dial_back_at);
+    }
+    return next;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reachability.h: finds out whether this node is behind NAT, and publishes how to reach it then.
+ *
+ * A node that accepts a link dials back, and reports only a failure. The dialler keeps up to
+ * ENGINE_HOMES_MAX such links open as its homes. Others reach it through those members. */
+#ifndef GB_ENGINE_TRAVERSAL_REACHABILITY_H
+#define GB_ENGINE_TRAVERSAL_REACHABILITY_H
+
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+
+#define ENGINE_HOMES_MAX 2u
+
+/* What a member behind NAT has published. Slices are lent until the map changes. */
+typedef struct gb_homes {
+    gb_slice observed;
+    uint32_t count;
+    gb_slice names[ENGINE_HOMES_MAX];
+} gb_homes;
+
+void reachability_read(const gb_engine *e, const gb_peer *peer, gb_homes *out);
+/* A direct link with the feature was established, and `hello` is the peer's. */
+void reachability_linked(gb_engine *e, gb_link *link, const gb_hello *hello);
+void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame);
+/* Returns when it has work next. */
+gb_time_us reachability_due(gb_engine *e);
+
+#endif
