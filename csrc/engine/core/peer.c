@@ -72,6 +72,9 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
     gb_node_record memory;
     const gb_address *addresses = e->addresses;
     uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
+    for (uint8_t i = 0; i < count; i++) {
+        out->flags |= addresses[i].scope == GB_SCOPE_PUBLIC ? GB_MEMBER_IS_PUBLIC : 0;
+    }
     if (count > 0) {
         out->host = addresses[0].host;
         out->port = addresses[0].port;

@@ -3,6 +3,7 @@
 #include "transport/net/address.h"
 
 #include <goferbroke/message.h>
+#include <goferbroke/network.h>
 
 #include "platform/err_info.h"
 #include "platform/limits.h"
@@ -80,41 +81,73 @@ void gb_sockaddr_host(const struct sockaddr_storage *address, char *host, size_t
 
 /* ---- Scopes --------------------------------------------------------------------------------- */
 
-static uint8_t scope_of_v4(uint32_t address)
+bool gb_sockaddr_parse(const char *host, uint16_t port, struct sockaddr_storage *out)
 {
+    memset(out, 0, sizeof *out);
+    return uv_ip4_addr(host, port, (struct sockaddr_in *)out) == 0 ||
+           uv_ip6_addr(host, port, (struct sockaddr_in6 *)out) == 0;
+}
+
+static uint8_t class_of_v4(uint32_t address)
+{
+    if (address == INADDR_ANY) {
+        return GB_ADDRESS_WILDCARD;
+    }
     if (address >> 24 == 127) {
-        return GB_SCOPE_LOCAL;
+        return GB_ADDRESS_LOOPBACK;
     }
-    /* RFC 1918, RFC 3927 (link-local), RFC 6598 (shared by carriers). */
-    if (address >> 24 == 10 || address >> 20 == 0xac1 || address >> 16 == 0xc0a8 ||
-        address >> 16 == 0xa9fe || address >> 22 == 0x191) {
-        return GB_SCOPE_PRIVATE;
+    if (address >> 24 == 10 || address >> 20 == 0xac1 || address >> 16 == 0xc0a8) {
+        return GB_ADDRESS_PRIVATE;
     }
-    return GB_SCOPE_PUBLIC;
+    if (address >> 16 == 0xa9fe) {
+        return GB_ADDRESS_LINK_LOCAL;
+    }
+    return address >> 22 == 0x191 ? GB_ADDRESS_SHARED : GB_ADDRESS_GLOBAL;
+}
+
+static uint8_t class_of(const struct sockaddr_storage *address)
+{
+    if (address->ss_family == AF_INET) {
+        return class_of_v4(ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr));
+    }
+    if (address->ss_family != AF_INET6) {
+        return GB_ADDRESS_UNKNOWN;
+    }
+    const struct in6_addr *v6 = &((const struct sockaddr_in6 *)address)->sin6_addr;
+    if (IN6_IS_ADDR_UNSPECIFIED(v6)) {
+        return GB_ADDRESS_WILDCARD;
+    }
+    if (IN6_IS_ADDR_LOOPBACK(v6)) {
+        return GB_ADDRESS_LOOPBACK;
+    }
+    if (IN6_IS_ADDR_V4MAPPED(v6)) {
+        const uint8_t *b = v6->s6_addr + 12;
+        return class_of_v4((uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 |
+                           b[3]);
+    }
+    if (IN6_IS_ADDR_LINKLOCAL(v6)) {
+        return GB_ADDRESS_LINK_LOCAL;
+    }
+    return (v6->s6_addr[0] & 0xfe) == 0xfc ? GB_ADDRESS_PRIVATE : GB_ADDRESS_GLOBAL;
+}
+
+uint32_t gb_address_class(const char *host)
+{
+    struct sockaddr_storage address;
+    return host != NULL && gb_sockaddr_parse(host, 0, &address) ? class_of(&address)
+                                                                : GB_ADDRESS_UNKNOWN;
+}
+
+uint8_t gb_class_scope(uint32_t address_class)
+{
+    return address_class == GB_ADDRESS_LOOPBACK ? GB_SCOPE_LOCAL
+           : address_class == GB_ADDRESS_GLOBAL ? GB_SCOPE_PUBLIC
+                                                : GB_SCOPE_PRIVATE;
 }
 
 uint8_t gb_sockaddr_scope(const struct sockaddr_storage *address)
 {
-    if (address->ss_family == AF_INET) {
-        return scope_of_v4(ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr));
-    }
-    if (address->ss_family != AF_INET6) {
-        return GB_SCOPE_PUBLIC;
-    }
-    const struct in6_addr *v6 = &((const struct sockaddr_in6 *)address)->sin6_addr;
-    if (IN6_IS_ADDR_LOOPBACK(v6)) {
-        return GB_SCOPE_LOCAL;
-    }
-    if (IN6_IS_ADDR_V4MAPPED(v6)) {
-        const uint8_t *b = v6->s6_addr + 12;
-        return scope_of_v4((uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 |
-                           b[3]);
-    }
-    /* RFC 4193 (unique local) and link-local. */
-    if ((v6->s6_addr[0] & 0xfe) == 0xfc || IN6_IS_ADDR_LINKLOCAL(v6)) {
-        return GB_SCOPE_PRIVATE;
-    }
-    return GB_SCOPE_PUBLIC;
+    return gb_class_scope(class_of(address));
 }
 
 static int resolve(const char *host, uint16_t port, int flags, struct addrinfo **out)
@@ -130,15 +163,32 @@ static int resolve(const char *host, uint16_t port, int flags, struct addrinfo *
     return getaddrinfo(gb_host_query(host), service, &hints, out);
 }
 
+void gb_host_resolve(const char *host, char *out, size_t size)
+{
+    out[0] = '\0';
+    struct addrinfo *found = NULL;
+    if (resolve(host, 0, 0, &found) != 0) {
+        return;
+    }
+    int best = 0;
+    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
+        struct sockaddr_storage address = {0};
+        memcpy(&address, at->ai_addr, at->ai_addrlen);
+        int rank = (class_of(&address) == GB_ADDRESS_LOOPBACK ? 1 : 3) +
+                   (at->ai_family == AF_INET ? 1 : 0);
+        if (rank > best) {
+            uint16_t port;
+            gb_sockaddr_host(&address, out, size, &port);
+            best = rank;
+        }
+    }
+    freeaddrinfo(found);
+}
+
 uint8_t gb_host_scope(const char *host)
 {
-    struct sockaddr_storage address = {0};
-    if (strcmp(host, "localhost") == 0) {
-        return GB_SCOPE_LOCAL;
-    }
-    bool is_numeric = uv_ip4_addr(host, 0, (struct sockaddr_in *)&address) == 0 ||
-                      uv_ip6_addr(host, 0, (struct sockaddr_in6 *)&address) == 0;
-    return is_numeric ? gb_sockaddr_scope(&address) : GB_SCOPE_PUBLIC;
+    uint32_t kind = strcmp(host, "localhost") == 0 ? GB_ADDRESS_LOOPBACK : gb_address_class(host);
+    return kind == GB_ADDRESS_UNKNOWN ? GB_SCOPE_PUBLIC : gb_class_scope(kind);
 }
 
 const char *gb_status_text(int status)
@@ -156,12 +206,7 @@ const char *gb_status_text(int status)
 
 bool gb_host_is_wildcard(const char *host)
 {
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-    if (uv_ip4_addr(host, 0, &v4) == 0) {
-        return v4.sin_addr.s_addr == htonl(INADDR_ANY);
-    }
-    return uv_ip6_addr(host, 0, &v6) == 0 && IN6_IS_ADDR_UNSPECIFIED(&v6.sin6_addr);
+    return gb_address_class(host) == GB_ADDRESS_WILDCARD;
 }
 
 /* ---- Listening ------------------------------------------------------------------------------ */

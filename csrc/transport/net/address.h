@@ -18,6 +18,13 @@ void gb_address_text(const char *host, uint16_t port, char *out, size_t size);
 /* Numeric host and port of a socket address; "" and 0 for a Unix socket. */
 void gb_sockaddr_host(const struct sockaddr_storage *address, char *host, size_t size,
                       uint16_t *port);
+/* Reads a numeric address. Returns false for any other text. */
+bool gb_sockaddr_parse(const char *host, uint16_t port, struct sockaddr_storage *out);
+/* Writes one numeric address of `host`, or "" if it does not resolve. It prefers an address that is
+ * not loopback, and then IPv4. It may wait for a name server. */
+void gb_host_resolve(const char *host, char *out, size_t size);
+/* The GB_SCOPE_… of a GB_ADDRESS_…. An unknown address counts as private. */
+uint8_t gb_class_scope(uint32_t address_class);
 /* LOCAL, PRIVATE or PUBLIC by the kind of address. */
 uint8_t gb_sockaddr_scope(const struct sockaddr_storage *address);
 /* As far as the text tells: a numeric address or "localhost"; PUBLIC for all other names. */

@@ -20,6 +20,7 @@
 #define GB_TRANSPORT_NODE_NODE_H
 
 #include "transport/handoff/epoch.h"
+#include "transport/net/interfaces.h"
 #include "transport/net/listener.h"
 #include "transport/loop/loop.h"
 #include "transport/handoff/member_snapshot.h"
@@ -115,6 +116,16 @@ typedef struct gb_node_security {
     uint64_t unreported;           /* refusals since the last one */
 } gb_node_security;
 
+/* The node's own addresses. The opening thread fills it, and then it belongs to the loop. */
+typedef struct gb_own_network {
+    gb_network_status status;
+    gb_ip_list seeds;  /* the routes to them choose the preferred address of a wildcard */
+    bool is_automatic; /* the advertised addresses follow the host's interfaces */
+    bool has_changed;  /* `status` has yet to be published */
+    bool was_bound_on_host;
+    bool was_on_host[GB_HELLO_ADDRESSES_MAX]; /* for each advertised address */
+} gb_own_network;
+
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
@@ -158,6 +169,7 @@ struct gb_node {
     uint32_t command_count;      /* of them, without answers to clients */
     pthread_mutex_t stats_mutex; /* `stats`; the loop only tries it */
     gb_engine_stats stats;
+    gb_network_status network_status; /* also under `stats_mutex` */
     gb_client_slot *clients; /* client_count_max of them */
     gb_sync_state sync;
     gb_node_security security;
@@ -172,6 +184,7 @@ struct gb_node {
     bool has_failed; /* could not start; only waits to be closed */
     gb_engine *engine;
     gb_store *store; /* NULL: no data directory */
+    gb_own_network own;
     gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;
@@ -186,7 +199,7 @@ struct gb_node {
     gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */
     gb_time_us reclaim_at;   /* retired objects that readers may see; UINT64_MAX: none */
     gb_time_us addresses_at; /* known addresses are stored next */
-    gb_time_us own_at;       /* our own addresses are looked at next; UINT64_MAX: they are given */
+    gb_time_us own_at;       /* our own addresses are looked at next; UINT64_MAX: on loopback */
     gb_time_us socket_at; /* whether the client socket is still there; UINT64_MAX: there is none */
     bool seeds_are_own;   /* the host gave seeds; else what is stored is tried after joining */
 };
@@ -281,15 +294,20 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now);
 typedef struct gb_address_list {
     gb_address addresses[GB_SEEDS_MAX];
     uint32_t count;
-    char hosts[GB_ADDRESSES_MAX][64]; /* of those found on the machine's interfaces */
 } gb_address_list;
 
 /* The machine's addresses may have changed: others are told. */
 void gb_node_follow_addresses(gb_node *node, gb_time_us now);
-/* Where others can dial this node; slices point into options, the node or the list.
- * Errors: GB_EINVAL. */
-gb_err gb_node_advertise(const gb_node *node, const gb_node_options *options, gb_address_list *list,
+/* The listen host, or "::" in place of 0.0.0.0 on a host that has only IPv6. */
+const char *gb_node_host_to_bind(const gb_node *node);
+/* Where others can dial this node; slices point into the node. It resolves names, so only the
+ * opening thread may call it. Errors: GB_EINVAL. */
+gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_address_list *list,
                          gb_err_info *info);
+/* Loop thread. New seeds may change which address a wildcard listener advertises first. */
+void gb_node_note_seeds(gb_node *node, const gb_address *seeds, uint32_t count, gb_time_us now);
+/* Loop thread, with `stats_mutex` held. Updates what gb_node_read_network returns. */
+void gb_node_publish_network(gb_node *node);
 /* Does this node listen there? Loop thread. */
 bool gb_node_is_at(const gb_node *node, const struct sockaddr_storage *address);
 /* Seeds without our own addresses; slices point into `seeds`. Errors: GB_EINVAL. */

@@ -257,8 +257,8 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
 {
     struct sockaddr_storage bound;
     char host[64];
-    gb_err err =
-        gb_listen_tcp(node->listen_host, options->listen.port, &node->member_door.fd, &bound, info);
+    gb_err err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port,
+                               &node->member_door.fd, &bound, info);
     if (err != GB_OK) {
         return err;
     }
@@ -336,9 +336,6 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
         return gb_err_info_set(info, GB_ENOMEM, 0, "open node: out of memory");
     }
     gb_err err = gb_node_advertise(node, options, &lists[0], info);
-    if (options->advertised_count == 0 && gb_host_is_wildcard(node->listen_host)) {
-        node->own_at = 0;
-    }
     if (err == GB_OK) {
         err = gb_node_check_seeds(node, options->seeds, options->seed_count, &lists[1], info);
     }

@@ -178,6 +178,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         break;
     case GB_COMMAND_SET_SEEDS:
         node->seeds_are_own = true;
+        gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
         if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds,
                                 command->as.seeds.count) != GB_OK) {
             gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
@@ -505,6 +506,7 @@ static void node_publish_stats(gb_node *node, gb_time_us now)
         node->is_members_dirty = true;
     }
     node->stats = stats;
+    gb_node_publish_network(node);
     (void)pthread_mutex_unlock(&node->stats_mutex);
     node->is_stats_dirty = false;
     node->stats_at = now;
