@@ -2,6 +2,8 @@
 /* world.c: see world.h. */
 #include "world.h"
 
+#include <goferbroke/traversal.h>
+
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -14,7 +16,8 @@ typedef enum packet_kind {
     PACKET_CONNECT,
     PACKET_CONNECTED,
     PACKET_FAILED,
-    PACKET_SENT, /* to the sender: so many bytes have left */
+    PACKET_PUNCH_OVER, /* a failure, unless the punch has succeeded */
+    PACKET_SENT,       /* to the sender: so many bytes have left */
     PACKET_END
 } packet_kind;
 
@@ -33,6 +36,7 @@ typedef struct world_end {
 typedef struct world_connection {
     world_end ends[2]; /* dialler, acceptor */
     bool is_dead;
+    bool is_punching;      /* ends[0] waits for the dial of ends[1].node */
     uint32_t packet_count; /* under way */
 } world_connection;
 
@@ -213,6 +217,40 @@ static uint32_t connection_add(world *w)
 
 static void node_flush(world_node *node);
 
+static bool is_behind_nat_for(const world_node *node, const world_node *other)
+{
+    return node->lan != 0 && node->lan != other->lan;
+}
+
+/* A router's port is the index of the node behind it, plus one. */
+static void node_punch(world_node *node, const gb_effect *effect)
+{
+    world *w = node->world;
+    const world_node *target = &w->nodes[effect->port - 1];
+    world_end end = {
+        .node = node->index, .life = node->life, .link = effect->link, .is_open = true};
+    bool may_pass =
+        !node->has_random_ports && !target->has_random_ports && node->part == target->part;
+    for (uint32_t i = 0; may_pass && i < w->connection_count; i++) {
+        world_connection *c = &w->connections[i];
+        if (c->is_punching && c->ends[0].is_open && c->ends[0].node == target->index &&
+            c->ends[1].node == node->index) {
+            c->is_punching = false;
+            c->ends[1] = end;
+            connection_send(w, i, 0, PACKET_CONNECTED, 0, NULL, 0);
+            connection_send(w, i, 1, PACKET_CONNECTED, 0, NULL, 0);
+            return;
+        }
+    }
+    uint32_t c = connection_add(w);
+    w->connections[c] =
+        (world_connection){.ends = {end, {.node = target->index}}, .is_punching = true};
+    packet_push(w, (world_packet){.at = w->now + effect->timeout_us,
+                                  .kind = PACKET_PUNCH_OVER,
+                                  .connection = c,
+                                  .cause = GB_CLOSE_TIMED_OUT});
+}
+
 static void node_dial(world_node *node, const gb_effect *effect)
 {
     world *w = node->world;
@@ -225,7 +263,8 @@ static void node_dial(world_node *node, const gb_effect *effect)
     uint32_t c = connection_add(w);
     w->connections[c].ends[0] =
         (world_end){.node = node->index, .life = node->life, .link = effect->link, .is_open = true};
-    if (target == UINT32_MAX || w->nodes[target].part != node->part) {
+    if (target == UINT32_MAX || w->nodes[target].part != node->part ||
+        is_behind_nat_for(&w->nodes[target], node)) {
         packet_push(w, (world_packet){.at = w->now + effect->timeout_us,
                                       .kind = PACKET_FAILED,
                                       .connection = c,
@@ -274,6 +313,9 @@ static void node_effect(world_node *node, gb_effect *effect)
     }
     case GB_EFFECT_DIAL:
         node_dial(node, effect);
+        return;
+    case GB_EFFECT_PUNCH:
+        node_punch(node, effect);
         return;
     case GB_EFFECT_CLOSE:
         if (find_end(w, node, effect->link, &c, &side)) {
@@ -338,8 +380,13 @@ static void deliver_connect(world *w, const world_packet *packet)
     }
     c->ends[1].life = target->life;
     uint64_t link;
-    gb_err err = gb_engine_accepted(target->engine, w->now, GB_ROLE_MEMBER,
-                                    gb_slice_from_str(w->nodes[c->ends[0].node].host), 1, &link);
+    const world_node *caller = &w->nodes[c->ends[0].node];
+    char router[32];
+    (void)snprintf(router, sizeof router, "203.0.113.%u", (unsigned)caller->lan);
+    const char *host = is_behind_nat_for(caller, target) ? router : caller->host;
+    uint16_t port = w->options.has_traversal ? (uint16_t)(caller->index + 1) : 1;
+    gb_err err = gb_engine_accepted(target->engine, w->now, GB_ROLE_MEMBER, gb_slice_from_str(host),
+                                    port, &link);
     if (err != GB_OK) {
         connection_send(w, packet->connection, 0, PACKET_FAILED, GB_CLOSE_RESET, NULL, 0);
         return;
@@ -354,7 +401,7 @@ static void deliver(world *w, world_packet *packet)
 {
     world_connection *c = &w->connections[packet->connection];
     world_end *end = &c->ends[packet->side];
-    if (c->is_dead) {
+    if (c->is_dead || (packet->kind == PACKET_PUNCH_OVER && !c->is_punching)) {
         return;
     }
     if (packet->kind == PACKET_CONNECT) {
@@ -378,6 +425,7 @@ static void deliver(world *w, world_packet *packet)
         gb_engine_sent(node->engine, w->now, end->link, packet->len);
         break;
     case PACKET_FAILED:
+    case PACKET_PUNCH_OVER:
     case PACKET_END:
         end->is_open = false;
         c->is_dead = true;
@@ -394,7 +442,7 @@ static void deliver(world *w, world_packet *packet)
 static bool is_held(world *w, const world_packet *packet)
 {
     const world_connection *c = &w->connections[packet->connection];
-    if (c->is_dead || packet->kind == PACKET_FAILED) {
+    if (c->is_dead || packet->kind == PACKET_FAILED || packet->kind == PACKET_PUNCH_OVER) {
         return false;
     }
     const world_node *target = &w->nodes[c->ends[packet->side].node];
@@ -533,6 +581,9 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
     }
     memset(node->events, 0, sizeof node->events);
     node->bytes_received = 0;
+    if (w->options.has_traversal) {
+        gb_engine_enable_traversal(node->engine, !node->is_relay_off);
+    }
     gb_engine_join(node->engine, w->now);
     node_flush(node);
     return GB_OK;

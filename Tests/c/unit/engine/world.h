@@ -27,12 +27,15 @@ typedef struct world_node {
     char name[32];
     char host[32];
     uint64_t generation;
-    uint64_t life;        /* counts starts: what was sent to an earlier one is lost */
-    bool is_frozen;       /* handles nothing; what comes waits */
-    bool is_blind;        /* has no detector although the others have one */
-    bool is_dying;        /* killed, its listener not yet closed: accepts and resets */
-    uint8_t last_outcome; /* of the last GB_EVENT_PROBE_RESULT */
-    uint32_t part;        /* side of a partition: equal ones reach each other */
+    uint64_t life;         /* counts starts: what was sent to an earlier one is lost */
+    bool is_frozen;        /* handles nothing; what comes waits */
+    bool is_blind;         /* has no detector although the others have one */
+    bool is_dying;         /* killed, its listener not yet closed: accepts and resets */
+    uint8_t last_outcome;  /* of the last GB_EVENT_PROBE_RESULT */
+    uint32_t part;         /* side of a partition: equal ones reach each other */
+    uint32_t lan;          /* 0: public; otherwise only nodes of the same LAN can dial it */
+    bool has_random_ports; /* its router lets no hole punch succeed */
+    bool is_relay_off;
     uint64_t bytes_received;
     uint32_t events[64]; /* what the host was told, by kind */
     int32_t last_code;
@@ -47,6 +50,7 @@ typedef struct world_options {
     uint64_t (*distance_us)(uint32_t a, uint32_t b);
     uint64_t byte_rate; /* bytes per second and connection direction; 0: unlimited */
     bool has_detector;
+    bool has_traversal;
     uint32_t participant_count_max;
     gb_engine_settings settings;
     const gb_allocator *engine_allocator; /* NULL: the test's */
