@@ -88,6 +88,8 @@ extension GoferBrokeError.Code {
     public static let peerFull = Self("peer-full")
     /// The node that answered does not serve this role.
     public static let roleRefused = Self("role-refused")
+    /// A node with `Cluster.StrictNetworkType` refused an address that does not fit the network type.
+    public static let networkMismatch = Self("network-mismatch")
     /// A later life of this node has taken over: don't restart this one.
     public static let replaced = Self("replaced")
     /// Input or output failed.

@@ -56,6 +56,12 @@ public struct Member: Sendable, Hashable {
     public var accuserCount: Int
     /// Whether a single node's word decides about it, as among two nodes.
     public var hasSoleJudge: Bool
+    /// From where it can be dialled.
+    public var reachability = Reachability.private
+    /// How this node's link to it was made; nil for this node and for members that it has no link to.
+    public var link: LinkKind?
+    /// Also known for a member behind NAT, whose ``reachability`` does not tell.
+    var advertisesPublicAddress = false
 
     /// Makes a member.
     public init(

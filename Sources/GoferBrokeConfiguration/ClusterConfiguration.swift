@@ -43,6 +43,8 @@ public struct ClusterConfiguration: KeyedConfiguration {
     public var seedServers: [Endpoint] = []
     /// Over which networks the nodes see each other.
     public var networkType = ClusterNetworkType.local
+    /// Whether addresses that do not fit ``networkType`` are refused instead of reported. It is never taken from other nodes.
+    public var isNetworkTypeStrict = false
     /// How often a node starts a round.
     public var gossipInterval = Duration.seconds(1)
     /// How many exchanges a node starts at most in a round.
@@ -89,6 +91,8 @@ public struct ClusterConfiguration: KeyedConfiguration {
     public var suspicionTime = Duration.seconds(2)
     /// The longest time in which a suspect can refute, when only one node accuses it. Less than `suspicionTime` counts as that.
     public var nodeFaultyAfter = Duration.seconds(10)
+    /// Whether a member is declared dead without waiting when its connections were reset and its port refuses new ones.
+    public var isFastCrashDetectionOn = true
     /// How long a deleted key is remembered so that it can't come back.
     public var tombstoneGrace = Duration.seconds(3_600)
     /// How long a dead or departed member stays in the map.
@@ -159,6 +163,12 @@ public struct ClusterConfiguration: KeyedConfiguration {
             \.networkType,
             .restart,
             "Kind of network that connects the nodes; UNDEFINED means LOCAL"
+        ),
+        .boolean(
+            "Cluster.StrictNetworkType",
+            \.isNetworkTypeStrict,
+            .restart,
+            "If true, this node refuses addresses that do not fit the network type; not shared between nodes"
         ),
     ]
 
@@ -303,6 +313,12 @@ public struct ClusterConfiguration: KeyedConfiguration {
             bareMilliseconds: true,
             .live,
             "Time that a node has to refute if only one node suspects it; SuspicionTime applies if that is longer"
+        ),
+        .boolean(
+            "Cluster.FastCrashDetection",
+            \.isFastCrashDetectionOn,
+            .live,
+            "If true, a node whose port refuses connections is declared dead without waiting for SuspicionTime"
         ),
     ]
 

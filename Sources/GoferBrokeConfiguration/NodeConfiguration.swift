@@ -60,6 +60,10 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var seeds: [Endpoint] = []
     /// Addresses told to the other nodes instead of the one listened on.
     public var advertiseAddresses: [Endpoint] = []
+    /// Whether the node detects NAT, punches holes and takes part in relaying.
+    public var isNATTraversalOn = true
+    /// Whether the node relays links for other members and uses relayed links itself. It needs ``isNATTraversalOn``.
+    public var isRelayOn = true
     /// The port for clients; nil for none, 0 lets the system choose.
     public var clientPort: UInt16?
     /// The socket for clients as text: empty for the usual place, `off` for none, else a path. See ``clientSocket``.
@@ -179,6 +183,8 @@ public struct NodeConfiguration: KeyedConfiguration {
             .restart,
             "Addresses that other nodes connect to, if they differ from Host and Port"
         ),
+        .boolean("NATTraversal", \.isNATTraversalOn, .restart, "If true, the node detects NAT, punches holes and can relay"),
+        .boolean("Relay", \.isRelayOn, .restart, "If true, the node relays links for other members and uses relayed links"),
         .optionalPort(
             "ClientPort",
             \.clientPort,

@@ -102,6 +102,15 @@ struct TableTests {
         #expect(lines[3] == "2 members (1 alive, 1 suspect) in cluster shop")
         #expect(lines[4] == "With 2 nodes, either one can declare the other dead. Run 3 or more.")
     }
+
+    @Test(arguments: ["127.0.0.1", "10.0.0.1"])
+    func networkColumnsAppearOnlyBeyondLoopback(host: String) {
+        var member = Member(name: "b", generation: 1, address: Endpoint(host: host, port: 1), links: 1)
+        (member.reachability, member.link) = (.behindNAT, .punched)
+        let lines = MembersText.text(MembersAnswer(cluster: "shop", selfName: "a", members: [member]), for: .plain).split(separator: "\n")
+        let ends = lines.prefix(2).map { $0.split(separator: " ").suffix(2).joined(separator: " ") }
+        #expect(ends == (host == "10.0.0.1" ? ["REACH LINK", "nat punched"] : ["PHI LINKS", "0.0 1"]))
+    }
 }
 
 @Suite("Safe text")

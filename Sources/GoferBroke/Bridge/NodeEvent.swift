@@ -41,6 +41,8 @@ package enum NodeEvent: Sendable {
     case refused(RefusedConnection)
     /// New credentials are in force, or the error says why they are not.
     case securityReloaded(GoferBrokeError?)
+    /// Links to the member opened and then stopped carrying data, `count` times in a row.
+    case linkStalled(member: String, count: Int)
 }
 
 /// Deltas of which the core tells, in its terms: some more than asked for.
@@ -92,7 +94,10 @@ extension NodeEvent {
             self = .seedAnswered(Endpoint(host: event.host.text, port: event.port), member: name)
         case GB_EVENT_REJECTED:
             let seed = Endpoint(host: event.host.text, port: event.port)
-            let advice = event.code == GB_EREJECTED_NAME_IN_USE.rawValue ? "; choose another name, or stop the other node" : ""
+            var advice = event.code == GB_EREJECTED_NAME_IN_USE.rawValue ? "; choose another name, or stop the other node" : ""
+            if event.code == GB_EREJECTED_NETWORK.rawValue {
+                advice = "; advertise an address that fits the cluster's network type (--advertise), or turn off Cluster.StrictNetworkType"
+            }
             self = .stopped(GoferBrokeError(code: event.code, operation: "join through \(seed)", reason: event.text.text + advice))
         case GB_EVENT_REPLACED:
             self = .stopped(GoferBrokeError(GB_EREPLACED, operation: "this node was replaced and has stopped", reason: event.text.text))
@@ -142,6 +147,8 @@ extension NodeEvent {
         case GB_EVENT_SECURITY:
             let error = GoferBrokeError(code: event.code, operation: "reload the credentials", reason: event.text.text)
             self = .securityReloaded(event.code == GB_OK.rawValue ? nil : error)
+        case GB_EVENT_LINK_STALLED:
+            self = .linkStalled(member: name, count: Int(clamping: event.count))
         case GB_EVENT_CLIENT_REQUEST:
             var request = ClientRequest(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
             request.isReadOnly = event.flags & GB_CLIENT_IS_READ_ONLY != 0
@@ -204,6 +211,7 @@ extension Member {
             hasDetector: flags & GB_MEMBER_HAS_DETECTOR != 0,
             isDiallable: flags & GB_MEMBER_IS_DIALLABLE != 0
         )
+        self.readNetwork(flags: flags)
     }
 }
 
@@ -339,6 +347,8 @@ extension LinkCloseCause {
         case GB_CLOSE_BY_US, GB_CLOSE_PROTOCOL, GB_CLOSE_BYE: self = .closedByUs
         // A TLS failure shows that credentials or modes differ, not that the peer has crashed.
         case GB_CLOSE_TLS: self = .closedByUs
+        // The relay may have failed, so the member is checked, but this is no evidence of a crash.
+        case GB_CLOSE_RELAY: self = .timedOut
         default: self = .timedOut
         }
     }

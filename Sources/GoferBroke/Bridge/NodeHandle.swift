@@ -26,6 +26,7 @@ struct NodeOptions: Sendable {
     var eventCountMax: UInt32 = 0
     var engine = EngineSettings()
     var security = SecurityOptions()
+    var network = NetworkOptions()
     /// The options from the fallback keys, if `security` replaces them because their files cannot be used.
     var unusableSecurity: (options: SecurityOptions, reason: String)?
 }
@@ -162,6 +163,7 @@ final class NodeHandle: @unchecked Sendable {
         c.event_count_max = options.eventCountMax
         c.poller = events.poller
         c.settings = options.engine.c
+        c.network = pool.copy([options.network.c])
         if options.security != SecurityOptions() {
             c.security = try options.security.lend(from: pool, operation: operation)
         }
@@ -179,6 +181,10 @@ final class NodeHandle: @unchecked Sendable {
         }
         try GoferBrokeError.check(err, info, operation)
         guard let node else { throw GoferBrokeError(GB_EBROKEN, operation: operation) }
+        if let reason = options.network.refusal(of: node) {
+            withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
+            throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
+        }
         self.node = node
         self.loop = loop
         self.name = gb_node_name(node).text

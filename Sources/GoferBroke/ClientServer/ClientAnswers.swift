@@ -52,6 +52,10 @@ package struct MemberAnswer: Codable, Sendable, Hashable {
     package var detector: Bool
     /// Whether a single node's word decides about it.
     package var soleJudge: Bool
+    /// `public`, `private` or `nat`. Nodes of release 0.1 do not send it.
+    package var reachability: String?
+    /// `direct`, `punched` or `relayed`; null without a link.
+    package var link: String?
 
     /// A member as JSON.
     package init(_ member: Member) {
@@ -65,10 +69,12 @@ package struct MemberAnswer: Codable, Sendable, Hashable {
         self.accusers = member.accuserCount
         self.detector = member.hasDetector
         self.soleJudge = member.hasSoleJudge
+        self.reachability = member.reachability.rawValue
+        self.link = member.link?.rawValue
     }
 
     private enum CodingKeys: String, CodingKey {
-        case name, generation, incarnation, status, address, phi, links, accusers, detector
+        case name, generation, incarnation, status, address, phi, links, accusers, detector, reachability, link
         case soleJudge = "sole_judge"
     }
 
@@ -85,6 +91,8 @@ package struct MemberAnswer: Codable, Sendable, Hashable {
         try container.encode(self.accusers, forKey: .accusers)
         try container.encode(self.detector, forKey: .detector)
         try container.encode(self.soleJudge, forKey: .soleJudge)
+        try container.encode(self.reachability, forKey: .reachability)
+        try container.encode(self.link, forKey: .link)
     }
 }
 
@@ -278,6 +286,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var problems: [ProblemAnswer]?
     /// The node's TLS mode, credentials and refusals. Nodes of release 0.1 do not send them.
     package var security: SecurityInfoAnswer?
+    /// The node's addresses and reachability. Nodes of release 0.1 do not send them.
+    package var network: NetworkAnswer?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -335,7 +345,7 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
         case cluster, node, generation, addresses, started
         case uptimeMilliseconds = "uptime_ms"
         case isJoined = "joined"
-        case version, members, links, clients, map, load, traffic, problems, security
+        case version, members, links, clients, map, load, traffic, problems, security, network
     }
 }
 

@@ -92,7 +92,8 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientInfo(started: ClientTime, uptime: Duration) -> InfoAnswer {
-        var addresses = self.nodeConfiguration.advertiseAddresses.map(\.description)
+        let network = self.network
+        var addresses = network.advertised.map(\.endpoint.description)
         if addresses.isEmpty {
             let host = self.nodeConfiguration.host
             addresses = [self.member(named: self.name)?.address ?? Endpoint(host: host, port: self.port)].map(\.description)
@@ -110,6 +111,7 @@ extension GossipNode: ClientBackend {
         )
         answer.problems = self.problems.map { ProblemAnswer($0) }
         answer.security = SecurityInfoAnswer(self.security)
+        answer.network = NetworkAnswer(network)
         return answer
     }
 

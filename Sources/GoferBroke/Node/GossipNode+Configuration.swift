@@ -111,6 +111,7 @@ extension GossipNode {
                 listen: Endpoint(host: self.node.host, port: self.node.port)
             )
             options.advertised = self.node.advertiseAddresses
+            options.network = NetworkOptions(node: self.node, cluster: cluster)
             options.seeds = try GossipNode.checked(self.effectiveSeeds)
             if let port = self.node.clientPort {
                 options.clientListen = Endpoint(host: self.node.host, port: port)

@@ -83,6 +83,7 @@ public final class GossipNode: Service {
     let problemList = Mutex(ProblemList())
     let typeMismatches = Mutex(TypeMismatches())
     let securityState: Mutex<SecurityState>
+    let networkState: Mutex<NetworkState>
     /// Held during a change of the security options, so that `securityState` describes the options that the core has.
     let changingSecurity = Mutex(())
     /// Whether only this machine can reach the node's ports.
@@ -127,6 +128,8 @@ public final class GossipNode: Service {
         self.nodeConfiguration = configuration.node
         let security = handle.security() ?? SecurityStatus()
         self.securityState = Mutex(SecurityState(unusable: options.unusableSecurity, last: security))
+        let bound = NetworkStatus.Address(endpoint: options.listen, resolved: nil, addressClass: .unknown)
+        self.networkState = Mutex(NetworkState(last: handle.network() ?? NetworkStatus(bound: bound, advertised: [])))
         self.listensOnLoopback = ListenAddress.isLoopback(options.listen.host)
         var logger = logger
         logger[metadataKey: "node"] = "\(handle.name)"

@@ -51,6 +51,7 @@ extension DetectorSettings {
             suspicionMinimum: cluster.suspicionTime,
             suspicionMaximum: max(cluster.suspicionTime, cluster.nodeFaultyAfter)
         )
+        self.isFastCrashDetectionOn = cluster.isFastCrashDetectionOn
     }
 }
 

@@ -48,6 +48,18 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let certificateExpired = Self(rawValue: "certificate_expired")
         /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.
         public static let tlsFilesUnusable = Self(rawValue: "tls_files_unusable")
+        /// The node advertises a loopback address, and its network type is not `LOCAL`.
+        public static let advertisedAddressLoopback = Self(rawValue: "advertised_address_loopback")
+        /// An address that the node listens on or advertises no longer belongs to this host.
+        public static let advertisedAddressLost = Self(rawValue: "advertised_address_lost")
+        /// For 15 seconds, members of a `PRIVATE` or `PUBLIC` cluster have been unable to dial this node.
+        public static let advertisedAddressUnreachable = Self(rawValue: "advertised_address_unreachable")
+        /// This node or a member advertises an address that does not fit the network type.
+        public static let networkTypeMismatch = Self(rawValue: "network_type_mismatch")
+        /// In the last 2 minutes, links to a member opened and then stopped carrying data.
+        public static let linkStalls = Self(rawValue: "link_stalls")
+        /// A `file=` or `exec=` seed failed, so its last good addresses stay in use.
+        public static let discoveryFailed = Self(rawValue: "discovery_failed")
     }
 
     /// How urgent a problem is. Later releases may add severities, so a `switch` needs a `default`.

@@ -19,6 +19,8 @@ struct ProblemKind: Sendable {
     static let all: [Self] = [
         .noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing, .gossipNotEncrypted, .clientPortOpen,
         .clientTokenNotEncrypted, .tlsReloadFailed, .certificateExpiring, .certificateExpired, .tlsFilesUnusable,
+        .advertisedAddressLoopback, .advertisedAddressLost, .advertisedAddressUnreachable, .networkTypeMismatch, .linkStalls,
+        .discoveryFailed,
     ]
 
     static let noSeedAnswers = Self(
@@ -109,5 +111,49 @@ struct ProblemKind: Sendable {
         severity: .warning,
         message: "the configured certificate files cannot be used; running without TLS",
         advice: "correct Internal.CACertFilePath, Internal.CertFilePath and Internal.KeyFilePath and send SIGHUP, or remove these keys"
+    )
+
+    static let advertisedAddressLoopback = Self(
+        code: .advertisedAddressLoopback,
+        severity: .warning,
+        message: "this node advertises a loopback address, which other machines cannot dial",
+        advice: "set Host (--node-ip) or AdvertiseAddresses (--advertise) to a reachable address, or correct the name in /etc/hosts"
+    )
+
+    static let advertisedAddressLost = Self(
+        code: .advertisedAddressLost,
+        severity: .error,
+        message: "an address of this node is no longer assigned to this host",
+        advice: "restore the address, or restart the node with the host's new address"
+    )
+
+    static let advertisedAddressUnreachable = Self(
+        code: .advertisedAddressUnreachable,
+        severity: .warning,
+        message: "other members cannot dial this node",
+        advice: "open or forward the gossip port, correct AdvertiseAddresses (--advertise), or use the network type DYNAMIC behind NAT",
+        delay: .seconds(15)
+    )
+
+    static let networkTypeMismatch = Self(
+        code: .networkTypeMismatch,
+        severity: .warning,
+        message: "an advertised address does not fit the network type",
+        advice: "advertise an address that fits (--advertise), or change ClusterNetworkType (--cluster-network); DYNAMIC allows any"
+    )
+
+    static let linkStalls = Self(
+        code: .linkStalls,
+        severity: .warning,
+        message: "links to a member stall after they open",
+        advice: "check the MTU on the path to that member: allow ICMP, clamp the TCP MSS, or lower the interface's MTU",
+        quietTime: .seconds(120)
+    )
+
+    static let discoveryFailed = Self(
+        code: .discoveryFailed,
+        severity: .warning,
+        message: "cannot discover seeds; keeping the last good list",
+        advice: "correct the file or the command; it must give addresses that are separated by white space or commas"
     )
 }

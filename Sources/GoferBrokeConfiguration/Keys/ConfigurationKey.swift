@@ -40,7 +40,7 @@ public struct ConfigurationKey: Sendable, Hashable {
     public var isMeaningless: Bool { type == .ignored }
 
     /// Bounds that a node is set up with before it knows of any cluster.
-    private static let boundsOfTheNode: Set<String> = ["Cluster.MaxNumberOfNodes", "Cluster.MaxConnections"]
+    private static let boundsOfTheNode: Set<String> = ["Cluster.MaxNumberOfNodes", "Cluster.MaxConnections", "Cluster.StrictNetworkType"]
 
     /// Each node has its own value of these, because gossip must never weaken a node's security. Release 0.1 shares them, always as false.
     static let securityOfTheNode: Set<String> = ["Cluster.NodeMTLSRequired", "Cluster.ClientMTLSRequired"]
@@ -74,7 +74,9 @@ public struct ConfigurationKey: Sendable, Hashable {
     }
 
     /// Parts that begin with an abbreviation, which is put in lower case as a whole.
-    private static let abbreviated: [Substring: String] = ["TLS": "tls", "CAFile": "caFile", "CRLFile": "crlFile"]
+    private static let abbreviated: [Substring: String] = [
+        "TLS": "tls", "CAFile": "caFile", "CRLFile": "crlFile", "NATTraversal": "natTraversal",
+    ]
 
     /// A path with the first letter of each part in lower case and nothing else changed.
     static func readerPath(_ path: String) -> String {

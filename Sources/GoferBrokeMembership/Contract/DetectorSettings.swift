@@ -37,6 +37,9 @@ public struct DetectorSettings: Hashable, Sendable {
     public var tickInterval: Duration
     /// How many entries the story of a peer keeps. 1 to 4,096.
     public var storyLength: Int
+    /// Whether reports of a crash end a suspicion early. If false, the detector makes no such report, and those of others count as
+    /// ordinary suspicion reports.
+    public var isFastCrashDetectionOn = true
 
     /// Settings with the defaults that the parameters show.
     public init(

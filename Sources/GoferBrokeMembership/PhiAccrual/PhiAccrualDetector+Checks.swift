@@ -189,7 +189,8 @@ extension PhiAccrualDetector {
             self.declareDead(slot, reason: .superseded, accusing: 0, judges: 0, now: now)
         case .refused, .otherIdentity:
             self.noteFailedDial(slot)
-            if self.details[detail].hasHungUp, self.records[Int(slot)].isDiallable, self.records[Int(slot)].isLive {
+            let isEvidence = self.settings.isFastCrashDetectionOn && self.details[detail].hasHungUp
+            if isEvidence, self.records[Int(slot)].isDiallable, self.records[Int(slot)].isLive {
                 // Its host hung up and now says that nobody is there: no helper could add to that.
                 self.cancelCheck(slot)
                 self.settleCheck(slot, now: now)

@@ -42,7 +42,7 @@ extension PhiAccrualDetector {
             self.details[detail].suspectSince = now
             self.declareSuspect(slot, now: now)
         }
-        if self.isProvedCrashed(slot, now: now) {
+        if self.settings.isFastCrashDetectionOn, self.isProvedCrashed(slot, now: now) {
             return
         }
         // Judges follow from the component; while that is out of date the next tick decides.
@@ -58,7 +58,8 @@ extension PhiAccrualDetector {
         // Since when as many as make a majority of the present judges have counted: what one or two said alone, while the others were
         // out of reach, adds nothing to the word of those who are back.
         let majoritySince = accusing.compactMap(\.judgesSince).sorted()[judges.count / 2]
-        let isOthersWord = !self.accusedByUs.contains(slot) && !accusing.contains { $0.reason == .crashed }
+        let hasCrashReport = self.settings.isFastCrashDetectionOn && accusing.contains { $0.reason == .crashed }
+        let isOthersWord = !self.accusedByUs.contains(slot) && !hasCrashReport
         // Those who are linked to it and were right have had no answer to a dial by now, and accuse it too.
         let isHeardHere = self.isHeard(slot)
         let needsLook =

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 
 /// `gofer members`
 struct MembersCommand: ParsableCommand {
@@ -11,7 +12,8 @@ struct MembersCommand: ParsableCommand {
         abstract: "Lists the members of the cluster, as one node sees them.",
         discussion: """
             INC is the incarnation, which grows each time a member refutes a suspicion. PHI is the failure detector's suspicion \
-            level for members that this node has a link to.
+            level for members that this node has a link to. If a member is not on loopback, REACH shows whether each one is public, \
+            private or behind NAT, and LINK shows whether the link to it is direct, punched or relayed.
 
             Examples:
 
@@ -65,8 +67,13 @@ enum MembersText {
             .fixed("PHI", right: true, sacrifice: 2, isExtra: true),
             .fixed("LINKS", right: true, sacrifice: 4, isExtra: true),
         ])
+        let showsNetwork = answer.members.contains { $0.reachability != nil && $0.address.flatMap { Endpoint($0) }?.isLoopback == false }
+        if showsNetwork {
+            table.columns += [.fixed("REACH", sacrifice: 1, isExtra: true), .fixed("LINK", sacrifice: 1, isExtra: true)]
+        }
         for member in shown ?? answer.members {
-            table.rows.append([
+            let network = showsNetwork ? [Table.Cell(member.reachability ?? "-"), Table.Cell(member.link ?? "-")] : []
+            let cells = [
                 Table.Cell(member.name.utf8.elementsEqual(answer.selfName.utf8) ? "\(member.name) (self)" : member.name),
                 Table.Cell(self.status(member), self.look(member.status)),
                 Table.Cell(member.address ?? "-"),
@@ -74,7 +81,8 @@ enum MembersText {
                 Table.Cell("\(member.incarnation)"),
                 Table.Cell(member.phi.map { self.phi($0) } ?? "-"),
                 Table.Cell("\(member.links)"),
-            ])
+            ]
+            table.rows.append(cells + network)
         }
         var text = table.rendered(for: terminal)
         let place = answer.isJoined ? "in cluster \(answer.cluster.shown())" : "known; cluster \(answer.cluster.shown()) not joined yet"

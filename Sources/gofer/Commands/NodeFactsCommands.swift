@@ -58,6 +58,7 @@ enum InfoText {
             ("dials", "\(traffic.dials), \(traffic.dialsFailed) failed"),
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
+        facts += info.network.map(self.networkFacts) ?? []
         facts += info.security.map(self.facts) ?? []
         if let problems = info.problems { facts.append(("problems", problems.isEmpty ? "none" : "\(problems.count)")) }
         let width = facts.map(\.0.columns).max() ?? 0
@@ -66,6 +67,23 @@ enum InfoText {
             return terminal.styled(name.padded(to: width), .heading) + "  " + value.shown().elided(to: room) + "\n"
         }
         return lines.joined() + (info.problems ?? []).map { self.text($0, for: terminal) }.joined()
+    }
+
+    /// Empty for a node that only this machine uses.
+    private static func networkFacts(_ network: NetworkAnswer) -> [(String, String)] {
+        guard network.type != "LOCAL" || network.bound.addressClass != AddressClass.loopback.rawValue else { return [] }
+        func text(_ address: NetworkAnswer.Address) -> String {
+            let resolved = address.resolved.flatMap { address.address.contains($0) ? nil : "\($0), " } ?? ""
+            return "\(address.address) (\(resolved)\(address.addressClass)\(address.lost ? ", no longer on this host" : ""))"
+        }
+        var facts = [
+            ("network type", network.type),
+            ("reachability", network.reachability + (network.observedAddress.map { ", seen at \($0)" } ?? "")),
+            ("bound", text(network.bound)),
+        ]
+        facts += network.advertised.map { ("advertised", text($0)) }
+        facts.append(("relayed", "\(network.relayedLinks) \(network.relayedLinks == 1 ? "link" : "links"), \(self.size(network.relayedBytes))"))
+        return facts
     }
 
     private static func facts(_ security: SecurityInfoAnswer) -> [(String, String)] {

@@ -12,7 +12,7 @@ enum NodeArguments {
         "tls-ca", "tls-cert", "tls-key", "tls-key-password-file", "tls-crl", "tls-identity", "client-token-file",
     ]
     /// The options of `gofer node` that take no value.
-    static let switches = ["show-config", "json", "help"]
+    static let switches = ["no-relay", "show-config", "json", "help"]
     /// The Go program's flags that have another name here.
     private static let renamed = ["routes": "seed", "nodeconfig": "config"]
 

@@ -118,6 +118,7 @@ struct NodeCommand: AsyncParsableCommand {
         completion: .list(ConfigurationLogLevel.allCases.map(\.rawValue))
     )
     var logLevel: String?
+    @Flag(name: .long, help: "Neither relay links for members behind NAT nor use relayed links.") var noRelay = false
     @Flag(name: .long, help: "Print every setting and its source, then exit without starting a node.")
     var showConfig = false
     @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
@@ -143,6 +144,7 @@ struct NodeCommand: AsyncParsableCommand {
                 clusterConfigFile: self.clusterConfig,
                 advertise: self.advertise
             )
+            flags.isRelayOff = self.noRelay
             flags.security = self.security.given
             try self.go.apply(to: &flags)
             return flags

@@ -22,6 +22,7 @@ struct NodeFlags: Sendable, Equatable {
     var clusterConfigFile: String?
     var advertise: [String] = []
     var isSeed: String?
+    var isRelayOff = false
     /// The values of ``NodeSecurityOptions``, by flag.
     var security: [String: String] = [:]
 
@@ -35,6 +36,7 @@ struct NodeFlags: Sendable, Equatable {
             ("--seed", "Seeds", self.seeds.isEmpty ? nil : self.seeds.joined(separator: ",")),
             ("--advertise", "AdvertiseAddresses", self.advertise.isEmpty ? nil : self.advertise.joined(separator: ",")),
             ("--mode", "IsSeed", self.isSeed),
+            ("--no-relay", "Relay", self.isRelayOff ? "false" : nil),
             ("--client-port", "ClientPort", self.clientPort),
             ("--client-socket", "ClientSocket", self.clientSocket),
             ("--data-directory", "DataDirectory", self.dataDirectory),

@@ -411,7 +411,7 @@ final class TestCluster {
 
     // MARK: - Actions
 
-    private func feed(_ index: Int, _ input: DetectorInput) {
+    func feed(_ index: Int, _ input: DetectorInput) {
         guard self.nodes[index].isRunning else { return }
         for action in self.nodes[index].detector.handle(input, now: self.now) {
             self.perform(action, of: index)

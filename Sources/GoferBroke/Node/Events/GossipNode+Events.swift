@@ -42,6 +42,7 @@ extension GossipNode: NodeEventSink {
         case .generation(let generation):
             self.logger.notice("continuing with a higher generation", metadata: ["generation": "\(generation)"])
         case .lagged(let count):
+            self.networkState.withLock { $0.membersCheckedFor = nil }
             if count > 0 {
                 self.logger.warning("internal events were dropped; reloading members and values", metadata: ["count": "\(count)"])
             }
@@ -59,7 +60,10 @@ extension GossipNode: NodeEventSink {
         case .client(let input): self.clientDoor.handle(input)
         case .refused(let refused): self.log(refused)
         case .securityReloaded(let error): self.onSecurityReload(error)
-        case .member, .delta, .fact: break
+        case .linkStalled(let member, let count):
+            self.observeProblem(.linkStalls, subject: member, detail: "member \(member), stalls in a row: \(count)")
+        case .member: self.networkState.withLock { $0.membersCheckedFor = nil }
+        case .delta, .fact: break
         }
     }
 

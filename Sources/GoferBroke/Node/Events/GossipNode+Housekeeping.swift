@@ -14,6 +14,8 @@ extension GossipNode {
         let security = self.security
         self.metrics.record(security)
         self.checkSecurity(security, at: .now)
+        self.checkNetwork(self.network, at: .now)
+        self.checkMemberNetworks()
         self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
     }
 
