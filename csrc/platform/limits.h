@@ -126,8 +126,13 @@
 #define GB_WRITE_SIZE_MAX (256 * GB_KIB)
 #define GB_WRITE_PIECES_MAX 32
 
-/* Addresses of one name that a dial tries in turn. */
-#define GB_DIAL_ADDRESSES_MAX 16
+/* Addresses that one lookup of a name returns. Of a name with more, each lookup takes a sample. */
+#define GB_DIAL_ADDRESSES_MAX 128
+
+/* Sockets that one dial connects in parallel, and that all such dials of a node do together. Each
+ * dial may always have one. */
+#define GB_DIAL_SOCKETS_MAX 16
+#define GB_RACING_SOCKETS_MAX 64
 
 /* Names that a loop looks up at a time, each in a thread: so many may stay without an answer before
  * others wait for their turn. */

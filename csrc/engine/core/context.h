@@ -56,6 +56,7 @@ typedef struct gb_seed {
     uint64_t link;           /* dial or link that serves it; 0: none */
     uint32_t slot;           /* of the member that was seen at this address last: looked at first */
     uint64_t met_generation; /* the life that answered there last, of that slot */
+    struct gb_sweep *sweep;  /* owned; NULL unless a pass over several addresses is under way */
 } gb_seed;
 
 /* What others' detectors say of a member, where we have none. */

@@ -10,6 +10,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/overlay/dial.h"
+#include "engine/overlay/sweep.h"
 #include "platform/alloc.h"
 #include "platform/limits.h"
 #include "platform/list.h"
@@ -22,11 +23,14 @@
 #define ENGINE_FRESH_DEATH (60 * ENGINE_S)
 /* Who joins within that time of those that found each other begins the cluster with them. */
 #define ENGINE_FOUNDING_TIME ENGINE_S
+/* The pause before the next address of a name, after one that did not let us in. */
+#define ENGINE_SWEEP_PAUSE (10 * ENGINE_MS)
 
 static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         gb_free(e->allocator, seeds[i].host);
+        gb_free(e->allocator, seeds[i].sweep);
     }
     gb_free(e->allocator, seeds);
 }
@@ -115,6 +119,62 @@ static bool is_any_untried(const gb_engine *e)
     return false;
 }
 
+gb_sweep *gb_engine_seed_sweep(gb_engine *e, uint64_t link)
+{
+    for (uint32_t i = 0; link != 0 && i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
+        if (seed->link != link || seed->is_own) {
+            continue;
+        }
+        if (seed->sweep == NULL) {
+            seed->sweep = gb_alloc_zeroed(e->allocator, sizeof *seed->sweep);
+        }
+        return seed->sweep;
+    }
+    return NULL;
+}
+
+static void sweep_end(gb_engine *e, gb_seed *seed)
+{
+    gb_free(e->allocator, seed->sweep);
+    seed->sweep = NULL;
+}
+
+static void report_failure(gb_engine *e, const gb_seed *seed, gb_err code, gb_slice text)
+{
+    /* Nobody named an address that is only remembered: to a member its silence is no news. */
+    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->join.is_joined)) {
+        return;
+    }
+    bool is_sweeping = seed->sweep != NULL;
+    gb_event event = event_make(e, GB_EVENT_SEED_FAILED);
+    event.host = gb_slice_from_str(seed->host);
+    event.port = seed->port;
+    event.code = code;
+    event.text = text.len > 0 ? text : gb_slice_from_str(gb_strerror(code));
+    event.count = seed->failures + (is_sweeping ? 1 : 0);
+    event.flags = is_sweeping || is_any_untried(e) ? GB_SEED_OTHERS_UNTRIED : 0;
+    effect_notify(e, &event);
+}
+
+/* A seed has not failed while its name has addresses left. Returns true if the next one is due. */
+static bool sweep_continue(gb_engine *e, gb_seed *seed, gb_err code, gb_slice text)
+{
+    gb_sweep *sweep = seed->sweep;
+    if (code == GB_OK || sweep->left == 0 || sweep->dial_count >= GB_DIAL_ADDRESSES_MAX) {
+        return false;
+    }
+    sweep->left = 0;
+    seed->dial_at = e->now + ENGINE_SWEEP_PAUSE;
+    seed->is_new = e->join.is_joined;
+    e->join.has_new_seeds = e->join.has_new_seeds || seed->is_new;
+    /* The last dial of a pass may only time out, which would hide that a node turned us away. */
+    if (sweep->dial_count == 1) {
+        report_failure(e, seed, code, text);
+    }
+    return true;
+}
+
 void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
 {
     if (link->dial.seed_index >= e->join.seed_count ||
@@ -123,14 +183,25 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     }
     gb_seed *seed = &e->join.seeds[link->dial.seed_index];
     seed->link = 0;
+    bool is_refusal = code == GB_EREJECTED_CLUSTER || code == GB_EREJECTED_VERSION;
+    bool is_refused_by_all = is_refusal;
+    gb_sweep *sweep = seed->sweep;
+    if (sweep != NULL) {
+        sweep->dial_count++;
+        sweep->refusal_count += is_refusal ? 1 : 0;
+        if (sweep_continue(e, seed, code, text)) {
+            return;
+        }
+        is_refused_by_all = sweep->left == 0 && sweep->refusal_count == sweep->dial_count;
+        sweep_end(e, seed);
+    }
     uint32_t shift = seed->failures < 6 ? seed->failures : 6;
     gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
     pause = pause > ENGINE_DIAL_BACKOFF_MAX ? ENGINE_DIAL_BACKOFF_MAX : pause;
     seed->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
     seed->failures++;
-    bool is_refusal = code == GB_EREJECTED_CLUSTER || code == GB_EREJECTED_VERSION;
-    seed->refusals = is_refusal ? seed->refusals + 1 : 0;
-    /* A name may stand for many nodes, one of which is another cluster's by now. */
+    seed->refusals = is_refused_by_all ? seed->refusals + 1 : 0;
+    /* One address may be a load balancer for many nodes, of which only some are foreign. */
     seed->is_refused = seed->refusals >= 3;
     /* Who refuses us in our own cluster's name answers all the same. */
     bool is_answer = code == GB_OK || (code <= GB_ESTALE && code > GB_EIO && !is_refusal);
@@ -140,22 +211,12 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     if (seed->is_self) {
         seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
     }
-    /* Nobody named an address that is only remembered: to a member its silence is no news. */
-    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->join.is_joined)) {
-        return;
-    }
-    gb_event event = event_make(e, GB_EVENT_SEED_FAILED);
-    event.host = gb_slice_from_str(seed->host);
-    event.port = seed->port;
-    event.code = code;
-    event.text = text.len > 0 ? text : gb_slice_from_str(gb_strerror(code));
-    event.count = seed->failures;
-    event.flags = is_any_untried(e) ? GB_SEED_OTHERS_UNTRIED : 0;
-    effect_notify(e, &event);
+    report_failure(e, seed, code, text);
 }
 
 void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
 {
+    sweep_end(e, &e->join.seeds[index]);
     gb_event event = event_make(e, GB_EVENT_SEED_ANSWERED);
     event.host = gb_slice_from_str(e->join.seeds[index].host);
     event.port = e->join.seeds[index].port;

@@ -44,6 +44,8 @@ typedef struct gb_conn_owner {
     void (*released)(void *user);
     /* Returns true if the owner itself listens on `address`. */
     bool (*is_at)(void *user, const struct sockaddr_storage *address);
+    /* Optional. See gb_engine_seed_sweep. */
+    struct gb_sweep *(*sweep)(void *user, uint64_t link);
 } gb_conn_owner;
 
 /* All connections of one owner. */
@@ -60,6 +62,7 @@ typedef struct gb_conn_set {
     gb_security *security;      /* in force; the owner sets it before the first connection */
     gb_list unauthenticated[2]; /* guards on the gossip port and on the client port */
     uint32_t unauthenticated_count;
+    uint32_t racing_count; /* sockets of race.c */
     /* any thread */
     _Atomic uint64_t handshake_count;
     _Atomic uint32_t tls_link_count;

@@ -2,12 +2,17 @@
 /* dialer.c: from a host and a port to a connected stream. */
 #include "transport/net/dialer.h"
 
+#include "engine/overlay/sweep.h"
 #include "platform/alloc.h"
+#include "platform/hash.h"
 #include "transport/net/address.h"
 #include "transport/net/dns.h"
+#include "transport/net/race.h"
+#include "transport/net/srv.h"
 #include "transport/loop/descriptors.h"
 
 #include <string.h>
+#include <unistd.h>
 
 /* No address gets less than this part of a dial's time, as long as there is so much left: far away
  * a connection takes some round trips. The next dial begins with another address. */
@@ -16,6 +21,9 @@
 /* Whoever was resolved before is dialled where it was then, if the resolver takes longer. */
 #define DIAL_RESOLVE_US 50000
 
+/* Up to this many addresses are tried in turn, and more in parallel (race.c). */
+#define DIAL_IN_TURN_MAX 2
+
 typedef struct gb_dial {
     gb_dns_request *request; /* NULL: not being resolved */
     uv_connect_t connect;
@@ -23,11 +31,16 @@ typedef struct gb_dial {
     uint64_t share_min_us; /* for each address */
     uint32_t count;
     uint32_t next;
-    uint32_t attempt;   /* earlier ones ended at other addresses of this host */
-    bool is_connecting; /* libuv has `connect` */
-    bool is_failed;     /* before it began: `status` says why */
-    int status;         /* the most telling failure so far; 0: none yet */
-    struct sockaddr_storage addresses[GB_DIAL_ADDRESSES_MAX];
+    uint32_t attempt;                   /* earlier ones ended at other addresses of this host */
+    bool is_connecting;                 /* libuv has `connect` */
+    bool is_failed;                     /* before it began: `status` says why */
+    int status;                         /* the most telling failure so far; 0: none yet */
+    bool is_service;                    /* the host is a name of SRV records */
+    bool is_swept;                      /* the addresses may belong to different nodes */
+    uint32_t own_from;                  /* the index of the first address that is our own */
+    gb_race *race;                      /* NULL: addresses are tried in turn */
+    struct sockaddr_storage *addresses; /* `few`, or owned */
+    struct sockaddr_storage few[DIAL_IN_TURN_MAX];
 } gb_dial;
 
 /* What to report of several failures: a timeout hides a host that may be alive, so it comes before
@@ -61,6 +74,12 @@ void gb_dial_free(gb_conn *conn)
     if (conn->dial->request != NULL) {
         gb_dns_abandon(conn->dial->request);
     }
+    if (conn->dial->race != NULL) {
+        gb_race_close(conn->dial->race);
+    }
+    if (conn->dial->addresses != conn->dial->few) {
+        gb_free(conn->set->allocator, conn->dial->addresses);
+    }
     gb_free(conn->set->allocator, conn->dial);
     conn->dial = NULL;
 }
@@ -76,6 +95,51 @@ static void dial_end_attempt(gb_conn *conn)
     }
 }
 
+/* Tell the engine in a later turn, as with every other failure. */
+static void dial_fail_later(gb_conn *conn, int status)
+{
+    conn->dial->status = status;
+    conn->dial->is_failed = true;
+    conn->dial->deadline = 0;
+    gb_timer_set(&conn->timer, 0);
+}
+
+static void dial_fail(gb_conn *conn)
+{
+    int status = conn->dial->status != 0 ? conn->dial->status : UV_EHOSTUNREACH;
+    gb_conn_lost(conn, gb_conn_cause(status), status);
+}
+
+static gb_sweep *dial_sweep(const gb_conn *conn)
+{
+    const gb_conn_set *set = conn->set;
+    bool is_swept = conn->dial->is_swept && set->owner->sweep != NULL;
+    return is_swept ? set->owner->sweep(set->user, conn->link) : NULL;
+}
+
+/* Covers the family, port and address. Lookups fill the rest of the storage with zeros. */
+static uint64_t address_key(const struct sockaddr_storage *address)
+{
+    uint64_t words[3];
+    memcpy(words, address, sizeof words);
+    return gb_hash_mix(gb_hash_mix(gb_hash_mix(words[0]) ^ words[1]) ^ words[2]);
+}
+
+/* Address `index` has connected, of the first `started` that were dialled. */
+static void dial_succeed(gb_conn *conn, uint32_t index, uint32_t started)
+{
+    const gb_dial *dial = conn->dial;
+    gb_sweep *sweep = dial_sweep(conn);
+    if (sweep != NULL) {
+        for (uint32_t i = 0; i < started; i++) {
+            gb_sweep_set(sweep, address_key(&dial->addresses[i]),
+                         i == index ? GB_SWEEP_CONNECTED : GB_SWEEP_OVERTAKEN);
+        }
+        sweep->left = dial->count - 1;
+    }
+    gb_conn_connected(conn);
+}
+
 static bool dial_from_memory(gb_conn *conn);
 
 static void on_dial_timer(gb_timer *timer, gb_time_us now)
@@ -86,6 +150,10 @@ static void on_dial_timer(gb_timer *timer, gb_time_us now)
         return;
     }
     gb_dial *dial = conn->dial;
+    if (dial->race != NULL) {
+        gb_race_step(dial->race);
+        return;
+    }
     if (now < dial->deadline && dial_from_memory(conn)) {
         return;
     }
@@ -110,7 +178,7 @@ static void on_connected(uv_connect_t *request, int status)
         return;
     }
     if (status == 0) {
-        gb_conn_connected(conn);
+        dial_succeed(conn, conn->dial->next - 1, conn->dial->next);
         return;
     }
     dial_note_failure(conn->dial, status);
@@ -159,31 +227,117 @@ void gb_dial_next(gb_conn *conn)
         gb_timer_set(&conn->timer, now + share);
         return;
     }
-    int status = dial->status != 0 ? dial->status : UV_EHOSTUNREACH;
-    gb_conn_lost(conn, gb_conn_cause(status), status);
+    dial_fail(conn);
+}
+
+static void on_race_failed(gb_conn *conn, int status)
+{
+    dial_note_failure(conn->dial, status);
+}
+
+static void on_race_ended(gb_conn *conn, int fd, uint32_t index, uint32_t started)
+{
+    gb_dial *dial = conn->dial;
+    gb_race_close(dial->race);
+    dial->race = NULL;
+    if (fd < 0) {
+        dial_fail(conn);
+        return;
+    }
+    int status = uv_tcp_init(&conn->loop->uv, &conn->uv.tcp);
+    if (status == 0) {
+        conn->uv.handle.data = conn;
+        conn->has_handle = true;
+        status = uv_tcp_open(&conn->uv.tcp, fd);
+    }
+    if (status != 0) {
+        (void)close(fd);
+        gb_conn_lost(conn, GB_CLOSE_UNREACHABLE, status);
+        return;
+    }
+    dial_succeed(conn, index, started);
+}
+
+static void dial_race(gb_conn *conn)
+{
+    gb_dial *dial = conn->dial;
+    gb_race_plan plan = {.addresses = dial->addresses,
+                         .count = dial->count,
+                         .own_from = dial->own_from,
+                         .deadline = dial->deadline,
+                         .share_min_us = dial->share_min_us,
+                         .failed = on_race_failed,
+                         .ended = on_race_ended};
+    dial->race = gb_race_open(conn, &plan);
+    if (dial->race == NULL) {
+        dial_fail_later(conn, UV_ENOMEM);
+        return;
+    }
+    gb_race_step(dial->race);
+}
+
+/* The index at which this dial begins. Later dials begin further on, to reach every address. */
+static uint32_t dial_first(const gb_dial *dial, uint32_t count)
+{
+    if (count > GB_RACE_REACH) {
+        uint64_t passed = (uint64_t)dial->attempt * (uint64_t)GB_RACE_REACH;
+        return (uint32_t)((passed + passed / count) % count);
+    }
+    /* SRV records have an order, and one dial reaches all of them. */
+    return dial->is_service ? 0 : dial->attempt % count;
 }
 
 /* One name may stand for many nodes, and the resolver puts a machine's own address first: we are
  * the last whom we look for. */
+static void dial_order(gb_conn *conn, const struct sockaddr_storage *addresses, uint32_t count,
+                       const gb_sweep *sweep)
+{
+    enum { RANK_UNTRIED, RANK_OVERTAKEN, RANK_OWN, RANK_SKIPPED };
+    gb_dial *dial = conn->dial;
+    uint8_t ranks[GB_DIAL_ADDRESSES_MAX];
+    for (uint32_t i = 0; i < count; i++) {
+        gb_sweep_mark mark =
+            sweep == NULL ? GB_SWEEP_UNTRIED : gb_sweep_get(sweep, address_key(&addresses[i]));
+        ranks[i] = mark == GB_SWEEP_UNTRIED ? RANK_UNTRIED : RANK_OVERTAKEN;
+        if (mark == GB_SWEEP_CONNECTED) {
+            ranks[i] = RANK_SKIPPED;
+        } else if (count > 1 && conn->set->owner->is_at(conn->set->user, &addresses[i])) {
+            ranks[i] = RANK_OWN;
+        }
+    }
+    for (int rank = RANK_UNTRIED; rank <= RANK_OWN; rank++) {
+        dial->own_from = dial->count;
+        for (uint32_t i = 0; i < count; i++) {
+            uint32_t at = (i + dial_first(dial, count)) % count;
+            if (ranks[at] == rank) {
+                dial->addresses[dial->count++] = addresses[at];
+            }
+        }
+    }
+}
+
 static void dial_all(gb_conn *conn, const struct sockaddr_storage *addresses, uint32_t count)
 {
     gb_dial *dial = conn->dial;
-    struct sockaddr_storage own[GB_DIAL_ADDRESSES_MAX];
-    uint32_t own_count = 0;
     dial->request = NULL;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct sockaddr_storage *address = &addresses[(i + dial->attempt % count) % count];
-        if (count > 1 && conn->set->owner->is_at(conn->set->user, address)) {
-            own[own_count] = *address;
-            own_count++;
-        } else {
-            dial->addresses[dial->count] = *address;
-            dial->count++;
-        }
+    bool is_race = count > DIAL_IN_TURN_MAX;
+    dial->addresses =
+        is_race ? gb_alloc_array(conn->set->allocator, count, sizeof *addresses) : dial->few;
+    dial->is_swept = dial->is_swept && count > 1;
+    if (dial->addresses == NULL) {
+        dial_fail_later(conn, UV_ENOMEM);
+        return;
     }
-    memcpy(&dial->addresses[dial->count], own, own_count * sizeof own[0]);
-    dial->count += own_count;
-    gb_dial_next(conn);
+    dial_order(conn, addresses, count, dial_sweep(conn));
+    if (dial->count == 0) {
+        dial_order(conn, addresses, count,
+                   NULL); /* the name has lost the addresses that were left */
+    }
+    if (is_race) {
+        dial_race(conn);
+    } else {
+        gb_dial_next(conn);
+    }
 }
 
 static void on_resolved(void *user, int status, const struct sockaddr_storage *addresses,
@@ -229,15 +383,6 @@ static uint32_t known_addresses(const char *host, uint16_t port, struct sockaddr
     return count;
 }
 
-/* Tell the engine in a later turn, as with every other failure. */
-static void dial_fail_later(gb_conn *conn, int status)
-{
-    conn->dial->status = status;
-    conn->dial->is_failed = true;
-    conn->dial->deadline = 0;
-    gb_timer_set(&conn->timer, 0);
-}
-
 static bool dial_copy_host(gb_slice host, char *out, size_t size)
 {
     if (host.len == 0 || host.len >= size || memchr(host.base, 0, host.len) != NULL) {
@@ -277,6 +422,8 @@ void gb_dial_start(gb_conn_set *set, uint64_t link, gb_slice host, uint16_t port
         dial_all(conn, addresses, count);
         return;
     }
+    dial->is_service = name[0] == GB_SRV_PREFIX;
+    dial->is_swept = true;
     dial->request = gb_dns_start(set->loop, name, port, on_resolved, conn);
     if (dial->request == NULL) {
         dial_fail_later(conn, UV_ENOMEM);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* dialer.h: resolving a host and trying its addresses in turn. */
+/* dialer.h: resolving a host and connecting to one of its addresses. */
 #ifndef GB_TRANSPORT_NET_DIALER_H
 #define GB_TRANSPORT_NET_DIALER_H
 

@@ -115,9 +115,7 @@ static void lookup_run(void *argument)
     dns_lookup *lookup = argument;
     const gb_dns_name *name = lookup->name;
     lookup->status =
-        gb_srv_is_name(name->host)
-            ? gb_srv_lookup(name->host, name->port, lookup->addresses, &lookup->count)
-            : gb_host_lookup(name->host, name->port, lookup->addresses, &lookup->count);
+        gb_name_lookup(name->host, name->port, uv_hrtime(), lookup->addresses, &lookup->count);
     (void)uv_async_send(&lookup->done);
 }
 

@@ -1,90 +1,64 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* srv.c: the query is the system resolver's, the few fields of its answer are read here. */
+/* srv.c: host names go to getaddrinfo, and SRV names to c-ares (docs/decisions/0017). */
 #include "transport/net/srv.h"
 
-#include "transport/net/address.h"
+#include "platform/rng.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/loop.h"
+#include "transport/net/address.h"
 
 #include <arpa/nameser.h>
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <resolv.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/select.h>
 #include <uv.h>
 
-/* Far more than GB_DIAL_ADDRESSES_MAX records take. */
-#define ANSWER_SIZE 16384
-/* Type, class, time to live and length behind a record's name; what an SRV record has before its
- * host. */
-#define RECORD_HEADER_SIZE 10
-#define SRV_HEADER_SIZE 6
+/* c-ares 1.18 lacks the replacements of the functions that later versions deprecate. */
+#define CARES_NO_DEPRECATED
+#include <ares.h>
 
-static uint16_t read_u16(const uint8_t *at)
-{
-    return (uint16_t)(at[0] << 8 | at[1]);
-}
+/* For each name server. c-ares doubles the timeout on the second try. */
+#define SRV_TIMEOUT_MS 2000
+#define SRV_TRIES 2
+/* Targets are resolved one after another, so a silent name server could hold a thread for long. */
+#define SRV_TARGETS_TIMEOUT_US 30000000
+/* This many addresses or records keep their order when there are too many. */
+#define ORDERED_COUNT (GB_DIAL_ADDRESSES_MAX / 2)
 
-static bool is_before(const gb_srv_record *a, const gb_srv_record *b)
-{
-    return a->priority != b->priority ? a->priority < b->priority : a->weight > b->weight;
-}
+/* ---- Host names ----------------------------------------------------------------------------- */
 
-static void record_insert(gb_srv_record *records, uint32_t *count, const gb_srv_record *record)
+typedef struct address_list {
+    struct sockaddr_storage *addresses;
+    uint32_t count;
+    uint32_t seen; /* including those that did not fit */
+    gb_rng rng;
+} address_list;
+
+static void list_add(address_list *list, const struct addrinfo *found)
 {
-    uint32_t at = *count;
-    while (at > 0 && is_before(record, &records[at - 1])) {
-        at--;
-    }
-    if (at == GB_DIAL_ADDRESSES_MAX) {
+    struct sockaddr_storage address;
+    if (found->ai_addrlen > sizeof address) {
         return;
     }
-    uint32_t last = *count < GB_DIAL_ADDRESSES_MAX ? *count : GB_DIAL_ADDRESSES_MAX - 1;
-    memmove(&records[at + 1], &records[at], (last - at) * sizeof *records);
-    records[at] = *record;
-    *count = last + 1;
-}
-
-uint32_t gb_srv_read(const uint8_t *answer, size_t size, gb_srv_record *out)
-{
-    uint32_t count = 0;
-    const uint8_t *end = answer + size;
-    const uint8_t *at = answer + NS_HFIXEDSZ;
-    if (size < NS_HFIXEDSZ) {
-        return 0;
+    memset(&address, 0, sizeof address);
+    memcpy(&address, found->ai_addr, found->ai_addrlen);
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (memcmp(&list->addresses[i], found->ai_addr, found->ai_addrlen) == 0) {
+            return;
+        }
     }
-    uint16_t questions = read_u16(answer + 4);
-    uint32_t entries = (uint32_t)questions + read_u16(answer + 6);
-    for (uint32_t i = 0; i < entries; i++) {
-        int name_size = at < end ? dn_skipname(at, end) : -1;
-        size_t header_size = i < questions ? NS_QFIXEDSZ : RECORD_HEADER_SIZE;
-        if (name_size < 0 || (size_t)(end - at) < (size_t)name_size + header_size) {
-            return count;
-        }
-        const uint8_t *header = at + name_size;
-        at = header + header_size;
-        if (i < questions) {
-            continue;
-        }
-        uint16_t data_size = read_u16(header + 8);
-        if (end - at < data_size) {
-            return count;
-        }
-        if (read_u16(header) == ns_t_srv && read_u16(header + 2) == ns_c_in &&
-            data_size > SRV_HEADER_SIZE) {
-            gb_srv_record record = {
-                .priority = read_u16(at), .weight = read_u16(at + 2), .port = read_u16(at + 4)};
-            int host_size =
-                dn_expand(answer, end, at + SRV_HEADER_SIZE, record.host, (int)sizeof record.host);
-            /* The root for a host says that the service is decidedly not there. */
-            if (host_size > 0 && record.host[0] != '\0' && record.port != 0) {
-                record_insert(out, &count, &record);
-            }
-        }
-        at += data_size;
+    list->seen++;
+    /* Reservoir sampling once the list is full. */
+    uint64_t at = list->count < GB_DIAL_ADDRESSES_MAX
+                      ? list->count++
+                      : ORDERED_COUNT + gb_rng_below(&list->rng, list->seen - ORDERED_COUNT);
+    if (at < GB_DIAL_ADDRESSES_MAX) {
+        memcpy(&list->addresses[at], &address, sizeof address);
     }
-    return count;
 }
 
 /* libuv knows how names of other scripts are written in the DNS, where resolvers may not. It wants
@@ -126,8 +100,7 @@ static int resolve(const char *host, const char *service, const struct addrinfo 
     return status;
 }
 
-int gb_host_lookup(const char *host, uint16_t port, struct sockaddr_storage *addresses,
-                   uint32_t *count)
+static int host_lookup(const char *host, uint16_t port, address_list *list)
 {
     char service[8];
     (void)snprintf(service, sizeof service, "%u", (unsigned)port);
@@ -141,43 +114,202 @@ int gb_host_lookup(const char *host, uint16_t port, struct sockaddr_storage *add
     if (status != 0) {
         return status;
     }
-    for (const struct addrinfo *at = found; at != NULL && *count < GB_DIAL_ADDRESSES_MAX;
-         at = at->ai_next) {
-        if (at->ai_addrlen <= sizeof addresses[0]) {
-            memcpy(&addresses[*count], at->ai_addr, at->ai_addrlen);
-            (*count)++;
-        }
+    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
+        list_add(list, at);
     }
     freeaddrinfo(found);
     return 0;
 }
 
-int gb_srv_lookup(const char *name, uint16_t port, struct sockaddr_storage *addresses,
-                  uint32_t *count)
+/* ---- Asking for SRV records ----------------------------------------------------------------- */
+
+typedef struct srv_query {
+    bool is_done;
+    int status; /* ARES_… */
+    struct ares_srv_reply *records;
+} srv_query;
+
+static void on_answer(void *user, int status, int timeouts, unsigned char *answer, int size)
 {
-    uint8_t answer[ANSWER_SIZE];
-    gb_srv_record records[GB_DIAL_ADDRESSES_MAX];
-    struct __res_state state;
-    memset(&state, 0, sizeof state);
-    *count = 0;
-    if (res_ninit(&state) != 0) {
-        return UV_EAI_FAIL;
+    (void)timeouts;
+    srv_query *query = user;
+    query->is_done = true;
+    query->status = status;
+    if (status == ARES_SUCCESS) {
+        int parsed = ares_parse_srv_reply(answer, size, &query->records);
+        /* A bad name in the answer must not look like a name that does not exist. */
+        query->status = parsed == ARES_EBADNAME ? ARES_EBADRESP : parsed;
     }
-    int size = res_nquery(&state, name, ns_c_in, ns_t_srv, answer, (int)sizeof answer);
-    bool is_silent = size < 0 && state.res_h_errno == TRY_AGAIN;
-    res_nclose(&state);
-    if (is_silent) {
-        return UV_EAI_AGAIN;
+}
+
+/* Waits until a socket is ready or a timeout is due, and lets c-ares handle it. */
+static void channel_turn(ares_channel channel)
+{
+    ares_socket_t sockets[ARES_GETSOCK_MAXNUM];
+    struct pollfd fds[ARES_GETSOCK_MAXNUM];
+    nfds_t count = 0;
+    /* The macros of c-ares for this mask shift into the sign bit. */
+    unsigned mask = (unsigned)ares_getsock(channel, sockets, ARES_GETSOCK_MAXNUM);
+    for (unsigned i = 0; i < ARES_GETSOCK_MAXNUM; i++) {
+        int events = ((mask >> i & 1U) != 0 ? POLLIN : 0) |
+                     ((mask >> (i + ARES_GETSOCK_MAXNUM) & 1U) != 0 ? POLLOUT : 0);
+        if (events != 0) {
+            fds[count++] = (struct pollfd){.fd = sockets[i], .events = (short)events};
+        }
     }
-    size_t answer_size = size < 0 ? 0 : size > (int)sizeof answer ? sizeof answer : (size_t)size;
-    uint32_t record_count = gb_srv_read(answer, answer_size, records);
-    if (record_count == 0) {
-        return gb_host_lookup(name, port, addresses, count);
+    struct timeval longest = {.tv_sec = 1};
+    struct timeval memory;
+    const struct timeval *wait = ares_timeout(channel, &longest, &memory);
+    (void)poll(fds, count, (int)(wait->tv_sec * 1000 + wait->tv_usec / 1000 + 1));
+    for (nfds_t i = 0; i < count; i++) {
+        ares_process_fd(channel, (fds[i].revents & ~POLLOUT) != 0 ? fds[i].fd : ARES_SOCKET_BAD,
+                        (fds[i].revents & POLLOUT) != 0 ? fds[i].fd : ARES_SOCKET_BAD);
+    }
+    ares_process_fd(channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
+}
+
+static srv_query channel_search(ares_channel channel, const char *name)
+{
+    srv_query query = {0};
+    ares_search(channel, name, ns_c_in, ns_t_srv, on_answer, &query);
+    while (!query.is_done) {
+        channel_turn(channel);
+    }
+    return query;
+}
+
+/* Did a name server say which records there are, or that there are none? */
+static bool is_answered(int status)
+{
+    return status == ARES_SUCCESS || status == ARES_ENOTFOUND || status == ARES_ENODATA ||
+           status == ARES_EBADNAME;
+}
+
+/* Appends the dot that keeps a name from being searched. Returns false if it does not fit. */
+static bool make_absolute(const char *name, char *out, size_t size)
+{
+    int length = snprintf(out, size, "%s.", name);
+    return length > 0 && (size_t)length < size;
+}
+
+static void library_init(void)
+{
+    (void)ares_library_init(ARES_LIB_INIT_ALL); /* it can fail only on Windows */
+}
+
+/* Each query has a channel of its own, which reads resolv.conf again. */
+static srv_query srv_ask(const char *name)
+{
+    static uv_once_t once = UV_ONCE_INIT;
+    uv_once(&once, library_init);
+    gb_fd_guard_standard();
+    ares_channel channel;
+    struct ares_options options = {.timeout = SRV_TIMEOUT_MS, .tries = SRV_TRIES};
+    int status = ares_init_options(&channel, &options, ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES);
+    if (status != ARES_SUCCESS) {
+        return (srv_query){.status = status};
+    }
+    srv_query query = channel_search(channel, name);
+    /* c-ares ends the search at a domain whose server fails, before it has tried the name itself.
+     * Only records count here: the name may still exist in the domain that failed. */
+    char absolute[GB_HOST_SIZE_MAX + 2];
+    if (!is_answered(query.status) && name[strlen(name) - 1] != '.' &&
+        make_absolute(name, absolute, sizeof absolute)) {
+        srv_query plain = channel_search(channel, absolute);
+        query = plain.status == ARES_SUCCESS ? plain : query;
+    }
+    ares_destroy(channel);
+    return query;
+}
+
+/* ---- Following SRV records ------------------------------------------------------------------ */
+
+/* The target "." says that the service is not available. Port 0 also marks a record as used. */
+static bool is_usable(const struct ares_srv_reply *record)
+{
+    return record->port != 0 && record->host[0] != '\0' && strcmp(record->host, ".") != 0;
+}
+
+/* A record of weight 0 has a very small chance beside others, as RFC 2782 asks. */
+static uint64_t lots_of(const struct ares_srv_reply *record)
+{
+    return record->weight == 0 ? 1 : (uint64_t)record->weight * 256;
+}
+
+/* Draws a usable record by weight from those with the lowest priority, or, if `is_uniform`, from
+ * all with equal chances. Returns NULL if none is left. */
+static struct ares_srv_reply *record_draw(struct ares_srv_reply *records, bool is_uniform,
+                                          gb_rng *rng)
+{
+    struct ares_srv_reply *drawn = NULL;
+    uint64_t total = 0;
+    for (struct ares_srv_reply *at = records; at != NULL; at = at->next) {
+        bool is_ranked = drawn != NULL && !is_uniform;
+        if (!is_usable(at) || (is_ranked && at->priority > drawn->priority)) {
+            continue;
+        }
+        uint64_t lots = is_uniform ? 1 : lots_of(at);
+        total = is_ranked && at->priority < drawn->priority ? lots : total + lots;
+        drawn = gb_rng_below(rng, total) < lots ? at : drawn;
+    }
+    return drawn;
+}
+
+static int target_lookup(const struct ares_srv_reply *record, address_list *list)
+{
+    /* With a final dot, getaddrinfo would ask a name server for these. */
+    struct sockaddr_in numeric;
+    if (gb_host_query(record->host) == NULL || uv_ip4_addr(record->host, 0, &numeric) == 0) {
+        return host_lookup(record->host, record->port, list);
+    }
+    char absolute[GB_HOST_SIZE_MAX + 2];
+    return make_absolute(record->host, absolute, sizeof absolute)
+               ? host_lookup(absolute, record->port, list)
+               : UV_EAI_NONAME;
+}
+
+static int targets_lookup(struct ares_srv_reply *records, address_list *list)
+{
+    uint32_t count = 0;
+    for (const struct ares_srv_reply *at = records; at != NULL; at = at->next) {
+        count += is_usable(at) ? 1 : 0;
     }
     int status = UV_EAI_NONAME;
-    for (uint32_t i = 0; i < record_count; i++) {
-        int one = gb_host_lookup(records[i].host, records[i].port, addresses, count);
-        status = one == 0 || status == 0 ? 0 : one;
+    gb_time_us deadline = gb_now() + SRV_TARGETS_TIMEOUT_US;
+    for (uint32_t i = 0; i < GB_DIAL_ADDRESSES_MAX && gb_now() < deadline; i++) {
+        bool is_sampled = count > GB_DIAL_ADDRESSES_MAX && i >= ORDERED_COUNT;
+        struct ares_srv_reply *record = record_draw(records, is_sampled, &list->rng);
+        if (record == NULL) {
+            break;
+        }
+        int one = target_lookup(record, list);
+        status = one == UV_EAI_NONAME ? status : one;
+        record->port = 0;
     }
+    return list->count > 0 ? 0 : status;
+}
+
+static int srv_lookup(const char *name, uint16_t port, address_list *list)
+{
+    srv_query query = srv_ask(name);
+    if (!is_answered(query.status)) {
+        return query.status == ARES_ENOMEM ? UV_ENOMEM : UV_EAI_AGAIN;
+    }
+    if (query.records == NULL) {
+        return host_lookup(name, port, list);
+    }
+    int status = targets_lookup(query.records, list);
+    ares_free_data(query.records);
+    return status;
+}
+
+int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
+                   struct sockaddr_storage *addresses, uint32_t *count)
+{
+    address_list list = {.addresses = addresses};
+    gb_rng_init(&list.rng, seed);
+    int status =
+        name[0] == GB_SRV_PREFIX ? srv_lookup(name, port, &list) : host_lookup(name, port, &list);
+    *count = list.count;
     return status;
 }

@@ -2,6 +2,8 @@
 /* conn_owner.c: passes what happens on a node's connections to its engine. */
 #include "transport/node/node.h"
 
+#include "engine/overlay/sweep.h"
+
 #include "engine/driver.h"
 
 static gb_err on_accepted(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link)
@@ -85,6 +87,12 @@ static bool is_at(void *user, const struct sockaddr_storage *address)
     return gb_node_is_at(user, address);
 }
 
+static gb_sweep *sweep_of(void *user, uint64_t link)
+{
+    gb_node *node = user;
+    return gb_engine_seed_sweep(node->engine, link);
+}
+
 void gb_node_init_conns(gb_node *node)
 {
     static const gb_conn_owner owner = {
@@ -100,6 +108,7 @@ void gb_node_init_conns(gb_node *node)
         .tunnel_close = on_tunnel_close,
         .released = on_released,
         .is_at = is_at,
+        .sweep = sweep_of,
     };
     gb_conn_set_init(&node->net, node->loop, &owner, node);
 }

@@ -7,17 +7,21 @@
 #include "kit.h"
 #include "transport/net/srv.h"
 
+#define CARES_NO_DEPRECATED
+#include <sys/select.h> /* before ares.h, which needs it */
+
+#include <ares.h>
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <netdb.h>
 #include <pthread.h>
-#include <resolv.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>
 
 static sem_t asked;
 static sem_t answered;
@@ -41,17 +45,16 @@ static bool has_silent(void *count)
     return atomic_load(&silent_count) >= *(const uint32_t *)count;
 }
 
-/* What "many.test" means. */
-static const char *const many[] = {"127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5",
-                                   "127.0.0.6", "127.0.0.7", "127.0.0.8", "127.0.0.9"};
-
-static int resolve_many(resolve_fn next, const char *service, const struct addrinfo *hints,
-                        struct addrinfo **out)
+/* "manyN.test" means the N addresses from 127.0.0.2 on. */
+static int resolve_many(resolve_fn next, unsigned long count, const char *service,
+                        const struct addrinfo *hints, struct addrinfo **out)
 {
     *out = NULL;
     struct addrinfo **end = out;
-    for (size_t i = 0; i < sizeof many / sizeof many[0]; i++) {
-        int status = next(many[i], service, hints, end);
+    for (unsigned long i = 0; i < count; i++) {
+        char host[32];
+        (void)snprintf(host, sizeof host, "127.0.0.%lu", i + 2);
+        int status = next(host, service, hints, end);
         if (status != 0) {
             return status;
         }
@@ -77,8 +80,15 @@ __attribute__((visibility("default"))) int getaddrinfo(const char *node, const c
         stay_silent();
         return EAI_AGAIN;
     }
-    if (node != NULL && strcmp(node, "many.test") == 0) {
-        return resolve_many(next, service, hints, out);
+    if (node != NULL && strncmp(node, "many", 4) == 0) {
+        return resolve_many(next, strtoul(node + 4, NULL, 10), service, hints, out);
+    }
+    /* An SRV target is known only as an absolute name. The SRV name is also a host. */
+    if (node != NULL && (strcmp(node, "target.") == 0 || strcmp(node, "_shop._tcp.test") == 0)) {
+        return next("127.0.0.1", service, hints, out);
+    }
+    if (node != NULL && (strncmp(node, "target", 6) == 0 || strncmp(node, "gone", 4) == 0)) {
+        return EAI_NONAME;
     }
     /* "b\u00fccher.test" as it is written in the DNS. */
     bool is_known =
@@ -110,7 +120,7 @@ GB_TEST(dns, a_loop_ends_without_waiting_for_the_name_server)
 /* ---- SRV records ----------------------------------------------------------------------------- */
 
 /* What the name server says of "_shop._tcp.test". */
-static uint8_t srv_answer[512];
+static uint8_t srv_answer[8192];
 static size_t srv_size;
 
 static void put(const void *bytes, size_t size)
@@ -154,46 +164,113 @@ static void answer_add(uint16_t priority, uint16_t weight, uint16_t port, const 
     put(label, (size_t)size + 1);
 }
 
-__attribute__((visibility("default"))) int res_nquery(res_state state, const char *name, int class,
-                                                      int type, unsigned char *answer, int size)
+/* Stands in for the network part of c-ares; Tests/integration/test_dns.py uses a real server. */
+__attribute__((visibility("default"))) void ares_search(ares_channel channel, const char *name,
+                                                        int dnsclass, int type,
+                                                        ares_callback callback, void *arg)
 {
-    (void)class;
+    (void)channel;
+    (void)dnsclass;
     if (strncmp(name, "_silent", 7) == 0) {
         stay_silent();
-        state->res_h_errno = TRY_AGAIN;
-        return -1;
+        callback(arg, ARES_ETIMEOUT, 1, NULL, 0);
+    } else if (strncmp(name, "_shop._tcp.test", 15) != 0 || type != 33 || srv_size == 0) {
+        callback(arg, ARES_ENOTFOUND, 0, NULL, 0);
+    } else {
+        callback(arg, ARES_SUCCESS, 0, srv_answer, (int)srv_size);
     }
-    if (strcmp(name, "_shop._tcp.test") != 0 || type != 33 || (size_t)size < srv_size) {
-        state->res_h_errno = HOST_NOT_FOUND;
-        return -1;
-    }
-    memcpy(answer, srv_answer, srv_size);
-    return (int)srv_size;
 }
 
-GB_TEST(dns, records_of_a_service_come_in_their_order_and_any_bytes_are_safe)
+static struct sockaddr_storage found[GB_DIAL_ADDRESSES_MAX];
+
+static uint32_t look_up(const char *name, uint64_t seed)
 {
-    gb_srv_record records[GB_DIAL_ADDRESSES_MAX];
-    answer_begin(4);
-    answer_add(2, 0, 8001, "later");
-    answer_add(1, 5, 8002, "second");
-    answer_add(1, 9, 8003, "first");
-    answer_add(0, 0, 8004, ""); /* the root: nowhere */
-    expect_uint(gb_srv_read(srv_answer, srv_size, records), 3);
-    expect_true(strcmp(records[0].host, "first") == 0 && records[0].port == 8003);
-    expect_true(strcmp(records[1].host, "second") == 0 && strcmp(records[2].host, "later") == 0);
-    for (size_t size = 0; size < srv_size; size++) {
-        uint8_t *copy = malloc(size + 1); /* so that a sanitizer sees its end */
-        memcpy(copy, srv_answer, size);
-        expect_true(gb_srv_read(copy, size, records) <= 3);
-        free(copy);
+    uint32_t count;
+    return gb_name_lookup(name, 1, seed, found, &count) == 0 ? count : 0;
+}
+
+static struct sockaddr_in found_at(uint32_t index)
+{
+    struct sockaddr_in address;
+    memcpy(&address, &found[index], sizeof address);
+    return address;
+}
+
+static uint16_t found_port(uint32_t index)
+{
+    return ntohs(found_at(index).sin_port);
+}
+
+GB_TEST(dns, srv_records_are_ordered_by_priority_and_drawn_by_weight)
+{
+    answer_begin(7);
+    answer_add(2, 900, 8001, "target");
+    answer_add(1, 10, 8002, "target");
+    answer_add(1, 30, 8003, "target");
+    answer_add(1, 0, 8004, "target");
+    answer_add(0, 0, 8005, "gone");
+    answer_add(3, 0, 8001, "target"); /* a duplicate */
+    answer_add(0, 0, 0, "target");
+    uint32_t heavy_first = 0;
+    uint32_t weightless_third = 0;
+    for (uint64_t seed = 0; seed < 200; seed++) {
+        expect_uint(look_up("_shop._tcp.test", seed), 4);
+        expect_uint(found_port(3), 8001);
+        heavy_first += found_port(0) == 8003 ? 1 : 0;
+        weightless_third += found_port(2) == 8004 ? 1 : 0;
     }
-    answer_begin(40);
-    for (uint16_t i = 0; i < 20; i++) {
-        answer_add((uint16_t)(20 - i), 0, 1, "x");
+    expect_true(heavy_first > 130 && heavy_first < 170);
+    expect_true(weightless_third > 195);
+}
+
+GB_TEST(dns, an_srv_name_counts_as_a_host_only_if_it_has_no_records)
+{
+    srv_size = 0;
+    expect_uint(look_up("_shop._tcp.test", 0), 1);
+    expect_uint(found_port(0), 1);
+    answer_begin(1);
+    answer_add(0, 0, 8001, "");
+    srv_size--; /* the root is a single zero */
+    srv_answer[srv_size - 8]--;
+    uint32_t count;
+    expect_int(gb_name_lookup("_shop._tcp.test", 1, 0, found, &count), UV_EAI_NONAME);
+    expect_uint(count, 0);
+}
+
+GB_TEST(dns, a_damaged_srv_answer_gives_no_addresses)
+{
+    answer_begin(2);
+    answer_add(1, 1, 8001, "target");
+    answer_add(1, 1, 8002, "target");
+    expect_uint(look_up("_shop._tcp.test", 0), 2);
+    for (srv_size--; srv_size > 0; srv_size--) {
+        expect_uint(look_up("_shop._tcp.test", 0), 0);
     }
-    expect_uint(gb_srv_read(srv_answer, srv_size, records), GB_DIAL_ADDRESSES_MAX);
-    expect_uint(records[0].priority, 1);
+}
+
+GB_TEST(dns, repeated_lookups_return_every_address_of_a_name_that_has_too_many)
+{
+    enum { COUNT = 200 };
+    answer_begin(COUNT);
+    for (int i = 0; i < COUNT; i++) {
+        answer_add((uint16_t)i, 0, (uint16_t)(i + 2), "target");
+    }
+    bool has_port[COUNT] = {false};
+    bool has_host[COUNT] = {false};
+    for (uint64_t seed = 0; seed < 20; seed++) {
+        expect_uint(look_up("_shop._tcp.test", seed), GB_DIAL_ADDRESSES_MAX);
+        expect_uint(found_port(0), 2);
+        for (uint32_t i = 0; i < GB_DIAL_ADDRESSES_MAX; i++) {
+            has_port[found_port(i) - 2] = true;
+        }
+        expect_uint(look_up("many200.test", seed), GB_DIAL_ADDRESSES_MAX);
+        for (uint32_t i = 0; i < GB_DIAL_ADDRESSES_MAX; i++) {
+            has_host[(ntohl(found_at(i).sin_addr.s_addr) & 0xff) - 2] = true;
+        }
+    }
+    for (int i = 0; i < COUNT; i++) {
+        expect_true(has_port[i] && has_host[i]);
+    }
 }
 
 GB_TEST(dns, a_node_joins_through_the_records_of_a_service)
@@ -358,14 +435,166 @@ GB_TEST(dns, each_address_of_a_name_has_time_enough_for_a_distance)
     atomic_store(&watched_port, address.sin_port);
     gb_node_options options = kit_options("b");
     options.settings.dial_timeout_us = 600000;
-    const gb_endpoint seed = {"many.test", ntohs(address.sin_port)};
+    const gb_endpoint seed = {"many100.test", ntohs(address.sin_port)};
     gb_node *node = join_seeds(&k, options, &seed, 1);
     kit_expect_event(&k, node, GB_EVENT_SEED_FAILED);
     uint32_t tried = atomic_load(&connect_count);
     atomic_store(&watched_port, 0);
-    expect_true(tried >= 1 && tried <= 3);
+    /* Each socket is held for a third of the dial. */
+    expect_true(tried > 3 && tried <= 3 * GB_DIAL_SOCKETS_MAX);
     expect_ok(gb_node_close(node));
     (void)close(only);
     (void)close(door);
     kit_close(&k);
+}
+
+/* ---- Names with stale addresses ------------------------------------------------------------- */
+
+/* Adds an SRV record for a port on which connects get no answer. `fds` receives two sockets. */
+static void add_silent(gb_test *t, uint16_t priority, int *fds)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof address;
+    fds[0] = socket(AF_INET, SOCK_STREAM, 0);
+    fds[1] = socket(AF_INET, SOCK_STREAM, 0);
+    expect_int(bind(fds[0], (const struct sockaddr *)&address, size), 0);
+    expect_int(listen(fds[0], 0), 0);
+    expect_int(getsockname(fds[0], (struct sockaddr *)&address, &size), 0);
+    expect_int(connect(fds[1], (const struct sockaddr *)&address, size), 0);
+    answer_add(priority, 0, ntohs(address.sin_port), "target");
+}
+
+/* Adds an SRV record for a port that refuses connects. Returns the socket that holds the port. */
+static int add_closed(gb_test *t, uint16_t priority)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof address;
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    expect_int(bind(fd, (const struct sockaddr *)&address, size), 0);
+    expect_int(getsockname(fd, (struct sockaddr *)&address, &size), 0);
+    answer_add(priority, 0, ntohs(address.sin_port), "target");
+    return fd;
+}
+
+static gb_node *add_foreign(kit *k, uint16_t priority)
+{
+    gb_node_options options = kit_options("stranger");
+    options.cluster = "other";
+    gb_node *node = join_seeds(k, options, NULL, 0);
+    answer_add(priority, 0, gb_node_port(node), "target");
+    return node;
+}
+
+static gb_node *join_service(kit *k)
+{
+    const gb_endpoint seed = {"_shop._tcp.test", 1};
+    gb_node_options options = kit_options("new");
+    options.settings.dial_timeout_us = 3000000;
+    return join_seeds(k, options, &seed, 1);
+}
+
+/* Takes the next failure of a seed that has no address left to try, and returns its code. */
+static gb_err next_failed_pass(kit *k, gb_node *node)
+{
+    for (;;) {
+        const gb_event *event = kit_event(k, node, GB_EVENT_SEED_FAILED);
+        bool is_last = (event->flags & GB_SEED_OTHERS_UNTRIED) == 0;
+        gb_err code = event->code;
+        gb_event_release(node, event);
+        if (is_last) {
+            return code;
+        }
+    }
+}
+
+GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_within_ten_seconds)
+{
+    enum { EACH = 10 };
+    kit k;
+    kit_open(&k, t);
+    int fds[EACH][3];
+    gb_node *foreign[EACH];
+    answer_begin(3 * EACH + 1);
+    for (int i = 0; i < EACH; i++) {
+        add_silent(t, 1, fds[i]);
+        fds[i][2] = add_closed(t, 2);
+        foreign[i] = add_foreign(&k, 2);
+    }
+    gb_node *member = kit_join(&k, "a", 0);
+    answer_add(3, 0, gb_node_port(member), "target");
+    uint64_t begin = kit_now_us();
+    gb_node *node = join_service(&k);
+    kit_wait_members(&k, node, GB_STATUS_ALIVE, 2);
+    expect_true(kit_now_us() - begin < 10000000);
+    expect_ok(gb_node_close(node));
+    expect_ok(gb_node_close(member));
+    for (int i = 0; i < EACH; i++) {
+        expect_ok(gb_node_close(foreign[i]));
+        for (int j = 0; j < 3; j++) {
+            (void)close(fds[i][j]);
+        }
+    }
+    kit_close(&k);
+}
+
+GB_TEST(dns, a_foreign_address_beside_one_that_does_not_listen_yet_ends_no_node)
+{
+    kit k;
+    kit_open(&k, t);
+    answer_begin(2);
+    int closed = add_closed(t, 1);
+    gb_node *foreign = add_foreign(&k, 2);
+    gb_node *node = join_service(&k);
+    for (int i = 0; i < 4; i++) { /* three refused passes would end it */
+        expect_err(next_failed_pass(&k, node), GB_ECONNREFUSED);
+    }
+    expect_ok(gb_node_close(node));
+    expect_ok(gb_node_close(foreign));
+    (void)close(closed);
+    kit_close(&k);
+}
+
+GB_TEST(dns, a_name_whose_addresses_are_all_foreign_ends_a_new_node)
+{
+    enum { COUNT = 5 };
+    kit k;
+    kit_open(&k, t);
+    gb_node *foreign[COUNT];
+    answer_begin(COUNT);
+    for (int i = 0; i < COUNT; i++) {
+        foreign[i] = add_foreign(&k, 1);
+    }
+    uint64_t begin = kit_now_us();
+    gb_node *node = join_service(&k);
+    kit_expect_event(&k, node, GB_EVENT_REJECTED);
+    expect_true(kit_now_us() - begin < 5000000);
+    expect_ok(gb_node_close(node));
+    for (int i = 0; i < COUNT; i++) {
+        expect_ok(gb_node_close(foreign[i]));
+    }
+    kit_close(&k);
+}
+
+/* A refusal is evidence of a crash, so one silent address must outweigh it. */
+GB_TEST(dns, parallel_connects_report_a_refusal_only_if_no_address_is_silent)
+{
+    for (int has_silent_address = 0; has_silent_address < 2; has_silent_address++) {
+        kit k;
+        kit_open(&k, t);
+        int fds[5];
+        answer_begin((uint8_t)(3 + has_silent_address));
+        for (int i = 0; i < 3; i++) {
+            fds[i] = add_closed(t, 2);
+        }
+        if (has_silent_address) {
+            add_silent(t, 1, &fds[3]);
+        }
+        gb_node *node = join_service(&k);
+        expect_err(next_failed_pass(&k, node), has_silent_address ? GB_ETIMEDOUT : GB_ECONNREFUSED);
+        expect_ok(gb_node_close(node));
+        for (int i = 0; i < 3 + 2 * has_silent_address; i++) {
+            (void)close(fds[i]);
+        }
+        kit_close(&k);
+    }
 }
