@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <goferbroke/traversal.h>
+
+#include "codec/traversal.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
@@ -74,7 +77,7 @@ static void drain(fuzz_state *s)
         if (effect.kind == GB_EFFECT_SEND) {
             gb_engine_sent(s->engine, s->now, effect.link, effect.buffer.len);
             gb_engine_recycle(s->engine, &effect.buffer);
-        } else if (effect.kind == GB_EFFECT_DIAL) {
+        } else if (effect.kind == GB_EFFECT_DIAL || effect.kind == GB_EFFECT_PUNCH) {
             keep_link(s, effect.link);
         }
     }
@@ -140,7 +143,7 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
                       .instance = 2 + take_u8(b) % 3u,
                       .map_hash = take_u8(b)};
     uint8_t more = take_u8(b);
-    hello.features = GB_FEATURES_OURS & ~(uint64_t)(more >> 6);
+    hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL) & ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -397,9 +400,39 @@ static gb_engine_settings make_settings(uint8_t first, uint8_t second)
                                 .flow_rate_max = second >> 6};
 }
 
+/* A tunnel's data is a HELLO or raw bytes, so that relayed links get established too. */
+static void make_traversal(fuzz_state *s, fuzz_bytes *b)
+{
+    uint8_t kind = take_u8(b) % 8;
+    uint32_t id = take_u8(b) % 8;
+    gb_slice name = take_name(b);
+    uint64_t number = take_u8(b) | 1u;
+    bool flag = take_u8(b) % 2 == 0;
+    gb_slice host = gb_slice_from_str(flag ? "203.0.113.7" : "");
+    if (kind == 0) {
+        (void)gb_dial_back_encode(&s->out, &(gb_dial_back){flag, true, host});
+    } else if (kind == 6) {
+        (void)gb_punch_encode(&s->out, &(gb_punch){name, number, host, flag ? 9 : 0});
+    } else if (kind == 7) {
+        make_hello(s, flag ? GB_FRAME_HELLO : GB_FRAME_WELCOME, b);
+        gb_out inner = s->out;
+        gb_out_init(&s->out, gb_allocator_default());
+        gb_slice bytes = gb_slice_make(inner.base, inner.len);
+        (void)gb_tunnel_encode(&s->out, id, &(gb_tunnel_message){GB_TUNNEL_DATA, bytes, 0});
+        gb_out_deinit(&inner);
+    } else {
+        gb_slice bytes = kind == GB_TUNNEL_DATA ? gb_slice_make(b->at, b->left) : name;
+        (void)gb_tunnel_encode(&s->out, id, &(gb_tunnel_message){kind, bytes, number});
+    }
+}
+
 static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
 {
-    switch (what % 21) {
+    switch (what % 23) {
+    case 21:
+    case 22:
+        make_traversal(s, b);
+        break;
     case 0:
         make_hello(s, take_u8(b) % 2 == 0 ? GB_FRAME_HELLO : GB_FRAME_WELCOME, b);
         break;
@@ -489,6 +522,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                  .settings = make_settings(data[0], 0)};
     GB_ASSERT(gb_engine_open(&options, s.now, &s.engine, NULL) == GB_OK);
     gb_out_init(&s.out, gb_allocator_default());
+    gb_engine_enable_traversal(s.engine, (data[0] & 8) == 0);
     gb_engine_join(s.engine, s.now);
     fuzz_bytes hello = {data, 0};
     accept_link(&s, &hello);
@@ -503,7 +537,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest.at += argument.left;
         rest.left -= argument.left;
         if (what < 64) {
-            raw_frame(&s, what % 24, &argument);
+            raw_frame(&s, what % 25, &argument);
         } else {
             command(&s, what, &argument);
         }

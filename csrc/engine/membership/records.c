@@ -71,7 +71,7 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
     peer->is_behind_nat = after != NULL && !gb_record_is_tombstone(after);
     e->nat.has_seen_nat = true;
     engine_look_at_nat(e);
-    if (peer->is_announced && was_behind_nat != peer->is_behind_nat) {
+    if (peer->is_announced && peer_is_live(peer) && was_behind_nat != peer->is_behind_nat) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
     }
 }
