@@ -6,6 +6,7 @@
 #include "codec/out.h"
 
 #define HELLO_FLAGS (GB_HELLO_HAS_DETECTOR | GB_HELLO_IS_ESTABLISHED | GB_HELLO_IS_IN_CLUSTER)
+#define IDENTITY_TO_SEED 0x01u
 
 /* A client may leave out cluster and name: it asks whoever answers at that door. */
 static bool name_is_valid(const gb_hello *hello, gb_slice name)
@@ -143,4 +144,46 @@ gb_slice gb_hello_token(gb_slice payload)
     gb_reader reader;
     gb_reader_init(&reader, rest);
     return gb_read_bytes(&reader, GB_NAME_SIZE_MAX, GB_EMALFORMED);
+}
+
+gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
+                                const gb_identity *identity)
+{
+    uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
+    gb_slice ids = gb_cluster_ids_encode(&identity->ids, memory);
+    size_t size = 1 + gb_writer_slice_size(ids.len) + gb_writer_slice_size(identity->expected.len);
+    gb_err err = gb_out_reserve(out, size);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_writer writer;
+    gb_writer_init(&writer, out->base + out->len, size);
+    gb_writer_u8(&writer, identity->is_to_seed ? IDENTITY_TO_SEED : 0);
+    gb_writer_slice(&writer, ids);
+    gb_writer_slice(&writer, identity->expected);
+    out->len += size;
+    return gb_out_frame_finish(out, start, frame_type, 0);
+}
+
+gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
+{
+    *out = (gb_identity){0};
+    gb_hello hello;
+    gb_slice rest;
+    gb_err err = hello_decode(payload, &hello, &rest);
+    if (err != GB_OK || hello.role == GB_ROLE_CLIENT ||
+        (hello.features & GB_FEATURE_CLUSTER_ID) == 0) {
+        return err;
+    }
+    gb_reader reader;
+    gb_reader_init(&reader, rest);
+    gb_identity result = {.is_present = true};
+    result.is_to_seed = (gb_reader_u8(&reader) & IDENTITY_TO_SEED) != 0;
+    gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);
+    result.expected = gb_read_bytes(&reader, GB_NAME_SIZE_MAX, GB_EMALFORMED);
+    if (reader.err != GB_OK || !gb_cluster_ids_decode(ids, &result.ids)) {
+        return GB_EMALFORMED;
+    }
+    *out = result;
+    return GB_OK;
 }

@@ -3,7 +3,28 @@
 #ifndef GB_CODEC_HELLO_H
 #define GB_CODEC_HELLO_H
 
+#include "codec/cluster_ids.h"
 #include "goferbroke/message.h"
+
+/* A HELLO or WELCOME with this feature bit ends with the fields of gb_identity, except a client's.
+ */
+#define GB_FEATURE_CLUSTER_ID UINT64_C(0x8)
+
+typedef struct gb_identity {
+    bool is_present; /* set by decoding: the frame has these fields */
+    bool is_to_seed; /* HELLO: the sender dialled a configured seed, not a remembered address */
+    gb_cluster_ids ids;
+    gb_slice expected; /* HELLO: the name of the member that the sender looks for; may be empty */
+} gb_identity;
+
+/* Appends the fields to the HELLO or WELCOME that starts at offset `start` of `out` and ends it.
+ * Errors: GB_ENOMEM. */
+gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
+                                const gb_identity *identity);
+
+/* Decodes the fields; `expected` is lent from `payload`. `out` is zeroed if the frame has none.
+ * Errors: GB_EMALFORMED, and those of gb_hello_decode. */
+gb_err gb_hello_identity(gb_slice payload, gb_identity *out);
 
 /* Appends a client's token to the HELLO that starts at offset `start` of `out` and ends it.
  * Errors: GB_ENOMEM. */

@@ -73,6 +73,29 @@ gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice
     return self_set_fact(e, group, key, value);
 }
 
+void gb_engine_set_strict_scope(gb_engine *e, uint32_t scope)
+{
+    e->strict_scope = scope;
+}
+
+const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *e)
+{
+    return &e->identity.ids;
+}
+
+void gb_engine_restore_cluster_ids(gb_engine *e, const gb_cluster_ids *ids)
+{
+    e->identity.ids = *ids;
+    e->identity.was_restored = ids->count > 0;
+}
+
+void gb_engine_mark_seeds_stored(gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        e->join.seeds[i].is_stored = true;
+    }
+}
+
 void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)
 {
     e->authorizer.authorize = authorize;

@@ -3,11 +3,22 @@
 #ifndef GB_ENGINE_DRIVER_H
 #define GB_ENGINE_DRIVER_H
 
+#include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/traversal/tunnel.h"
 
 /* Without an authorizer, every peer is accepted. */
 void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *user);
+
+/* Refuses members whose widest advertised scope is not this GB_SCOPE_…. 0 accepts all. */
+void gb_engine_set_strict_scope(gb_engine *engine, uint32_t scope);
+
+/* The ids of an unnamed cluster, lent. Empty for a named one, and until a member is met. */
+const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *engine);
+/* Call before joining, with the ids that an earlier process stored. */
+void gb_engine_restore_cluster_ids(gb_engine *engine, const gb_cluster_ids *ids);
+/* Marks the present seeds as stored addresses, which never merge two unnamed clusters. */
+void gb_engine_mark_seeds_stored(gb_engine *engine);
 
 /* Publishes a small string about this node in GB_LANE_MEMBERSHIP, unless it has that value already.
  * `group` must not be one of the engine's own ("node", "accuse").

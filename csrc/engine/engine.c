@@ -31,6 +31,7 @@
 #include "engine/replication/tree.h"
 #include "engine/session/dispatch.h"
 #include "engine/session/handshake.h"
+#include "engine/session/identity.h"
 #include "engine/session/leave.h"
 #include "engine/session/lifecycle.h"
 #include "engine/session/rounds.h"
@@ -229,6 +230,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->address_count = (uint8_t)options->address_count;
     e->addresses = engine_copy_addresses(e, options->addresses, e->address_count);
     if (e->cluster != NULL && e->addresses != NULL) {
+        identity_init(e);
         err = engine_open_map(e, options);
     }
     if (err == GB_OK) {

@@ -8,6 +8,12 @@
 #define GB_PLATFORM_SYMBOLS_H
 
 #ifdef GB_PLANTED_BUGS
+#define identity_decode gb_internal_identity_decode
+#define identity_encode gb_internal_identity_encode
+#define identity_init gb_internal_identity_init
+#define identity_merge gb_internal_identity_merge
+#define identity_refuses_hello gb_internal_identity_refuses_hello
+#define identity_refuses_welcome gb_internal_identity_refuses_welcome
 #define probe_planted_answer gb_internal_probe_planted_answer
 #endif
 
@@ -244,6 +250,7 @@
 #define rx_reserve gb_internal_rx_reserve
 #define rx_set gb_internal_rx_set
 #define rx_set_loose gb_internal_rx_set_loose
+#define scope_refuses gb_internal_scope_refuses
 #define self_delete gb_internal_self_delete
 #define self_publish_kept gb_internal_self_publish_kept
 #define self_refute gb_internal_self_refute

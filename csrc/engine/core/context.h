@@ -14,6 +14,7 @@
 
 #include <goferbroke/engine.h>
 
+#include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
 #include "platform/list.h"
@@ -25,6 +26,9 @@
 #define ENGINE_EVENT_BYTES 64u
 #define ENGINE_EVENTS_KEPT 4u
 #define ENGINE_BUFFERS_KEPT 16u
+/* The value of the membership lane in which a node publishes the cluster ids that it has merged. */
+#define ENGINE_IDS_GROUP "cluster"
+#define ENGINE_IDS_KEY "ids"
 
 typedef struct gb_link_place {
     uint64_t id;
@@ -48,6 +52,7 @@ typedef struct gb_seed {
     bool has_failed; /* nobody of our cluster answered there, once at least */
     bool is_hint;    /* remembered from an earlier life: neither its silence nor its refusal ends or
                         holds up anything */
+    bool is_stored;  /* from the data directory of a node that has no configured seeds */
     bool is_refused; /* it said last that its cluster or its protocol is another */
     gb_time_us dial_at;
     uint32_t failures;
@@ -140,6 +145,13 @@ struct gb_engine {
         gb_authorizer authorize; /* NULL: every peer is accepted */
         void *user;
     } authorizer;
+    uint32_t strict_scope; /* session/scope.c: the GB_SCOPE_… that members must have; 0: any */
+
+    /* session/identity.c */
+    struct {
+        gb_cluster_ids ids;
+        bool was_restored; /* the data directory had ids */
+    } identity;
 
     /* membership/self.c */
     struct {
@@ -162,6 +174,7 @@ struct gb_engine {
         bool is_joining;
         bool is_joined;
         bool is_established;  /* was linked to others, or runs as their seed */
+        bool has_met_member;  /* this process has received another member's node record */
         bool has_met_cluster; /* somebody greeted us who was in one before */
         gb_time_us
             founded_at; /* from then on who meets us meets a cluster; GB_NO_TIME: not joined */

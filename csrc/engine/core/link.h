@@ -100,6 +100,7 @@ typedef struct gb_link {
     struct {
         gb_hello *held; /* from LINK_HELD on: its HELLO, slices into held_bytes */
         uint8_t *held_bytes;
+        uint32_t held_size;
         char *remote_host;
         uint16_t remote_port;
     } handshake;

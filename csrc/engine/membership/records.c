@@ -2,6 +2,7 @@
 /* records.c: reacting to changed records of the cluster map. */
 #include "engine/membership/records.h"
 
+#include "codec/hello.h"
 #include "engine/core/addresses.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
@@ -39,6 +40,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     bool is_other = record.incarnation != peer->incarnation;
     bool was_detector = (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0;
     peer->has_record = true;
+    e->join.has_met_member = true;
     peer->instance = record.instance;
     peer->record_flags = record.flags & 7u;
     peer->incarnation = record.incarnation;
@@ -73,6 +75,16 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
     engine_look_at_nat(e);
     if (peer->is_announced && peer_is_live(peer) && was_behind_nat != peer->is_behind_nat) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
+    }
+}
+
+static void on_cluster_ids(gb_engine *e, const gb_record *record)
+{
+    gb_cluster_ids ids;
+    if ((e->features & GB_FEATURE_CLUSTER_ID) != 0 &&
+        gb_slice_equal(gb_record_key(record), gb_slice_from_str(ENGINE_IDS_KEY)) &&
+        gb_cluster_ids_decode(gb_record_value(record), &ids)) {
+        (void)gb_cluster_ids_merge(&e->identity.ids, &ids);
     }
 }
 
@@ -116,6 +128,8 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
         }
     } else if (gb_slice_equal(group, gb_slice_from_str("accuse"))) {
         on_accusation(e, participant, before, after);
+    } else if (after != NULL && gb_slice_equal(group, gb_slice_from_str(ENGINE_IDS_GROUP))) {
+        on_cluster_ids(e, after);
     } else if (gb_slice_equal(group, gb_slice_from_str(ENGINE_NAT_GROUP)) &&
                gb_slice_equal(gb_record_key(named), gb_slice_from_str(ENGINE_NAT_KEY))) {
         on_nat_fact(e, peer, after);

@@ -51,7 +51,7 @@ static void receive_bye(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (link->role != GB_ROLE_CLIENT) {
-        handshake_bye(e, &notice);
+        handshake_bye(e, link, &notice);
     }
     /* A node that stops without leaving is gone, as one whose process ended. */
     link_doom(link, notice.code == GB_ECLOSED ? GB_CLOSE_ENDED : GB_CLOSE_BYE);

@@ -16,8 +16,11 @@
 #include "engine/core/upcalls.h"
 #include "engine/membership/members.h"
 #include "engine/membership/probe.h"
+#include "engine/overlay/dial.h"
 #include "engine/overlay/seeds.h"
+#include "engine/session/identity.h"
 #include "engine/session/lifecycle.h"
+#include "engine/session/scope.h"
 #include "platform/alloc.h"
 #include "platform/limits.h"
 #include "platform/rng.h"
@@ -31,6 +34,7 @@
 /* An address that is not ours is taken for ourselves after so many such answers. */
 #define ENGINE_SELF_ANSWERS 4u
 
+#define FOREIGN_CLUSTER_TEXT "the address now belongs to another unnamed cluster"
 #define GENERATION_LEAP_TEXT                                                                       \
     "the generation is more than 2^44 above the known generations; check the system clock"
 
@@ -42,7 +46,7 @@ void engine_fill_hello(const gb_engine *e, gb_hello *hello)
     hello->features = e->features;
     hello->role = GB_ROLE_MEMBER;
     hello->flags = e->has_detector ? GB_HELLO_HAS_DETECTOR : 0;
-    if (e->join.is_established) {
+    if (e->join.is_established && e->join.has_met_member) {
         hello->flags |= GB_HELLO_IS_ESTABLISHED;
     }
     if (e->join.has_met_cluster || e->now >= e->join.founded_at) {
@@ -66,7 +70,7 @@ void handshake_begin(gb_engine *e, gb_link *link)
     if (link->purpose == PURPOSE_PROBE) {
         hello.role = GB_ROLE_PROBE;
     }
-    (void)link_encoded(e, link, gb_hello_encode(&link->out, GB_FRAME_HELLO, 0, &hello));
+    (void)link_encoded(e, link, identity_encode(e, link, GB_FRAME_HELLO, &hello));
 }
 
 static void reject(gb_engine *e, gb_link *link, gb_err code, uint64_t generation, const char *text)
@@ -91,7 +95,7 @@ static bool send_welcome(gb_engine *e, gb_link *link, const gb_hello *theirs)
         hello.observed.host = seen;
         hello.observed.port = link->handshake.remote_port;
     }
-    return link_encoded(e, link, gb_hello_encode(&link->out, GB_FRAME_WELCOME, 0, &hello));
+    return link_encoded(e, link, identity_encode(e, link, GB_FRAME_WELCOME, &hello));
 }
 
 /* The least one that is later than a life that is known; 0: there is none. */
@@ -158,18 +162,45 @@ static bool name_is_free(const gb_peer *peer)
     return !peer_is_live(peer) || (peer->link == NULL && peer->is_link_lost);
 }
 
-static void accept_member(gb_engine *e, gb_link *link, const gb_hello *hello)
+static void accept_member(gb_engine *e, gb_link *link, const gb_hello *hello,
+                          const gb_identity *identity)
 {
     gb_peer *peer = peer_learn(e, hello->name, hello->generation, 0, true);
     if (peer == NULL) {
         reject(e, link, GB_EREJECTED_FULL, 0, "member table is full (MaxNumberOfNodes)");
         return;
     }
+    identity_merge(e, identity);
     if (!send_welcome(e, link, hello)) {
         return;
     }
     peer_hello(e, peer, hello);
     link_established(e, link, peer, hello);
+}
+
+/* How strong the claim of a process to its name is. */
+typedef enum name_claim { CLAIM_JOINING, CLAIM_LONE_FOUNDER, CLAIM_ESTABLISHED } name_claim;
+
+static name_claim claim_of(const gb_hello *hello)
+{
+    if ((hello->flags & GB_HELLO_IS_ESTABLISHED) != 0) {
+        return CLAIM_ESTABLISHED;
+    }
+    return (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0 ? CLAIM_LONE_FOUNDER : CLAIM_JOINING;
+}
+
+/* Whether this process must stop for a caller that has the same name. */
+static bool yields_name(const gb_engine *e, const gb_hello *hello)
+{
+    gb_hello ours;
+    engine_fill_hello(e, &ours);
+    name_claim claim = claim_of(hello);
+    if (claim == CLAIM_JOINING || claim != claim_of(&ours)) {
+        return claim > claim_of(&ours);
+    }
+    bool is_theirs_later = hello->generation > ours.generation ||
+                           (hello->generation == ours.generation && hello->instance > e->instance);
+    return claim == CLAIM_ESTABLISHED ? is_theirs_later : !is_theirs_later;
 }
 
 /* Somebody with our own name. */
@@ -179,21 +210,26 @@ static void meet_namesake(gb_engine *e, gb_link *link, const gb_hello *hello)
         reject(e, link, GB_EREJECTED_SELF, 0, "the node connected to itself");
         return;
     }
-    bool is_theirs_later =
-        hello->generation > e->self->generation ||
-        (hello->generation == e->self->generation && hello->instance > e->instance);
-    if ((hello->flags & GB_HELLO_IS_ESTABLISHED) == 0) {
-        reject(e, link, GB_EREJECTED_NAME_IN_USE, 0, "the node at this address has the same name");
+    if (!yields_name(e, hello)) {
+        if (claim_of(hello) == CLAIM_ESTABLISHED) {
+            reject(e, link, GB_EREPLACED, 0,
+                   "a newer process with the same name runs at this address");
+        } else {
+            reject(e, link, GB_EREJECTED_NAME_IN_USE, 0,
+                   "the node at this address has the same name");
+        }
         return;
     }
-    if (!is_theirs_later) {
-        reject(e, link, GB_EREPLACED, 0, "a newer process with the same name runs at this address");
-        return;
+    /* The code of a node that is leaving: GB_EREJECTED_NAME_IN_USE would stop the caller too. */
+    reject(e, link, GB_EREJECTED_FULL, 0,
+           "a process with the same name ran at this address and is stopping");
+    gb_event event = event_make(e, e->join.is_established ? GB_EVENT_REPLACED : GB_EVENT_REJECTED);
+    if (e->join.has_met_member) {
+        event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
+    } else {
+        event.code = GB_EREJECTED_NAME_IN_USE;
+        event.text = gb_slice_from_str("a node with this name is already in the cluster");
     }
-    reject(e, link, GB_EREJECTED_NAME_IN_USE, 0,
-           "an older process with the same name ran at this address and is stopping");
-    gb_event event = event_make(e, GB_EVENT_REPLACED);
-    event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
     effect_notify(e, &event);
     e->is_stopping = true;
 }
@@ -210,6 +246,7 @@ static void hold(gb_engine *e, gb_link *link, const gb_frame *frame, gb_peer *in
         link_fail(e, link, GB_ENOMEM, "out of memory");
         return;
     }
+    link->handshake.held_size = (uint32_t)frame->payload.len;
     link->state = LINK_HELD;
     probe_takeover(e, link, incumbent);
 }
@@ -226,7 +263,8 @@ static bool is_same_life(const gb_peer *peer, const gb_hello *hello)
            (peer->instance == 0 || peer->instance == hello->instance);
 }
 
-static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, const gb_hello *hello)
+static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, const gb_hello *hello,
+                        const gb_identity *identity)
 {
     gb_peer *peer = namesake_of(e, hello);
     uint64_t grave_generation = 0;
@@ -237,11 +275,11 @@ static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, cons
             reject_generation(e, link, grave_generation);
             return;
         }
-        accept_member(e, link, hello);
+        accept_member(e, link, hello, identity);
         return;
     }
     if (is_same_life(peer, hello)) {
-        accept_member(e, link, hello);
+        accept_member(e, link, hello, identity);
         return;
     }
     if (!name_is_free(peer)) {
@@ -251,7 +289,7 @@ static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, cons
     } else if (hello->generation <= peer->generation) {
         reject_generation(e, link, peer->generation);
     } else {
-        accept_member(e, link, hello);
+        accept_member(e, link, hello, identity);
     }
 }
 
@@ -259,6 +297,10 @@ static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, cons
  * hear of a life that nobody can find. */
 static void welcome_held(gb_engine *e, gb_link *link)
 {
+    gb_identity identity;
+    gb_slice payload = gb_slice_make(link->handshake.held_bytes, link->handshake.held_size);
+    (void)identity_decode(e, payload, &identity); /* it was checked when it arrived */
+    identity_merge(e, &identity);
     if (send_welcome(e, link, link->handshake.held)) {
         link->state = LINK_WELCOMED;
         link->opened_at = e->now;
@@ -350,7 +392,9 @@ static bool is_authorized(gb_engine *e, gb_link *link, const gb_frame *frame, co
 void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_hello hello;
+    gb_identity identity;
     gb_err err = gb_hello_decode(frame->payload, &hello);
+    err = err != GB_OK ? err : identity_decode(e, frame->payload, &identity);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed HELLO");
         return;
@@ -385,6 +429,15 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
         accept_probe(e, link, &hello);
         return;
     }
+    if (identity_refuses_hello(e, &hello, &identity)) {
+        reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_CLUSTER_TEXT);
+        return;
+    }
+    char mismatch[SCOPE_TEXT_SIZE];
+    if (scope_refuses(e, &hello, mismatch)) {
+        reject(e, link, GB_EREJECTED_NETWORK, 0, mismatch);
+        return;
+    }
     if (e->is_leaving) {
         reject(e, link, GB_EREJECTED_FULL, 0, "this node is leaving");
         return;
@@ -397,7 +450,7 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
         meet_namesake(e, link, &hello);
         return;
     }
-    meet_member(e, link, frame, &hello);
+    meet_member(e, link, frame, &hello, &identity);
 }
 
 /* Others remember a later life of ours than this one. */
@@ -411,8 +464,14 @@ static void take_later_generation(gb_engine *e, uint64_t least)
     engine_want_generation(e, least);
 }
 
-void handshake_bye(gb_engine *e, const gb_notice *notice)
+void handshake_bye(gb_engine *e, gb_link *link, const gb_notice *notice)
 {
+    /* The caller knows another process by our name. Only as an acceptor can it make us wait while
+     * it probes that process. */
+    if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !e->is_leaving &&
+        link->peer != NULL && link->peer->dialling == NULL) {
+        (void)ring_dial(e, link->peer, PURPOSE_VISIT);
+    }
     if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0) {
         take_later_generation(e, notice->generation);
     }
@@ -434,10 +493,32 @@ static void fail_unlearned(gb_engine *e, gb_link *link, const gb_hello *hello)
     link_fail(e, link, GB_EREJECTED_GENERATION, text);
 }
 
+/* Ends a dialled link after its WELCOME, and reports the cause on both sides. */
+static void decline(gb_engine *e, gb_link *link, gb_err code, const char *text)
+{
+    gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
+    if (link->purpose == PURPOSE_SEED) {
+        join_seed_closed(e, link, code, notice.text);
+    }
+    send_bye(e, link, &notice);
+}
+
+/* Whether a seed led to a newcomer that would replace a member which may be healthy. A dial of the
+ * member's own address needs no such check: another process there shows that the member has gone.
+ */
+static bool may_be_clone(const gb_link *link, const gb_hello *hello, const gb_peer *namesake)
+{
+    return link->dial.expected_slot == UINT64_MAX && namesake != NULL &&
+           claim_of(hello) != CLAIM_ESTABLISHED && hello->generation > namesake->generation &&
+           !name_is_free(namesake);
+}
+
 void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_hello hello;
+    gb_identity identity;
     gb_err err = gb_hello_decode(frame->payload, &hello);
+    err = err != GB_OK ? err : identity_decode(e, frame->payload, &identity);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed WELCOME");
         return;
@@ -453,14 +534,24 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, GB_EREJECTED_VERSION, "WELCOME chose a version that was not offered");
         return;
     }
+    bool is_foreign = identity_refuses_welcome(e, link, &hello, &identity);
     if (link->purpose == PURPOSE_PROBE) {
-        probe_dial_ended(e, link, &hello, 0);
+        probe_dial_ended(e, link, is_foreign ? NULL : &hello, is_foreign ? GB_CLOSE_PROTOCOL : 0);
         link->purpose = PURPOSE_ACCEPTED; /* its end is nobody's news */
         link_doom(link, GB_CLOSE_BY_US);
         return;
     }
     if (!gb_slice_equal(hello.cluster, gb_slice_make(e->cluster, e->cluster_size))) {
         link_fail(e, link, GB_EREJECTED_CLUSTER, "the peer belongs to a different cluster");
+        return;
+    }
+    if (is_foreign) {
+        decline(e, link, GB_EREJECTED_CLUSTER, FOREIGN_CLUSTER_TEXT);
+        return;
+    }
+    char mismatch[SCOPE_TEXT_SIZE];
+    if (scope_refuses(e, &hello, mismatch)) {
+        decline(e, link, GB_EREJECTED_NETWORK, mismatch);
         return;
     }
     if (hello.instance == e->instance || gb_slice_equal(hello.name, engine_name(e))) {
@@ -487,11 +578,17 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         goodbye_older_life(e, link, namesake);
         return;
     }
+    if (may_be_clone(link, &hello, namesake)) {
+        decline(e, link, GB_EREJECTED_NAME_IN_USE,
+                "the node at this address has the name of another member");
+        return;
+    }
     gb_peer *peer = peer_learn(e, hello.name, hello.generation, 0, true);
     if (peer == NULL) {
         fail_unlearned(e, link, &hello);
         return;
     }
+    identity_merge(e, &identity);
     peer_hello(e, peer, &hello);
     link_established(e, link, peer, &hello);
 }

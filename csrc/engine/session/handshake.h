@@ -13,7 +13,7 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame);
 void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame);
 void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame);
 /* What a peer says that dialled us and hangs up. */
-void handshake_bye(gb_engine *e, const gb_notice *notice);
+void handshake_bye(gb_engine *e, gb_link *link, const gb_notice *notice);
 /* The first frame after the WELCOME that a held link waited for: it is open now, or doomed. */
 void handshake_answered(gb_engine *e, gb_link *link);
 

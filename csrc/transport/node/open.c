@@ -2,6 +2,7 @@
 /* open.c: opening and closing a node, on a thread of the host. */
 #include "transport/node/node.h"
 
+#include "engine/driver.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
@@ -370,6 +371,10 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     if (err == GB_OK) {
         node->map = gb_engine_map(node->engine);
         gb_node_secure_engine(node);
+        gb_engine_set_strict_scope(node->engine, node->network.strict_scope);
+        if (node->store != NULL) {
+            gb_engine_restore_cluster_ids(node->engine, gb_store_cluster_ids(node->store));
+        }
         gb_node_enable_traversal(node);
         gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
     }

@@ -2,6 +2,7 @@
 /* persist.c: a node and its data directory, on the loop. */
 #include "transport/node/node.h"
 
+#include "engine/driver.h"
 #include "platform/err_info.h"
 #include "state/map.h"
 
@@ -58,6 +59,7 @@ void gb_node_use_stored_seeds(gb_node *node)
     }
     if (count > 0) {
         (void)gb_engine_set_seeds(node->engine, gb_now(), seeds, count);
+        gb_engine_mark_seeds_stored(node->engine);
         gb_node_mark_dirty(node);
     }
 }
@@ -65,6 +67,7 @@ void gb_node_use_stored_seeds(gb_node *node)
 void gb_node_store_addresses(gb_node *node, gb_time_us now)
 {
     node->addresses_at = now + (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
+    gb_store_add_cluster_ids(node->store, gb_engine_cluster_ids(node->engine));
     const gb_members *members = atomic_load(&node->members);
     gb_buf encoded;
     gb_buf_init(&encoded, node->allocator, 64 * GB_KIB);

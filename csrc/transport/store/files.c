@@ -19,6 +19,7 @@
 
 #define GENERATION_MAGIC UINT32_C(0x4742474e)
 #define ADDRESSES_MAGIC UINT32_C(0x47424144)
+#define IDS_MAGIC UINT32_C(0x47424944)
 #define FORMAT_VERSION 1u
 
 /* ---- Directory ------------------------------------------------------------------------------ */
@@ -265,6 +266,25 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
     }
     *generation = value;
     return GB_OK;
+}
+
+void gb_ids_file_encode(gb_buf *out, const gb_cluster_ids *ids)
+{
+    uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
+    file_begin(out, IDS_MAGIC);
+    gb_buf_append_slice(out, gb_cluster_ids_encode(ids, memory));
+    file_end(out);
+}
+
+gb_err gb_ids_file_decode(gb_slice bytes, gb_cluster_ids *ids, gb_err_info *info)
+{
+    gb_reader reader;
+    gb_err err = file_check(bytes, IDS_MAGIC, "cluster-id", &reader, info);
+    if (err == GB_OK && !gb_cluster_ids_decode(gb_reader_rest(&reader), ids)) {
+        return gb_err_info_set(info, GB_ESTORE, 0,
+                               "cluster-id: damaged at byte 8: invalid content");
+    }
+    return err;
 }
 
 void gb_addresses_file_append(gb_buf *out, gb_slice host, uint16_t port)

@@ -3,6 +3,7 @@
 #ifndef GB_TRANSPORT_STORE_FILES_H
 #define GB_TRANSPORT_STORE_FILES_H
 
+#include "codec/cluster_ids.h"
 #include "platform/buf.h"
 #include "platform/limits.h"
 
@@ -31,6 +32,10 @@ int gb_write_all(int fd, gb_slice bytes);
 void gb_generation_encode(gb_buf *out, uint64_t generation, gb_slice cluster, gb_slice name);
 gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uint64_t *generation,
                             gb_err_info *info);
+
+/* `cluster-id`. Decoding errors: GB_ESTORE. */
+void gb_ids_file_encode(gb_buf *out, const gb_cluster_ids *ids);
+gb_err gb_ids_file_decode(gb_slice bytes, gb_cluster_ids *ids, gb_err_info *info);
 
 /* `addresses`: begin, then each address, then end. */
 void gb_addresses_file_append(gb_buf *out, gb_slice host, uint16_t port);

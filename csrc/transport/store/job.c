@@ -174,7 +174,12 @@ void gb_store_job_run(void *user)
         job->needs_rewrite = status == -ENOENT && !job->is_rewrite;
         job->status = status != 0 || !job->was_behind ? status : job->status;
     }
-    if (job->addresses.len > 0) {
+    /* The ids come first, because addresses without them are trusted like configured seeds. */
+    if (job->ids.len > 0) {
+        job->addresses_status =
+            gb_directory_write(&store->directory, "cluster-id", gb_buf_slice(&job->ids));
+    }
+    if (job->addresses.len > 0 && job->addresses_status == 0) {
         job->addresses_status =
             gb_directory_write(&store->directory, "addresses", gb_buf_slice(&job->addresses));
     }
@@ -233,7 +238,7 @@ static bool store_wants_rewrite(const gb_store *store)
 bool gb_store_has_work(const gb_store *store)
 {
     return store_wants_rewrite(store) || store->buffer.len > 0 || store->new_addresses.len > 0 ||
-           store->is_sync_due;
+           store->are_ids_unwritten || store->is_sync_due;
 }
 
 /* Give the job what waits. */
@@ -251,6 +256,12 @@ void gb_store_job_prepare(gb_store *store)
     store->is_behind = false;
     job->bytes = store->buffer;
     gb_buf_init(&store->buffer, store->allocator, GB_JOURNAL_BUFFER_MAX);
+    gb_buf_init(&job->ids, store->allocator, SMALL_FILE_SIZE_MAX);
+    if (store->are_ids_unwritten) {
+        gb_ids_file_encode(&job->ids, &store->ids);
+        store->are_ids_unwritten = job->ids.err != GB_OK;
+        gb_buf_truncate(&job->ids, store->are_ids_unwritten ? 0 : job->ids.len);
+    }
     job->addresses = store->new_addresses;
     gb_buf_init(&store->new_addresses, store->allocator, SMALL_FILE_SIZE_MAX);
 }
@@ -313,6 +324,10 @@ void gb_store_job_finish(gb_store *store)
     }
     gb_free(store->allocator, job->deltas);
     gb_buf_deinit(&job->bytes);
+    if (job->addresses_status != 0 && job->ids.len > 0) {
+        store->are_ids_unwritten = true;
+    }
+    gb_buf_deinit(&job->ids);
     gb_buf_deinit(&job->addresses);
     job->deltas = NULL;
     job->delta_count = 0;

@@ -23,11 +23,12 @@ typedef struct store_job {
     size_t delta_count;
     uint64_t delta_size;
     gb_buf addresses; /* the whole file; empty: leave it */
+    gb_buf ids;       /* the whole `cluster-id` file; empty: leave it */
     /* out */
-    int status; /* of the journal */
-    int addresses_status;
-    bool needs_rewrite; /* the journal was removed, and no new one was attempted */
-    int new_fd;         /* the journal written anew; -1: there is none */
+    int status;           /* of the journal */
+    int addresses_status; /* of `cluster-id` and `addresses` */
+    bool needs_rewrite;   /* the journal was removed, and no new one was attempted */
+    int new_fd;           /* the journal written anew; -1: there is none */
     uint64_t journal_size;
 } store_job;
 
@@ -47,6 +48,8 @@ struct gb_store {
     gb_buf addresses; /* the file as it stands */
     uint32_t address_count;
     gb_slice address_list;
+    gb_cluster_ids ids;
+    bool are_ids_unwritten;
     char warning[GB_ERROR_TEXT_MAX + 1]; /* of the loading; empty: none */
     /* loop */
     gb_map *map;

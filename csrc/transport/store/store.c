@@ -52,6 +52,28 @@ static gb_err store_load_addresses(gb_store *store)
     return store->new_addresses.err;
 }
 
+/* A node without ids adopts those of the members that it meets, so damage is only a warning. */
+static gb_err store_load_ids(gb_store *store)
+{
+    gb_buf buf;
+    gb_buf_init(&buf, store->allocator, SMALL_FILE_SIZE_MAX);
+    bool is_there = false;
+    gb_err_info info;
+    gb_err err = gb_directory_read(&store->directory, "cluster-id", &buf, &is_there, &info);
+    if (err == GB_OK && is_there) {
+        err = gb_ids_file_decode(gb_buf_slice(&buf), &store->ids, &info);
+    }
+    gb_buf_deinit(&buf);
+    if (err == GB_OK || err == GB_ENOMEM) {
+        return err;
+    }
+    (void)snprintf(store->warning, sizeof store->warning,
+                   "data directory %.100s: %.100s; ignoring the saved cluster id", store->path,
+                   info.text);
+    store->are_ids_unwritten = true;
+    return GB_OK;
+}
+
 static gb_err store_new_journal(gb_store *store, gb_err_info *info)
 {
     gb_buf header;
@@ -111,6 +133,9 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
         return err;
     }
     err = store_load_generation(store, info);
+    if (err == GB_OK) {
+        err = store_load_ids(store);
+    }
     if (err == GB_OK) {
         err = store_load_addresses(store);
     }
@@ -206,6 +231,11 @@ gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_in
 const gb_journal_content *gb_store_loaded(const gb_store *store)
 {
     return &store->loaded;
+}
+
+const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store)
+{
+    return &store->ids;
 }
 
 const char *gb_store_warning(const gb_store *store)
@@ -349,6 +379,14 @@ void gb_store_sync(gb_store *store)
 {
     store->is_sync_due = true;
     store_schedule(store, 0);
+}
+
+void gb_store_add_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
+{
+    if (gb_cluster_ids_merge(&store->ids, ids)) {
+        store->are_ids_unwritten = true;
+        store_schedule(store, GB_JOURNAL_SYNC_MS);
+    }
 }
 
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port)

@@ -6,6 +6,7 @@
  *   journal     own user deltas (journal.h)
  *   addresses   where members were last seen: additional seeds. Hints: a damaged file is warned of
  *               and written anew; damage of the others refuses to open
+ *   cluster-id  the ids of an unnamed cluster; a damaged file is ignored with a warning
  *
  * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
  * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
@@ -15,6 +16,7 @@
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
 
+#include "codec/cluster_ids.h"
 #include "transport/store/journal.h"
 #include "transport/store/key_filter.h"
 #include "transport/loop/loop.h"
@@ -41,6 +43,9 @@ void gb_store_forget_loaded(gb_store *store);
 const char *gb_store_warning(const gb_store *store);
 /* Known addresses, lent; false: no more. */
 bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
+
+/* The stored ids of an unnamed cluster, lent; empty if there are none. */
+const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
 
 /* Called on the loop's thread. */
 typedef struct gb_store_hooks {
@@ -70,6 +75,8 @@ bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
 int gb_store_status(const gb_store *store);
 /* Any thread: describes such a result in `info`, and returns GB_OK or GB_ESTORE. */
 gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
+/* Adds these ids to the stored ones, and writes the file if that changes them. */
+void gb_store_add_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
 /* Remember these addresses (encoded with gb_store_encode_address). */
 void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);

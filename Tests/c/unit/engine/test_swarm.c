@@ -713,6 +713,7 @@ static void run_swarm(gb_test *t, uint64_t seed)
     gb_rng_init(&s->rng, seed);
     world_options options = {.on_event = on_event, .on_event_user = s};
     choose_options(s, &options);
+    options.cluster = seed % 2 == 0 ? "default" : "test"; /* with and without cluster ids */
     gb_rng_init(&t->rng, seed + 1);
     s->w = world_open(t, &options);
     tell(s, "%s", s->options_text);

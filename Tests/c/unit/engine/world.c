@@ -552,6 +552,7 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
     node->life++;
     node->is_frozen = false;
     gb_address own = {.scope = GB_SCOPE_LOCAL, .host = gb_slice_from_str(node->host), .port = 7000};
+    own.scope = node->scope != 0 ? node->scope : own.scope;
     gb_address seed_list[8];
     for (uint32_t i = 0; i < seed_count; i++) {
         seed_list[i] = (gb_address){.scope = GB_SCOPE_LOCAL,
@@ -562,7 +563,7 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
         .size = sizeof options,
         .allocator =
             w->options.engine_allocator != NULL ? w->options.engine_allocator : w->allocator,
-        .cluster = gb_slice_from_str("test"),
+        .cluster = gb_slice_from_str(w->options.cluster != NULL ? w->options.cluster : "test"),
         .name = gb_slice_from_str(node->name),
         .generation = node->generation,
         .instance = gb_rng_u64(&w->rng) | 1,
@@ -573,12 +574,15 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
         .address_count = 1,
         .seeds = seed_list,
         .seed_count = seed_count,
+        .hint_count = node->hint_count,
         .settings = w->options.settings,
     };
     gb_err err = gb_engine_open(&options, w->now, &node->engine, NULL);
     if (err != GB_OK) {
         return err;
     }
+    gb_engine_set_strict_scope(node->engine, node->strict_scope);
+    gb_engine_restore_cluster_ids(node->engine, &node->stored_ids);
     memset(node->events, 0, sizeof node->events);
     node->bytes_received = 0;
     if (w->options.has_traversal) {

@@ -11,6 +11,7 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/driver.h"
 #include "state/map.h"
 #include "support/gb_test.h"
 
@@ -36,6 +37,11 @@ typedef struct world_node {
     uint32_t lan;          /* 0: public; otherwise only nodes of the same LAN can dial it */
     bool has_random_ports; /* its router lets no hole punch succeed */
     bool is_relay_off;
+    /* For its next start: */
+    uint8_t scope;             /* of its address; 0: GB_SCOPE_LOCAL */
+    uint8_t strict_scope;      /* see gb_engine_set_strict_scope */
+    uint32_t hint_count;       /* the last so many seeds are stored addresses */
+    gb_cluster_ids stored_ids; /* as if from a data directory */
     uint64_t bytes_received;
     uint32_t events[64]; /* what the host was told, by kind */
     int32_t last_code;
@@ -44,6 +50,7 @@ typedef struct world_node {
 
 typedef struct world_options {
     uint32_t node_count;
+    const char *cluster; /* NULL: "test" */
     uint64_t latency_us; /* one way; default 200 */
     uint64_t jitter_us;  /* added, uniform */
     /* Added between two nodes, one way; NULL: nothing */

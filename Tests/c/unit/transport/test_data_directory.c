@@ -556,6 +556,57 @@ GB_TEST(data_directory, damaged_addresses_are_hints_lost_no_reason_to_refuse)
     kit_close(&k);
 }
 
+/* Joins a node of the unnamed cluster, and waits until it has met the seed, if there is one. */
+static gb_node *join_unnamed(kit *k, const char *name, gb_node *seed)
+{
+    gb_test *t = k->t;
+    gb_node_options options = kit_options(name);
+    options.cluster = "default";
+    gb_endpoint endpoint = {"127.0.0.1", seed != NULL ? gb_node_port(seed) : 0};
+    options.seeds = &endpoint;
+    options.seed_count = seed != NULL ? 1 : 0;
+    gb_node *node = kit_node(k, &options);
+    expect_ok(gb_node_join(node));
+    kit_wait_members(k, node, GB_STATUS_ALIVE, 1 + options.seed_count);
+    return node;
+}
+
+GB_TEST(data_directory, cluster_ids_survive_a_restart_and_damage_is_a_warning)
+{
+    enum { EMPTY_SIZE = 12, ID_SIZE = 8 };
+    kit k;
+    kit_open(&k, t);
+    for (long ids = 1; ids <= 2; ids++) {
+        /* Each founder has met a member, and so has an id of its own. */
+        gb_node *founder = join_unnamed(&k, "founder", NULL);
+        gb_node *member = join_unnamed(&k, "member", founder);
+        gb_node_options options = kit_options("a");
+        options.cluster = "default";
+        options.data_directory = kit_directory(&k);
+        gb_endpoint seed = {"127.0.0.1", gb_node_port(founder)};
+        options.seeds = &seed;
+        options.seed_count = 1;
+        gb_node *node = kit_node(&k, &options);
+        expect_ok(gb_node_join(node));
+        kit_wait_members(&k, node, GB_STATUS_ALIVE, 3);
+        expect_ok(gb_node_close(node));
+        expect_int(file_size(&k, "cluster-id"), EMPTY_SIZE + ids * ID_SIZE);
+        expect_ok(gb_node_close(member));
+        expect_ok(gb_node_close(founder));
+    }
+    write_file(&k, "cluster-id", "GBID", 4);
+    gb_node_options options = kit_options("a");
+    options.cluster = "default";
+    options.data_directory = kit_directory(&k);
+    gb_node *node = kit_node(&k, &options);
+    const gb_event *event = kit_event(&k, node, GB_EVENT_LIMIT);
+    expect_err(event->code, GB_ESTORE);
+    gb_event_release(node, event);
+    expect_ok(gb_node_close(node));
+    expect_int(file_size(&k, "cluster-id"), EMPTY_SIZE);
+    kit_close(&k);
+}
+
 GB_TEST(data_directory, a_damaged_generation_is_refused)
 {
     kit k;

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* identity.c: see identity.h.
+ *
+ * The acceptor checks the ids before it looks at names and generations. So a node of another
+ * cluster gets no answer that could stop it or change its generation. */
+#include "engine/session/identity.h"
+
+#include "engine/core/context.h"
+#include "engine/core/peer.h"
+#include "engine/membership/self.h"
+#include "engine/replication/admission.h"
+#include "state/map.h"
+
+#include <string.h>
+
+#define UNNAMED_CLUSTER "default"
+/* After this many failed dials of each seed, a joining node lets former members claim it. */
+#define SEED_FAILURES_BEFORE_ADOPTION 6u
+
+static bool is_enabled(const gb_engine *e)
+{
+    return (e->features & GB_FEATURE_CLUSTER_ID) != 0;
+}
+
+void identity_init(gb_engine *e)
+{
+    if (strcmp(e->cluster, UNNAMED_CLUSTER) == 0) {
+        e->features |= GB_FEATURE_CLUSTER_ID;
+    }
+}
+
+/* Whether the operator named the address that the link dialled. A dial of a member counts too,
+ * because a seed is not dialled separately while a member is known at its address. */
+static bool leads_to_seed(const gb_engine *e, const gb_link *link)
+{
+    for (uint32_t i = 0; link->dial.dial_host != NULL && i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        if (seed->port != link->dial.dial_port || strcmp(seed->host, link->dial.dial_host) != 0) {
+            continue;
+        }
+        /* Nodes that restart with addresses stored by an older release create several ids at
+         * once, and may have no seed through which to merge them. */
+        bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0;
+        if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, const gb_hello *hello)
+{
+    size_t start = link->out.len;
+    gb_err err = gb_hello_encode(&link->out, frame_type, 0, hello);
+    if (err != GB_OK || (hello->features & GB_FEATURE_CLUSTER_ID) == 0) {
+        return err;
+    }
+    gb_identity ours = {.ids = e->identity.ids};
+    if (frame_type == GB_FRAME_HELLO) {
+        ours.is_to_seed = leads_to_seed(e, link);
+        const gb_peer *expected = link->dial.expected_slot == UINT64_MAX
+                                      ? NULL
+                                      : peer_at(e, (uint32_t)link->dial.expected_slot);
+        if (expected != NULL) {
+            ours.expected = peer_name(e, expected);
+        }
+    }
+    err = gb_hello_append_identity(&link->out, start, frame_type, &ours);
+    if (err != GB_OK) {
+        link->out.len = start;
+    }
+    return err;
+}
+
+gb_err identity_decode(const gb_engine *e, gb_slice payload, gb_identity *out)
+{
+    *out = (gb_identity){0};
+    return is_enabled(e) ? gb_hello_identity(payload, out) : GB_OK;
+}
+
+static const gb_peer *peer_named(const gb_engine *e, gb_slice name)
+{
+    const gb_participant *p = gb_map_find(e->map, name);
+    return p == NULL ? NULL : peer_at(e, p->slot);
+}
+
+/* A process whose node record we hold is a member, even if a merge of ids has not reached it. */
+static bool is_foreign(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
+{
+    if (e->identity.ids.count == 0 || theirs->ids.count == 0 ||
+        gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids)) {
+        return false;
+    }
+    const gb_peer *peer = peer_named(e, hello->name);
+    return peer == NULL || !peer->has_record || peer->instance != hello->instance;
+}
+
+/* A node that is still joining belongs to the cluster of its seeds, unless they have gone. */
+static bool waits_for_seeds(const gb_engine *e)
+{
+    if (e->join.is_joined) {
+        return false;
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        if (!seed->is_self && seed->failures < SEED_FAILURES_BEFORE_ADOPTION) {
+            return true;
+        }
+    }
+    return !e->join.is_joining;
+}
+
+bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
+{
+    if (theirs->is_to_seed || theirs->ids.count == 0) {
+        return false;
+    }
+    if (e->identity.ids.count > 0 || e->join.has_met_member) {
+        return is_foreign(e, hello, theirs);
+    }
+    /* This node would adopt the caller's id, so it must be the node that the caller looks for. */
+    bool is_expected = theirs->expected.len > 0 ? gb_slice_equal(theirs->expected, engine_name(e))
+                                                : !gb_slice_equal(hello->name, engine_name(e));
+    return !is_expected || waits_for_seeds(e);
+}
+
+bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_hello *hello,
+                              const gb_identity *theirs)
+{
+    if (!is_foreign(e, hello, theirs)) {
+        return false;
+    }
+    if (link->purpose != PURPOSE_PROBE) {
+        return !leads_to_seed(e, link);
+    }
+    /* A refusal is evidence of a crash, so a member whose record is still to come is accepted. */
+    const gb_peer *peer = peer_named(e, hello->name);
+    return peer == NULL || peer->generation != hello->generation ||
+           (peer->instance != 0 && peer->instance != hello->instance);
+}
+
+void identity_merge(gb_engine *e, const gb_identity *theirs)
+{
+    if (!theirs->is_present) {
+        return;
+    }
+    gb_cluster_ids *ids = &e->identity.ids;
+    bool had_ids = ids->count > 0;
+    if (!had_ids && theirs->ids.count == 0) {
+        *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1}; /* the instance is random */
+    } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids &&
+               self_publish_kept(e) == GB_OK) {
+        /* If this fails, the ids still spread with each later handshake. */
+        uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
+        (void)self_set(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_IDS_GROUP),
+                       gb_slice_from_str(ENGINE_IDS_KEY), GB_VALUE_BYTES,
+                       gb_cluster_ids_encode(ids, memory), 0);
+    }
+}
