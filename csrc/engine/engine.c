@@ -535,7 +535,7 @@ static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *o
                               ? NULL
                               : e->members.peers[link->dial.expected_slot];
     if (peer != NULL && peer->address_count > 0) {
-        out->attempt = peer->dial_failures / peer->address_count;
+        out->attempt = peer->dial_failures;
     }
     /* A probe is given up early: a healthy peer answers within its timeout or not at all. */
     out->timeout_us = out->kind == GB_EFFECT_PUNCH                     ? ENGINE_PUNCH_TIMEOUT

@@ -168,6 +168,7 @@
 #define peer_check_accusers gb_internal_peer_check_accusers
 #define peer_departed gb_internal_peer_departed
 #define peer_dial_timeout gb_internal_peer_dial_timeout
+#define peer_dialled_address gb_internal_peer_dialled_address
 #define peer_fill_member gb_internal_peer_fill_member
 #define peer_find_live gb_internal_peer_find_live
 #define peer_forget_departed gb_internal_peer_forget_departed
@@ -245,6 +246,8 @@
 #define ring_due gb_internal_ring_due
 #define ring_joined gb_internal_ring_joined
 #define ring_left gb_internal_ring_left
+#define ring_race_end gb_internal_ring_race_end
+#define ring_race_goes_on gb_internal_ring_race_goes_on
 #define ring_update gb_internal_ring_update
 #define rx_clear gb_internal_rx_clear
 #define rx_reserve gb_internal_rx_reserve
@@ -259,6 +262,8 @@
 #define self_set_fact gb_internal_self_set_fact
 #define self_settle gb_internal_self_settle
 #define send_heartbeat gb_internal_send_heartbeat
+#define stalls_link_closed gb_internal_stalls_link_closed
+#define stalls_link_opened gb_internal_stalls_link_opened
 #define traversal_deinit gb_internal_traversal_deinit
 #define traversal_work gb_internal_traversal_work
 #define tunnel_carrier_lost gb_internal_tunnel_carrier_lost

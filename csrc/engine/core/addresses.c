@@ -5,6 +5,7 @@
 #include "engine/core/addresses.h"
 
 #include "engine/core/context.h"
+#include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "platform/alloc.h"
 #include "state/map.h"
@@ -41,6 +42,38 @@ bool are_equal(const gb_address *a, uint8_t a_count, const gb_address *b, uint8_
     return a_count == b_count;
 }
 
+/* 1 + the index of that address in the list, or 0. */
+static uint8_t place_of(const gb_address *addresses, uint8_t count, gb_slice host, uint16_t port)
+{
+    for (uint8_t i = 0; i < count; i++) {
+        if (addresses[i].port == port && gb_slice_equal(addresses[i].host, host)) {
+            return (uint8_t)(i + 1);
+        }
+    }
+    return 0;
+}
+
+uint8_t peer_dialled_address(const gb_engine *e, const gb_peer *peer, const gb_link *link)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    return place_of(addresses, count, gb_slice_from_str(link->dial.dial_host),
+                    link->dial.dial_port);
+}
+
+/* The address that answered may have another index in the new list, or be gone. */
+static void follow_answered(gb_peer *peer, const gb_address *before, uint8_t before_count,
+                            const gb_address *after, uint8_t after_count)
+{
+    uint8_t place = 0;
+    if (peer->answered_at != 0 && peer->answered_at <= before_count) {
+        const gb_address *answered = &before[peer->answered_at - 1];
+        place = place_of(after, after_count, answered->host, answered->port);
+    }
+    peer->answered_at = place & 15u;
+}
+
 void peer_take_addresses(gb_engine *e, gb_peer *peer, const gb_address *addresses, uint8_t count)
 {
     gb_node_record memory;
@@ -51,6 +84,7 @@ void peer_take_addresses(gb_engine *e, gb_peer *peer, const gb_address *addresse
     }
     gb_address *copy = engine_copy_addresses(e, addresses, count);
     if (copy != NULL) {
+        follow_answered(peer, present, present_count, addresses, count);
         gb_free(e->allocator, peer->addresses);
         peer->addresses = copy;
         peer->address_count = count & 15u;
@@ -78,15 +112,15 @@ bool peer_adopt_addresses(gb_engine *e, gb_peer *peer, const gb_record *before,
                           const gb_node_record *after)
 {
     gb_node_record former = {0};
-    bool is_changed;
-    if (peer->addresses != NULL || before == NULL ||
-        gb_node_record_decode(gb_record_value(before), &former) != GB_OK) {
-        is_changed = !are_equal(peer->addresses, peer->addresses == NULL ? 0 : peer->address_count,
-                                after->addresses, after->address_count);
-    } else {
-        is_changed = !are_equal(former.addresses, former.address_count, after->addresses,
-                                after->address_count);
+    const gb_address *present = peer->addresses;
+    uint8_t present_count = present == NULL ? 0 : peer->address_count;
+    if (present == NULL && before != NULL &&
+        gb_node_record_decode(gb_record_value(before), &former) == GB_OK) {
+        present = former.addresses;
+        present_count = former.address_count;
     }
+    bool is_changed = !are_equal(present, present_count, after->addresses, after->address_count);
+    follow_answered(peer, present, present_count, after->addresses, after->address_count);
     gb_free(e->allocator, peer->addresses);
     peer->addresses = NULL;
     peer->address_count = after->address_count & 15u;

@@ -11,6 +11,13 @@
  * from, until either changes. Returns how many. */
 uint8_t peer_addresses(const gb_engine *e, const gb_peer *peer, gb_node_record *memory,
                        const gb_address **out);
+/* The index, among its `count` addresses, of the one that answered; otherwise 0. */
+static inline uint8_t peer_preferred_address(const gb_peer *peer, uint8_t count)
+{
+    return peer->answered_at != 0 && peer->answered_at <= count ? peer->answered_at - 1 : 0;
+}
+/* 1 + the index of the peer's address that `link` dialled; 0 if it dialled none of them. */
+uint8_t peer_dialled_address(const gb_engine *e, const gb_peer *peer, const gb_link *link);
 /* A HELLO says so. Without memory those before stay. */
 void peer_take_addresses(gb_engine *e, gb_peer *peer, const gb_address *addresses, uint8_t count);
 /* Its record (NULL: the one in the map) is about to go, or has gone: its addresses are worth a dial

@@ -101,6 +101,16 @@ typedef struct gb_flow {
     gb_time_us move_at;
 } gb_flow;
 
+/* Links to one member that stalled in a row (session/stalls.c). */
+#define ENGINE_STALL_STREAKS 8u
+typedef struct gb_stall_streak {
+    uint64_t generation;
+    gb_time_us stalled_at; /* when the latest of them closed */
+    uint32_t count;        /* 0: this place is free */
+    uint16_t slot;
+    bool is_reported; /* the host knows this count */
+} gb_stall_streak;
+
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
@@ -263,6 +273,9 @@ struct gb_engine {
         uint32_t relayed_count; /* of them, those between two other members */
         uint64_t relayed_bytes;
     } nat;
+
+    /* session/stalls.c */
+    gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];
 
     /* session/rounds.c */
     struct {

@@ -94,6 +94,10 @@ typedef struct gb_link {
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
         uint16_t dial_port;
+        bool is_racing;        /* one of the staggered dials to a member with several addresses */
+        uint8_t address_index; /* of a racing dial */
+        uint8_t untried_count; /* addresses that the race has yet to dial; in peer->dialling only */
+        gb_time_us next_at;    /* when the race dials the next of them */
     } dial;
 
     /* session/handshake.c */

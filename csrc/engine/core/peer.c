@@ -76,8 +76,9 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
         out->flags |= addresses[i].scope == GB_SCOPE_PUBLIC ? GB_MEMBER_IS_PUBLIC : 0;
     }
     if (count > 0) {
-        out->host = addresses[0].host;
-        out->port = addresses[0].port;
+        const gb_address *shown = &addresses[peer_preferred_address(peer, count)];
+        out->host = shown->host;
+        out->port = shown->port;
     }
 }
 
@@ -97,13 +98,18 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
     effect_notify(e, &event);
 }
 
-void peer_proved_diallable(gb_engine *e, gb_peer *peer)
+void peer_proved_diallable(gb_engine *e, gb_peer *peer, const gb_link *link)
 {
-    if (peer->is_diallable) {
-        return;
+    uint8_t shown = peer_preferred_address(peer, peer->address_count);
+    /* A probe dials all addresses at once, so its winner is a matter of chance. */
+    if (peer->answered_at == 0 || link->purpose != PURPOSE_PROBE) {
+        uint8_t place = peer_dialled_address(e, peer, link);
+        peer->answered_at = (place != 0 ? place : peer->answered_at) & 15u;
     }
+    bool is_changed =
+        !peer->is_diallable || shown != peer_preferred_address(peer, peer->address_count);
     peer->is_diallable = true;
-    if (peer->is_announced) {
+    if (is_changed && peer->is_announced) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
     }
 }

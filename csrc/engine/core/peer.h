@@ -46,6 +46,7 @@ typedef struct gb_peer {
     uint8_t dial_failures;      /* stays at its greatest value */
     uint8_t record_flags : 3;   /* GB_NODE_RECORD_… */
     bool is_behind_nat : 1;     /* it publishes the fact ENGINE_NAT_GROUP */
+    uint8_t answered_at : 4;    /* 1 + the index of the address at which this generation answered */
     uint32_t status : 2;        /* gb_status */
     uint32_t address_count : 4; /* of `addresses`, or of its record */
     bool has_record : 1;
@@ -89,8 +90,8 @@ static inline bool incarnation_is_credible(uint64_t known, uint64_t incarnation)
            (incarnation <= known || incarnation - known <= ENGINE_INCARNATION_LEAP_MAX);
 }
 void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change);
-/* A WELCOME came from one of its addresses in this generation. */
-void peer_proved_diallable(gb_engine *e, gb_peer *peer);
+/* A WELCOME of this generation came on `link`, which this node dialled directly. */
+void peer_proved_diallable(gb_engine *e, gb_peer *peer, const gb_link *link);
 void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out);
 /* The age of a departure travels with the name (gb_index_entry.departed), so that all forget at the
  * same time, whenever they learned of it. */

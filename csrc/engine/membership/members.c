@@ -31,6 +31,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->record_flags = 0;
     peer->has_record = false;
     peer->is_diallable = false;
+    peer->answered_at = 0;
     peer->is_link_lost = false;
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;

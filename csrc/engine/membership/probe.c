@@ -180,16 +180,20 @@ static void visit_who_answered(gb_engine *e, gb_peer *peer)
     (void)ring_dial(e, peer, is_dead ? PURPOSE_REVIVE : PURPOSE_VISIT);
 }
 
-/* The very life answered, us or a helper. */
-static void note_answer(gb_engine *e, const gb_probe_op *op)
+/* The member that is probed, if this node knows that generation of it. */
+static gb_peer *op_peer(const gb_engine *e, const gb_probe_op *op)
 {
     gb_participant *p = gb_map_find(e->map, op_name(op));
     gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
-    if (peer == NULL || peer->generation != op->generation) {
+    return peer != NULL && peer->generation == op->generation ? peer : NULL;
+}
+
+/* The very life answered, us or a helper. */
+static void note_answer(gb_engine *e, const gb_probe_op *op)
+{
+    gb_peer *peer = op_peer(e, op);
+    if (peer == NULL) {
         return;
-    }
-    if (op->kind != PROBE_REMOTE && op->ping_link == 0) {
-        peer_proved_diallable(e, peer);
     }
     if (peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME; /* whoever held it for dead is wrong */
@@ -238,11 +242,15 @@ static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t n
 /* Nothing more can come of it. */
 static bool op_is_over(const gb_probe_op *op)
 {
-    return op->dial_count == 0 && op->redial_at == GB_NO_TIME && op->ping_link == 0;
+    bool is_dialling = op->dial_count > 0 || op->redial_at != GB_NO_TIME;
+    return (op->is_settled || !is_dialling) && op->ping_link == 0;
 }
 
 static uint8_t op_failure(const gb_probe_op *op)
 {
+    if (op->is_settled) {
+        return op->settled_outcome;
+    }
     if (!op->is_refused_only) {
         return GB_PROBE_UNREACHABLE; /* one of its addresses was silent: that may be the right one
                                       */
@@ -268,7 +276,9 @@ static void op_dial_addresses(gb_engine *e, gb_probe_op *op)
     const gb_address *addresses;
     uint8_t count = peer == NULL ? 0 : peer_addresses(e, peer, &memory, &addresses);
     for (uint8_t i = 0; i < count && may_dial(e, op); i++) {
-        gb_link *link = link_dial(e, PURPOSE_PROBE, addresses[i].host, addresses[i].port);
+        /* If the limit leaves room for only some dials, the address that answered gets one. */
+        const gb_address *address = &addresses[(peer_preferred_address(peer, count) + i) % count];
+        gb_link *link = link_dial(e, PURPOSE_PROBE, address->host, address->port);
         if (link != NULL) {
             link->dial.probe_no = op->no;
             op->dial_count++;
@@ -372,6 +382,28 @@ static bool op_plan_redial(gb_engine *e, gb_probe_op *op, uint8_t cause)
     return true;
 }
 
+/* The member is not at the address that `link` dialled. If it answered there before, that decides
+ * the probe: its other addresses may never have been reachable from here. */
+static void op_note_absence(gb_engine *e, gb_probe_op *op, const gb_link *link, uint8_t outcome)
+{
+    const gb_peer *peer = op_peer(e, op);
+    if (peer != NULL && peer->address_count > 1 && peer->answered_at != 0 &&
+        peer_dialled_address(e, peer, link) == peer->answered_at) {
+        op->is_settled = true;
+        op->settled_outcome = outcome;
+    }
+}
+
+/* The probed generation has answered on `link`. */
+static void op_dial_answered(gb_engine *e, gb_probe_op *op, const gb_link *link)
+{
+    gb_peer *peer = op_peer(e, op);
+    if (peer != NULL && !e->is_stopped) {
+        peer_proved_diallable(e, peer, link);
+    }
+    op_finish(e, op, GB_PROBE_ANSWERED, 0);
+}
+
 void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_t cause)
 {
     gb_probe_op *op = op_find(e, link->dial.probe_no);
@@ -384,8 +416,7 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
         bool is_it = gb_slice_equal(hello->name, op_name(op)) &&
                      gb_slice_equal(hello->cluster, gb_slice_make(e->cluster, e->cluster_size));
         if (is_it && hello->generation == op->generation) {
-            op->ping_link = 0; /* the dial answered, which proves more */
-            op_finish(e, op, GB_PROBE_ANSWERED, 0);
+            op_dial_answered(e, op, link);
             return;
         }
         if (is_it && hello->generation > op->generation) {
@@ -393,9 +424,13 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
             return;
         }
         op->has_other = true;
+        op_note_absence(e, op, link, GB_PROBE_OTHER_IDENTITY);
     } else if (cause == GB_CLOSE_PROTOCOL) {
         op->has_other = true; /* it answered, in another tongue or for another cluster */
-    } else if (cause != GB_CLOSE_REFUSED && !op_plan_redial(e, op, cause)) {
+        op_note_absence(e, op, link, GB_PROBE_OTHER_IDENTITY);
+    } else if (cause == GB_CLOSE_REFUSED) {
+        op_note_absence(e, op, link, GB_PROBE_REFUSED);
+    } else if (!op_plan_redial(e, op, cause)) {
         op->is_refused_only = false;
     }
     if (op_is_over(op)) {
@@ -408,7 +443,7 @@ void probe_planted_answer(gb_engine *e, gb_link *link)
 {
     gb_probe_op *op = op_find(e, link->dial.probe_no);
     if (op != NULL) {
-        op_finish(e, op, GB_PROBE_ANSWERED, 0);
+        op_dial_answered(e, op, link);
     }
 }
 #endif

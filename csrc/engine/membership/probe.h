@@ -31,14 +31,16 @@ typedef struct gb_probe_op {
     uint32_t ping_no;
     uint32_t dial_count; /* still under way */
     uint32_t redials_left;
-    gb_time_us redial_at;  /* GB_NO_TIME: no further dial is planned */
-    bool is_refused_only;  /* every dial so far was refused */
-    bool has_dialled;      /* at least once */
-    bool is_waiting;       /* not dialled yet, for want of a place among our dials */
-    bool has_other;        /* somebody else answered */
-    bool is_answered;      /* whom we asked has answered */
-    gb_time_us begun_at;   /* when it was dialled first */
-    gb_time_us timeout_us; /* of each dial */
+    gb_time_us redial_at;    /* GB_NO_TIME: no further dial is planned */
+    bool is_refused_only;    /* every dial so far was refused */
+    uint8_t settled_outcome; /* what the address that answered before has shown, if is_settled */
+    bool is_settled;         /* the other addresses need not be awaited */
+    bool has_dialled;        /* at least once */
+    bool is_waiting;         /* not dialled yet, for want of a place among our dials */
+    bool has_other;          /* somebody else answered */
+    bool is_answered;        /* whom we asked has answered */
+    gb_time_us begun_at;     /* when it was dialled first */
+    gb_time_us timeout_us;   /* of each dial */
     uint64_t newer_generation;
     gb_time_us deadline;
     uint8_t name_size;

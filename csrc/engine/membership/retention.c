@@ -16,6 +16,7 @@
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/status.h"
 #include "engine/membership/verdicts.h"
+#include "engine/overlay/dial.h"
 #include "engine/replication/pull.h"
 #include "platform/assert.h"
 #include "platform/planted.h"
@@ -159,6 +160,7 @@ static bool forget(gb_engine *e, gb_peer *peer)
             link_close(e, link, GB_CLOSE_BY_US);
         }
     }
+    ring_race_end(e, peer, NULL);
     if (peer->dialling != NULL) {
         link_close(e, peer->dialling, GB_CLOSE_BY_US);
     }

@@ -22,6 +22,8 @@
 #define ENGINE_SETTLED_LINKS 2
 /* The side that is expected to be dialled waits this long before it dials itself. */
 #define ENGINE_DIAL_PATIENCE (500 * ENGINE_MS)
+/* The head start of each address over the next, as in RFC 8305. */
+#define ENGINE_DIAL_STAGGER (250 * ENGINE_MS)
 
 void ring_dial_failed(gb_engine *e, gb_peer *peer)
 {
@@ -30,11 +32,32 @@ void ring_dial_failed(gb_engine *e, gb_peer *peer)
     if (pause > ENGINE_DIAL_BACKOFF_MAX) {
         pause = ENGINE_DIAL_BACKOFF_MAX;
     }
-    /* Its addresses are tried in turn by this number: it must go on changing. */
+    /* The addresses behind a name are tried in turn by this number: it must go on changing. */
     peer->dial_failures = peer->dial_failures < UINT8_MAX ? peer->dial_failures + 1 : 8;
     peer->is_visit_due = false;
     peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
     e->rings.dial_check_at = e->now;
+}
+
+static gb_link *dial_address(gb_engine *e, gb_peer *peer, gb_link_purpose purpose,
+                             const gb_address *address)
+{
+    gb_link *link = link_dial(e, purpose, address->host, address->port);
+    if (link != NULL) {
+        link->dial.expected_slot = peer->slot;
+        link->dial.expected_generation = peer->generation;
+        peer->dialling = link;
+    }
+    return link;
+}
+
+static void race_enter(gb_engine *e, gb_link *link, uint8_t index, uint8_t untried_count)
+{
+    link->dial.is_racing = true;
+    link->dial.address_index = index;
+    link->dial.untried_count = untried_count;
+    link->dial.next_at = e->now + ENGINE_DIAL_STAGGER;
+    e->rings.dial_check_at = earlier(e->rings.dial_check_at, link->dial.next_at);
 }
 
 bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
@@ -46,16 +69,95 @@ bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
         ring_dial_failed(e, peer);
         return false;
     }
-    const gb_address *address = &addresses[peer->dial_failures % count];
-    gb_link *link = link_dial(e, purpose, address->host, address->port);
+    uint8_t first = peer_preferred_address(peer, count);
+    gb_link *link = dial_address(e, peer, purpose, &addresses[first]);
     if (link == NULL) {
         peer->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return false;
     }
-    link->dial.expected_slot = peer->slot;
-    link->dial.expected_generation = peer->generation;
-    peer->dialling = link;
+    if (count > 1) {
+        race_enter(e, link, first, (uint8_t)(count - 1));
+    }
     return true;
+}
+
+/* Dials the address after that of `peer->dialling`. Returns false if no dial began. */
+static bool race_advance(gb_engine *e, gb_peer *peer)
+{
+    gb_link *latest = peer->dialling;
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    if (latest->dial.untried_count == 0 || count == 0 || e->is_stopped) {
+        return false;
+    }
+    uint8_t index = (uint8_t)((latest->dial.address_index + 1) % count);
+    gb_link *link = dial_address(e, peer, latest->purpose, &addresses[index]);
+    if (link == NULL) {
+        return false;
+    }
+    race_enter(e, link, index, (uint8_t)(latest->dial.untried_count - 1));
+    latest->dial.untried_count = 0;
+    return true;
+}
+
+static bool is_racing_to(const gb_link *link, const gb_peer *peer)
+{
+    return link->dial.is_racing && link->dial.expected_slot == peer->slot &&
+           link->state != LINK_CLOSING;
+}
+
+bool ring_race_goes_on(gb_engine *e, gb_peer *peer, const gb_link *failed)
+{
+    if (!failed->dial.is_racing) {
+        return false;
+    }
+    if (peer->dialling != failed || race_advance(e, peer)) {
+        return true;
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (is_racing_to(link_of(node), peer)) {
+            peer->dialling = link_of(node);
+            return true;
+        }
+    }
+    return false;
+}
+
+void ring_race_end(gb_engine *e, gb_peer *peer, gb_link *winner)
+{
+    if (peer->dialling == NULL || !peer->dialling->dial.is_racing) {
+        return;
+    }
+    peer->dialling = NULL;
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (is_racing_to(link, peer)) {
+            link->dial.is_racing = false;
+            if (link != winner) {
+                link_close(e, link, GB_CLOSE_BY_US);
+            }
+        }
+    }
+}
+
+/* Starts the next dial of a race whose latest dial has had its head start. Returns when to look
+ * again. */
+static gb_time_us race_due(gb_engine *e, gb_link *link)
+{
+    if (!link->dial.is_racing || link->dial.untried_count == 0 || link->state == LINK_CLOSING) {
+        return GB_NO_TIME;
+    }
+    if (e->now < link->dial.next_at) {
+        return link->dial.next_at;
+    }
+    link->dial.next_at = e->now + ENGINE_DIAL_STAGGER;
+    gb_peer *peer = peer_at(e, (uint32_t)link->dial.expected_slot);
+    if (peer != NULL && peer->dialling == link) {
+        (void)race_advance(e, peer);
+    }
+    return link->dial.next_at;
 }
 
 /* Links of the rings are open, so that no seed is needed any more. */
@@ -147,7 +249,7 @@ gb_time_us ring_due(gb_engine *e)
     gb_time_us next = dial_wanted(e, &has_all_neighbours);
     ENGINE_EACH_LINK(e, link)
     {
-        gb_time_us at = drop_unwanted(e, link, has_all_neighbours);
+        gb_time_us at = earlier(race_due(e, link), drop_unwanted(e, link, has_all_neighbours));
         next = at < next ? at : next;
     }
     e->rings.dial_check_at = next;

@@ -20,6 +20,7 @@
 #include "engine/replication/pull.h"
 #include "engine/replication/scuttlebutt.h"
 #include "engine/replication/tree.h"
+#include "engine/session/stalls.h"
 #include "engine/traversal/reachability.h"
 #include "engine/traversal/tunnel.h"
 #include "platform/limits.h"
@@ -101,6 +102,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
 {
     gb_peer *peer = link->peer;
     gb_link *sibling = link_sibling(e, link);
+    stalls_link_closed(e, link, sibling, cause);
     link->peer = NULL;
     if (peer->link == link) {
         peer->link = sibling;
@@ -167,7 +169,8 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
         gb_peer *expected = link->dial.expected_slot == UINT64_MAX
                                 ? NULL
                                 : peer_at(e, (uint32_t)link->dial.expected_slot);
-        if (expected != NULL && expected->dialling == link) {
+        if (expected != NULL && !ring_race_goes_on(e, expected, link) &&
+            expected->dialling == link) {
             expected->dialling = NULL;
             ring_dial_failed(e, expected);
             peer_was_not_found(e, expected, cause);
@@ -258,6 +261,9 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
+    if (link->dial.is_racing) {
+        ring_race_end(e, peer, link);
+    }
     if (peer->dialling == link) {
         peer->dialling = NULL;
     }
@@ -276,16 +282,19 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     if (link_is_carrier(link)) {
         reachability_linked(e, link, hello);
     }
-    if (link->nat.route != LINK_DIRECT) {
-        /* It says nothing about the peer's own addresses. */
-    } else if (link->is_dialled) {
-        peer_proved_diallable(e, peer);
-    } else if ((e->has_detector || link_is_carrier(link)) && !peer->is_diallable) {
+    /* Only a direct link says anything about the peer's own addresses. */
+    bool is_direct = link->nat.route == LINK_DIRECT;
+    if (is_direct && link->is_dialled) {
+        peer_proved_diallable(e, peer, link);
+    }
+    bool is_unproved = !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
+    if (is_direct && is_unproved && (e->has_detector || link_is_carrier(link))) {
         /* Only an address that answered before can prove a crash by refusing: see that it does. */
         probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
     }
     if (old == NULL) {
         peer->link = link;
+        stalls_link_opened(e, peer);
         if (e->has_detector) {
             gb_event event = event_make(e, GB_EVENT_LINK_OPENED);
             event.name = peer_name(e, peer);

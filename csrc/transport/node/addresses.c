@@ -226,7 +226,14 @@ void gb_node_publish_network(gb_node *node)
         node->network_status = node->own.status;
         node->own.has_changed = false;
     }
-    /*TRAVERSAL*/
+    gb_traversal_status traversal;
+    gb_engine_read_traversal(node->engine, &traversal);
+    gb_network_status *status = &node->network_status;
+    size_t length = strnlen(traversal.observed, sizeof status->observed - 1);
+    memcpy(status->observed, traversal.observed, length);
+    status->observed[length] = '\0';
+    status->relayed_bytes = traversal.relayed_bytes;
+    status->relayed_links = traversal.relayed_links;
 }
 
 gb_err gb_node_read_network(gb_node *node, gb_network_status *out)

@@ -170,7 +170,7 @@ struct gb_node {
     pthread_mutex_t stats_mutex; /* `stats`; the loop only tries it */
     gb_engine_stats stats;
     gb_network_status network_status; /* also under `stats_mutex` */
-    gb_client_slot *clients; /* client_count_max of them */
+    gb_client_slot *clients;          /* client_count_max of them */
     gb_sync_state sync;
     gb_node_security security;
 

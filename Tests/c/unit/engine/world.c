@@ -26,7 +26,8 @@ typedef struct world_end {
     uint32_t node;
     uint64_t life;
     uint64_t link;
-    bool is_open; /* the engine knows it */
+    bool is_open;    /* the engine knows it */
+    bool is_blocked; /* nothing that it sends arrives any more */
     gb_time_us busy_until;
     gb_time_us last_at;    /* order of delivery */
     gb_time_us held_until; /* when what was held back for this end is looked at again */
@@ -164,10 +165,21 @@ static gb_time_us arrival(world *w, world_end *from, uint32_t to, size_t len)
     return at;
 }
 
+static bool is_too_large(const world_node *node, size_t len)
+{
+    return node->send_size_max != 0 && len > node->send_size_max;
+}
+
 static void connection_send(world *w, uint32_t connection, uint32_t to_side, packet_kind kind,
                             uint8_t cause, uint8_t *bytes, size_t len)
 {
     world_end *from = &w->connections[connection].ends[1 - to_side];
+    const world_node *to = &w->nodes[w->connections[connection].ends[to_side].node];
+    if (from->is_blocked || is_too_large(&w->nodes[from->node], len) || is_too_large(to, len)) {
+        from->is_blocked = true;
+        gb_free(w->allocator, bytes);
+        return;
+    }
     packet_push(w, (world_packet){
                        .at = arrival(w, from, w->connections[connection].ends[to_side].node, len),
                        .kind = kind,
