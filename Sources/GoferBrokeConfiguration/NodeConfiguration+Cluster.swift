@@ -6,7 +6,7 @@ extension NodeConfiguration {
     /// which none is named tries `localhost:8081`.
     public func seeds(in cluster: ClusterConfiguration) -> [Endpoint] {
         let named = seeds + cluster.seedServers
-        return named.isEmpty ? cluster.effectiveSeedServers : named
+        return named.isEmpty && seedSources.isEmpty ? cluster.effectiveSeedServers : named
     }
 
     /// The network this node is in: its own word, else the cluster's.

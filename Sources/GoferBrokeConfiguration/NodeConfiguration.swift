@@ -58,6 +58,8 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var isSeed = false
     /// More addresses to try in order to join, before those of the cluster document.
     public var seeds: [Endpoint] = []
+    /// Files and commands that list more seeds. They are part of the key `Seeds`; at most ``SeedSource/countMax``.
+    public var seedSources: [SeedSource] = []
     /// Addresses told to the other nodes instead of the one listened on.
     public var advertiseAddresses: [Endpoint] = []
     /// Whether the node detects NAT, punches holes and takes part in relaying.
@@ -175,7 +177,7 @@ public struct NodeConfiguration: KeyedConfiguration {
         .port("Port", \.port, .restart, "Gossip port; 0 picks a free port"),
         .choice("NetworkType", \.networkType, .restart, "This node's network type; UNDEFINED uses the cluster's type"),
         .boolean("IsSeed", \.isSeed, .restart, "If true, the node starts a new cluster when no seed of this cluster answers"),
-        .endpoints("Seeds", \.seeds, atMost: seedCountMax, .live, "Addresses to join through; they are tried before SeedServers"),
+        .seeds("Seeds", "Addresses to join through, tried before SeedServers; also `file=PATH` and `exec=COMMAND`"),
         .endpoints(
             "AdvertiseAddresses",
             \.advertiseAddresses,

@@ -100,7 +100,9 @@ import Testing
     @Test func whatIsEachNodesOwnIsNotReplicated() throws {
         let own = ConfigurationKeys.cluster.filter { !$0.isMeaningless && $0.aliasOf == nil && !$0.isReplicated }.map(\.path)
         let security = ["Cluster.NodeMTLSRequired", "Cluster.ClientMTLSRequired"]
-        #expect(own == ["Name", "SeedServers", "Cluster.StrictNetworkType", "Cluster.MaxNumberOfNodes", "Cluster.MaxConnections"] + security)
+        #expect(
+            own == ["Name", "SeedServers", "Cluster.StrictNetworkType", "Cluster.MaxNumberOfNodes", "Cluster.MaxConnections"] + security
+        )
         var file = ClusterConfiguration(name: "c", seedServers: [Endpoint(host: "a", port: 1)])
         file.maxConnections = 50
         file.maxValueSize = 1_024

@@ -34,7 +34,9 @@ extension GossipNode {
 
         let clusterType = self.configuration.effectiveNetworkType
         let observed = clusterType == .private || clusterType == .public ? status.observedAddress : nil
-        let unreachable = observed.map { "it advertises \(status.advertised.map(\.description).joined(separator: ", ")) and is seen at \($0)" }
+        let unreachable = observed.map {
+            "it advertises \(status.advertised.map(\.description).joined(separator: ", ")) and is seen at \($0)"
+        }
         self.updateProblem(.advertisedAddressUnreachable, detail: unreachable, at: now)
 
         // A loopback address has its own problem.

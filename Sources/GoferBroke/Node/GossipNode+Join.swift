@@ -82,7 +82,7 @@ extension GossipNode {
             let others = current.filter { !seeds.contains($0) }
             let all = try Self.checked(others + seeds)
             // A node that has joined dials only new seeds at once, so known ones are removed first.
-            if isJoined, others.count < current.count { try self.handle.setSeeds(others) }
+            if isJoined, others.count < current.count { try self.handOnSeeds(without: seeds) }
             try self.setSeeds(all)
             return seeds.filter { !current.contains($0) }
         }

@@ -16,7 +16,7 @@ extension GossipNode {
             return (state.seeds, state.isStarted)
         }
         do {
-            try self.handle.setSeeds(list)
+            try self.handOnSeeds()
         } catch {
             self.state.withLock { $0.seeds = before }
             throw error
@@ -43,7 +43,7 @@ extension GossipNode {
         guard (try? await Task.sleep(for: Self.providerPatience)) != nil else { return }
         guard let node = weakNode.node, node.state.withLock({ $0.awaitsProvider }) else { return }
         node.state.withLock { $0.awaitsProvider = false }
-        try? node.handle.join()
+        try? node.joinIfSeeded()
     }
 
     /// Asks the provider: with growing pauses, up to 30 s, until the node is among others, then each few minutes. Ends with the task.
@@ -71,11 +71,12 @@ extension GossipNode {
                 }
                 // Without any the addresses of the data directory are tried.
                 if !tried.isEmpty {
-                    try node.handle.setSeeds(tried)
+                    node.state.withLock { $0.provided = Array(given.prefix(NodeConfiguration.seedCountMax)) }
+                    try node.handOnSeeds()
                 }
                 if isUsable {
                     node.state.withLock { $0.awaitsProvider = false }
-                    try node.handle.join()
+                    try node.joinIfSeeded()
                 }
             } catch let error as GoferBrokeError where error.code == .closed {
                 return
@@ -89,7 +90,7 @@ extension GossipNode {
         }
     }
 
-    private var isAmongOthers: Bool {
+    var isAmongOthers: Bool {
         self.state.withLock { $0.isJoined } && self.handle.statistics().membersAlive > 1
     }
 
@@ -118,8 +119,10 @@ extension GossipNode {
         )
         if founds {
             // Nobody answers, so it begins a cluster. Without seeds joining is done at once; they are tried again after.
-            try? self.handle.setSeeds([])
-            try? self.handle.join()
+            self.handingOnSeeds.withLock { _ in
+                try? self.handle.setSeeds([])
+                try? self.handle.join()
+            }
         }
     }
 }

@@ -45,6 +45,9 @@ public final class GossipNode: Service {
         var end: End?
         var tasks: [Task<Void, Never>] = []
         var seeds: [Endpoint]
+        /// The provider's latest answer.
+        var provided: [Endpoint] = []
+        var discoveries: [Discovery] = []
         /// Seeds whose failure was logged, with the code: it is said once, not each second.
         var seedsComplainedAbout: [Endpoint: GoferBrokeError.Code] = [:]
         /// The seed that failed last, and its error.
@@ -59,6 +62,7 @@ public final class GossipNode: Service {
         /// Whether a node that may begin a cluster does so now that no seed answers; true once.
         mutating func beginsCluster(isSeed: Bool) -> Bool {
             guard isSeed, !self.isJoined, !self.isFoundingCluster, !self.awaitsProvider else { return false }
+            guard self.discoveries.allSatisfy(\.wasTried) else { return false }
             self.isFoundingCluster = true
             return true
         }
@@ -96,6 +100,8 @@ public final class GossipNode: Service {
     /// The cluster configuration that core and detector have: what `logic` holds, once it was handed on.
     let inForce: Mutex<SettingsInForce>
     let seedProvider: (any SeedProvider)?
+    /// Held while the core gets its seeds, so that the latest list stays. Only `state` is taken inside it.
+    let handingOnSeeds = Mutex(())
     let state: Mutex<State>
     let logic: Mutex<NodeLogic>
     /// Held from a decision until the core has it, so that of two the later one is the one that stays: what the node publishes of the
@@ -138,7 +144,8 @@ public final class GossipNode: Service {
         self.inForce = Mutex(SettingsInForce(configuration.cluster.configuration))
         self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name)
         self.seedProvider = configuration.seedProvider
-        self.state = Mutex(State(leaveTimeout: configuration.node.leaveTimeout, seeds: options.seeds))
+        let discoveries = Self.discoveries(for: configuration.node.seedSources)
+        self.state = Mutex(State(leaveTimeout: configuration.node.leaveTimeout, seeds: options.seeds, discoveries: discoveries))
         let own = handle.deltas(of: handle.name, lane: .config) ?? []
         let clusterState = ClusterState(name: handle.name, file: configuration.givenCluster, own: own)
         self.logic = Mutex(NodeLogic(name: handle.name, cluster: clusterState))
@@ -230,8 +237,9 @@ public final class GossipNode: Service {
             return !state.seeds.isEmpty
         }
         if hasSeeds || self.seedProvider == nil {
-            try self.handle.join()
+            try self.joinIfSeeded()
         }
+        self.startDiscovery()
         if let seedProvider {
             self.keep(Task { [node = WeakNode(self)] in await Self.joinInTime(node) })
             self.keep(Task { [node = WeakNode(self)] in await Self.refreshSeeds(of: node, from: seedProvider) })

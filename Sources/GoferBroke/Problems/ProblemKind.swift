@@ -27,7 +27,8 @@ struct ProblemKind: Sendable {
         code: .noSeedAnswers,
         severity: .warning,
         message: "cannot join the cluster: no seed answers",
-        advice: "check that a seed is running, that its address and port are reachable from this host, and that it has matching TLS settings",
+        advice:
+            "check that a seed is running, that its address and port are reachable from this host, and that it has matching TLS settings",
         delay: .seconds(5)
     )
 

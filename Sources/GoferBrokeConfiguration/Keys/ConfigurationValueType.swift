@@ -90,6 +90,8 @@ enum SettingValue: Sendable, Hashable {
     case duration(Duration)
     case text(String)
     case endpoints([Endpoint])
+    /// A list with at least one source.
+    case seeds([Endpoint], [SeedSource])
 }
 
 /// Why a text is not a value of a type. The caller adds the place and the key.
@@ -124,7 +126,9 @@ extension ConfigurationKey {
 
     /// Reads a value of this key from text.
     func value(of text: String) throws(ValueProblem) -> SettingValue {
-        try type.value(of: text, defaultPort: defaultPort)
+        guard takesSeedSources else { return try type.value(of: text, defaultPort: defaultPort) }
+        let (addresses, sources) = try seeds(in: text)
+        return try checked(addresses, sources)
     }
 }
 
@@ -270,6 +274,7 @@ extension ConfigurationValueType {
         case .duration(let value): return Quantity.text(value)
         case .text(let value): return value
         case .endpoints(let endpoints): return endpoints.map(\.description).joined(separator: ",")
+        case .seeds(let endpoints, let sources): return (endpoints.map(\.description) + sources.map(\.listText)).joined(separator: ",")
         }
     }
 
@@ -283,6 +288,10 @@ extension ConfigurationValueType {
         case .endpoints(let endpoints):
             guard !endpoints.isEmpty else { return "[]" }
             return "[ " + endpoints.map { "{ Host = \($0.host.quotedForDocument), Port = \($0.port) }" }.joined(separator: ", ") + " ]"
+        case .seeds(let endpoints, let sources):
+            // A path needs its own quotes, because a comma would end it.
+            let items = endpoints.map(\.description) + sources.map { $0.isCommand ? $0.description : $0.listText }
+            return "[ " + items.map(\.quotedForDocument).joined(separator: ", ") + " ]"
         default: return text(of: value)
         }
     }

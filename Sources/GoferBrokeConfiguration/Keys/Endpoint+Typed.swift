@@ -58,11 +58,12 @@ extension Endpoint {
         var endpoints: [Endpoint] = []
         for text in texts {
             guard let endpoint = Endpoint(typed: text, defaultPort: defaultPort) else {
+                let sourceHint = SeedSource.begins(text.unicodeScalars[...]) ? "file= and exec= work only in a node's Seeds (--seed)" : nil
                 throw ValueProblem(
                     code: .wrongType,
                     expected: "HOST:PORT with a port from 1 to 65535 (an IPv6 address in brackets)",
                     found: text.quotedForError,
-                    hint: text.split(separator: "/").first?.last == ":" ? "write the address without a scheme, or with tcp://" : nil
+                    hint: text.split(separator: "/").first?.last == ":" ? "write the address without a scheme, or with tcp://" : sourceHint
                 )
             }
             endpoints.append(endpoint)

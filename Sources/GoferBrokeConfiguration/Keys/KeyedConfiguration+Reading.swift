@@ -174,7 +174,7 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
                 guard case .array(let elements) = value.content, case .endpoints = key.type else {
                     throw ValueProblem(code: .wrongType, expected: key.type.expectation, found: value.shown)
                 }
-                return try key.type.checked(try endpoints(elements, key: key))
+                return try list(elements, key: key)
             }
         } catch {
             throw place(error, of: value, key: key.path)
@@ -191,16 +191,27 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
         return error
     }
 
-    private func endpoints(_ elements: [ConfigurationValue], key: ConfigurationKey) throws(ValueProblem) -> [Endpoint] {
+    private func list(_ elements: [ConfigurationValue], key: ConfigurationKey) throws(ValueProblem) -> SettingValue {
         var endpoints: [Endpoint] = []
+        var sources: [SeedSource] = []
         for (index, element) in elements.enumerated() {
+            if key.takesSeedSources, let text = element.text, (try? SeedSource.split(text))?.sources.isEmpty != true {
+                do throws(ValueProblem) {
+                    let seeds = try key.seeds(in: text)
+                    endpoints += seeds.addresses
+                    sources += seeds.sources
+                } catch {
+                    throw ValueProblem(placed: place(error, of: element, key: "\(key.path).\(index)"))
+                }
+                continue
+            }
             do throws(ConfigurationError) {
                 endpoints += try self.endpoints(in: element, key: "\(key.path).\(index)", defaultPort: key.defaultPort)
             } catch {
                 throw ValueProblem(placed: error)
             }
         }
-        return endpoints
+        return try key.checked(endpoints, sources)
     }
 
     /// `{ Host = …, Port = … }` or `"HOST:PORT"`.

@@ -217,6 +217,15 @@ extension Setting where Root: KeyedConfiguration {
         }
     }
 
+    static func seeds(_ path: String, _ meaning: String) -> Setting where Root == NodeConfiguration {
+        Setting(path, .endpoints(atMost: NodeConfiguration.seedCountMax), .live, meaning) {
+            SettingValue(seeds: $0.seeds, sources: $0.seedSources)
+        } write: { root, value in
+            if case .endpoints(let seeds) = value { (root.seeds, root.seedSources) = (seeds, []) }
+            if case .seeds(let seeds, let sources) = value { (root.seeds, root.seedSources) = (seeds, sources) }
+        }
+    }
+
     /// A key of the older vocabulary that has no counterpart here; the text says why.
     static func ignored(_ path: String, _ reason: String) -> Setting {
         Setting(path, .ignored, .restart, reason) { _ in

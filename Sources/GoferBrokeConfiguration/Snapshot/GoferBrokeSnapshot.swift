@@ -156,7 +156,7 @@ extension GoferBrokeSnapshot: FileConfigSnapshot {
         let texts = GoferBrokeSnapshot.texts(of: value)
         let text = value.text
         switch type {
-        case .string: return texts.map { .string(text ?? $0.joined(separator: ",")) }
+        case .string: return texts.map { .string(text ?? SeedSource.joined($0)) }
         case .int: return text.flatMap { Quantity.integer($0) }.map { .int($0) }
         case .double: return text.flatMap { Quantity.float($0) }.map { .double($0) }
         case .bool: return text.flatMap { Quantity.boolean($0) }.map { .bool($0) }

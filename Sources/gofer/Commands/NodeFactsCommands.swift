@@ -82,7 +82,9 @@ enum InfoText {
             ("bound", text(network.bound)),
         ]
         facts += network.advertised.map { ("advertised", text($0)) }
-        facts.append(("relayed", "\(network.relayedLinks) \(network.relayedLinks == 1 ? "link" : "links"), \(self.size(network.relayedBytes))"))
+        facts.append(
+            ("relayed", "\(network.relayedLinks) \(network.relayedLinks == 1 ? "link" : "links"), \(self.size(network.relayedBytes))")
+        )
         return facts
     }
 

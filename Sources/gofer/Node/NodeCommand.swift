@@ -86,7 +86,8 @@ struct NodeCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "A node to join through (default port: 8081), or an SRV name such as _goferbroke._tcp.DOMAIN. Can be repeated.",
+            "A node to join through (default port: 8081), an SRV name such as _goferbroke._tcp.DOMAIN, or file=PATH or exec=COMMAND "
+                + "to get addresses from a file or a command. Can be repeated.",
             valueName: "host:port"
         )
     )
@@ -377,7 +378,9 @@ struct ReloadService: Service {
 
     private func apply(_ key: ConfigurationKey, _ new: NodeSettings) throws(GoferBrokeError) {
         switch LiveKey(rawValue: key.path) {
-        case .seeds, .seedServers: try self.node.setSeeds(new.seeds)
+        case .seeds, .seedServers:
+            try self.node.setSeeds(new.seeds)
+            try self.node.setSeedSources(new.node.configuration.seedSources)
         case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
         case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
         case nil where key.isSecurity: break

@@ -33,7 +33,7 @@ struct NodeFlags: Sendable, Equatable {
             ("--id", "Id", self.id),
             ("--node-ip", "Host", self.nodeIP),
             ("--node-port", "Port", self.nodePort),
-            ("--seed", "Seeds", self.seeds.isEmpty ? nil : self.seeds.joined(separator: ",")),
+            ("--seed", "Seeds", self.seeds.isEmpty ? nil : SeedSource.joined(self.seeds)),
             ("--advertise", "AdvertiseAddresses", self.advertise.isEmpty ? nil : self.advertise.joined(separator: ",")),
             ("--mode", "IsSeed", self.isSeed),
             ("--no-relay", "Relay", self.isRelayOff ? "false" : nil),

@@ -68,7 +68,7 @@ extension GossipNode: NodeEventSink {
     }
 
     private func onJoined(memberCount: Int, isNewCluster: Bool) {
-        let (span, seeds) = self.state.withLock { state -> (JoinSpan?, [Endpoint]?) in
+        let (span, hasFounded) = self.state.withLock { state -> (JoinSpan?, Bool) in
             state.isJoined = true
             if !isNewCluster {  // else the same would be said twice in a row
                 state.seedsComplainedAbout = [:]
@@ -77,12 +77,12 @@ extension GossipNode: NodeEventSink {
                 state.joinSpan = nil
                 state.isFoundingCluster = false
             }
-            return (state.joinSpan, state.isFoundingCluster ? state.seeds : nil)
+            return (state.joinSpan, state.isFoundingCluster)
         }
         span?.end(nil)
         self.resolveProblem(.noSeedAnswers)
-        if let seeds {
-            try? self.handle.setSeeds(seeds)
+        if hasFounded {
+            try? self.handOnSeeds()
         }
         self.logger.info("joined the cluster", metadata: ["members": "\(memberCount)"])
     }
