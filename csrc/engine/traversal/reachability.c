@@ -177,20 +177,31 @@ static uint32_t home_rank(const gb_link *link)
            (link->nat.is_home ? 1u : 0u);
 }
 
+/* Puts a link into the list of the best ones, which is sorted by rank. Returns the list's length.
+ */
+static uint32_t insert_home(gb_link **homes, uint32_t count, gb_link *link)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (home_rank(link) > home_rank(homes[i])) {
+            gb_link *displaced = homes[i];
+            homes[i] = link;
+            link = displaced;
+        }
+    }
+    if (count == ENGINE_HOMES_MAX) {
+        return count;
+    }
+    homes[count] = link;
+    return count + 1;
+}
+
 static uint32_t choose_homes(gb_engine *e, gb_link **homes)
 {
     uint32_t count = 0;
     GB_LIST_EACH(node, &e->table.links)
     {
-        gb_link *link = link_of(node);
-        /* Insertion into the sorted list; what falls off its end is no home. */
-        for (uint32_t i = 0; i < ENGINE_HOMES_MAX && link != NULL && home_rank(link) > 0; i++) {
-            if (i == count || home_rank(link) > home_rank(homes[i])) {
-                gb_link *displaced = i == count ? NULL : homes[i];
-                homes[i] = link;
-                count += displaced == NULL ? 1 : 0;
-                link = displaced;
-            }
+        if (home_rank(link_of(node)) > 0) {
+            count = insert_home(homes, count, link_of(node));
         }
     }
     GB_LIST_EACH(node, &e->table.links)
