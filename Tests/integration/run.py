@@ -47,7 +47,7 @@ def main():
     folder = pathlib.Path(__file__).parent
     sys.path.insert(0, str(folder))
     # Those are stages of their own.
-    apart = ("test_compatibility", "test_examples", "test_hosts")
+    apart = ("test_compatibility", "test_examples", "test_hosts", "test_dns", "test_nat", "test_network_faults", "test_networks")
     names = sys.argv[1:] or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart and not p.stem.startswith("test_tls_"))
     suite = unittest.defaultTestLoader.loadTestsFromNames(names)
     result = Result()

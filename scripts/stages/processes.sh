@@ -35,6 +35,27 @@ stage_hosts() {
     return $status
 }
 
+# Routers, NAT and DNS in network namespaces. These tests mostly wait, so each class runs in a process of its own, all at once.
+# Classes named Slow… run only in a long run.
+stage_networks() {
+    local module class lane lanes=(test_dns) process processes=() lane_logs=() status=0 tries=2 seconds=240
+    [ "$is_long" = no ] || tries=20 seconds=900
+    for module in test_nat test_network_faults test_networks; do
+        for class in $(sed -n 's/^class \(.*Tests\)(.*/\1/p' "Tests/integration/$module.py"); do
+            [[ $is_long = no && $class = Slow* ]] || lanes+=("$module.$class")
+        done
+    done
+    for lane in "${lanes[@]}"; do
+        lane_logs+=("$logs/networks-$lane.log")
+        GOFER=$(release_path gofer) NAT_TRIES=${NAT_TRIES:-$tries} PYTHONDONTWRITEBYTECODE=1 timeout -k 15 "$seconds" \
+            python3 Tests/integration/run.py "$lane" >"${lane_logs[-1]}" 2>&1 &
+        processes+=($!)
+    done
+    for process in "${processes[@]}"; do wait "$process" || status=1; done
+    cat "${lane_logs[@]}"
+    return $status
+}
+
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
     [ -d "$c_scratch/installed" ] || stage_c-install || return 1
@@ -48,4 +69,13 @@ stage_examples() {
         GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
 }
 
-stage_demo() { GOFER=$(release_path gofer) scripts/demo && GOFER=$(release_path gofer) scripts/demo --secure; }
+stage_demo() {
+    local obstacle
+    GOFER=$(release_path gofer) scripts/demo && GOFER=$(release_path gofer) scripts/demo --secure || return 1
+    obstacle=$(PYTHONPATH=Tests/integration python3 -B -c 'import network; print(network.obstacle() or "")') || return 1
+    if [ -n "$obstacle" ]; then
+        say "skipped: scripts/demo --nat: $obstacle"
+    else
+        GOFER=$(release_path gofer) scripts/demo --nat
+    fi
+}

@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clusters on networks of different shapes, and the rules of the network types."""
+
+from support import PATIENCE
+from topology import TopologyCase, endpoint, members, network_problems, public_address, statuses
+
+STRICT = {"CLUSTER_STRICT_NETWORK_TYPE": "true"}
+
+
+class ShapeTests(TopologyCase):
+    def test_ipv6_only(self):
+        hosts = [self.net.host("lan", f"fd00:1::{number}") for number in (1, 2, 3)]
+        self.assert_works(self.start_all(hosts, network_type="PRIVATE"))
+
+    def test_ipv6_only_with_a_wildcard(self):
+        hosts = [self.net.host("lan", f"2001:db8::{number}") for number in (1, 2, 3)]
+        self.assert_works(self.start_all(hosts, network_type="PUBLIC", bind="::"))
+
+    def test_dual_stack_with_a_seed_of_each_family(self):
+        hosts = [self.net.host("lan", f"10.1.0.{number}", f"fd00:1::{number}") for number in (1, 2, 3, 4)]
+        seeds = ("10.1.0.1", "fd00:1::1", "10.1.0.1", "fd00:1::1")
+        self.assert_works([
+            self.start(host, f"n{index + 1}", seeds[index], network_type="PRIVATE", bind="::") for index, host in enumerate(hosts)
+        ])
+
+    def test_two_lans_joined_by_a_router(self):
+        self.net.router("east", "10.1.0.1", "west", "10.2.0.1")
+        hosts = [
+            self.net.host(segment, f"{prefix}.{number}", gateway=f"{prefix}.1")
+            for segment, prefix in (("east", "10.1.0"), ("west", "10.2.0")) for number in (2, 3)
+        ]
+        nodes = self.start_all(hosts, network_type="PRIVATE")
+        self.assert_reachability(nodes, {node.name: "private" for node in nodes})
+        self.assert_works(nodes)
+
+    def test_cloud_machines_bind_a_private_address_and_advertise_a_public_one(self):
+        nodes = [
+            self.start(
+                self.net.cloud_host(number), f"n{number}", public_address(1), "--advertise", endpoint(public_address(number)),
+                network_type="PUBLIC", settings=STRICT,
+            )
+            for number in (1, 2, 3)
+        ]
+        self.assert_reachability(nodes, {node.name: "public" for node in nodes})
+        self.assertEqual(members(nodes[0])["n2"]["address"], endpoint(public_address(2)))
+        self.assert_works(nodes)
+
+    def test_a_public_seed_joins_a_private_dynamic_cluster_later(self):
+        _, hosts = self.net.home(1, hosts=2)
+        inner = self.start_all(hosts)
+        self.assert_converges(inner)
+        self.assert_reachability(inner, {"n1": "private", "n2": "private"})
+        seed = self.start(self.net.host("internet", public_address(1)), "seed", public_address(1))
+        self.assert_exit(inner[0].ask("join", endpoint(public_address(1))), 0)
+        nodes = [seed, *inner]
+        self.assert_converges(nodes)
+        self.wait(lambda: all(members(node)["seed"]["reachability"] == "public" for node in nodes), "the seed is public", nodes)
+        self.wait(lambda: members(seed)["n1"]["reachability"] == "nat", "the seed shows n1 behind NAT", nodes)
+        self.assert_works(nodes)
+
+
+class NetworkTypeTests(TopologyCase):
+    def setUp(self):
+        super().setUp()
+        self.net.router("internet", public_address(254), "lan", "10.1.0.1")
+        self.private = self.net.host("lan", "10.1.0.2", gateway="10.1.0.1")
+        self.public = self.net.host("internet", public_address(1), gateway=public_address(254))
+
+    def check_mismatch_is_a_problem(self, network_type, fitting, other):
+        nodes = self.start_all([fitting, other], network_type=network_type)
+        self.assert_converges(nodes)
+        text = self.expect_problem(nodes[1], "network_type_mismatch")
+        for word in (other.address, network_type, "DYNAMIC"):
+            self.assertIn(word, text)
+
+    def test_a_public_address_in_a_private_cluster_is_a_problem(self):
+        self.check_mismatch_is_a_problem("PRIVATE", self.private, self.public)
+
+    def test_a_private_address_in_a_public_cluster_is_a_problem(self):
+        self.check_mismatch_is_a_problem("PUBLIC", self.public, self.private)
+
+    def test_a_dynamic_cluster_takes_both_even_if_it_is_strict(self):
+        nodes = self.start_all([self.public, self.private], settings=STRICT)
+        self.assert_converges(nodes)
+        self.assert_reachability(nodes, {"n1": "public", "n2": "private"})
+        self.assertEqual([network_problems(node) for node in nodes], [{}, {}])
+
+    def test_a_strict_node_does_not_start_with_an_address_of_the_wrong_type(self):
+        for network_type, host in (("PRIVATE", self.public), ("PUBLIC", self.private)):
+            node = self.launch(host, "n1", host.address, network_type=network_type, settings=STRICT)
+            self.assertEqual(node.end(), 78, node.text)
+            self.assertIn(host.address, node.text)
+            self.assertIn(network_type, node.text)
+
+    def test_a_strict_cluster_refuses_a_member_of_the_wrong_type(self):
+        seed = self.start(self.private, "seed", self.private.address, network_type="PRIVATE", settings=STRICT)
+        joiner = self.launch(self.public, "joiner", self.private.address, network_type="PRIVATE")
+        joiner.expect(r"cannot join through a seed.*203\.0\.113\.1 is public.*StrictNetworkType")
+        self.assertEqual(statuses(seed), {"seed": "alive"})
+
+
+class FirewallTests(TopologyCase):
+    def test_an_address_that_cannot_be_dialled_is_a_problem_in_a_private_cluster(self):
+        seed_host, host = self.net.host("lan", "10.1.0.2"), self.net.host("lan", "10.1.0.3")
+        host.nft("table ip firewall { chain inward { type filter hook input priority filter; tcp dport 8081 ct state new drop; }; }")
+        nodes = self.start_all([seed_host, host], network_type="PRIVATE")
+        self.assert_converges(nodes)
+        self.expect_problem(nodes[1], "advertised_address_unreachable", 15 + PATIENCE)
