@@ -62,8 +62,8 @@ class NATCase(TopologyCase):
         deaths = DeathWatch(self.place, [hub, left1, right1])
         self.assert_converges(nodes)
         self.assert_reachability(nodes, {node.name: "public" if node is hub else "nat" for node in nodes})
-        self.assertIn(self.left_router.address, network_of(left1)["observed_address"])
-        self.assertIn(self.right_router.address, network_of(right1)["observed_address"])
+        routers = [self.left_router.address, self.right_router.address]
+        self.wait(lambda: [network_of(node)["observed_address"] for node in (left1, right1)] == routers, f"seen at {routers}", nodes)
         self.assert_link(hub, left1, ["direct"], nodes)
         self.assert_link(left1, left2, ["direct"], nodes)
         self.assert_link(left1, right1, expected_link, nodes)
@@ -133,7 +133,7 @@ class PairCase(NATCase):
         self.assertIn(kind, ("punched", "relayed"))
         self.assert_converges(nodes)
         if kind == "relayed":
-            self.assertGreater(network_of(hub)["relayed_bytes"], 0)
+            self.wait(lambda: network_of(hub)["relayed_bytes"] > 0, "the hub counts the bytes that it relayed", nodes)
         for node in nodes:
             node.kill()
         return kind
