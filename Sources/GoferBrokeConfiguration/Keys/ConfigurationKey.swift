@@ -116,7 +116,8 @@ public enum ConfigurationKeys {
         var best: (path: String, distance: (name: Int, block: Int))?
         for path in keys(of: document).map(\.path) + self.blocks(of: document) {
             let (block, name) = self.parts(of: path)
-            guard let nameDistance = distance(of: wantedName, from: name) else { continue }
+            // `ClusterNetworkType` repeats the name of its block, which people leave out.
+            guard let nameDistance = name == block + wantedName ? 1 : distance(of: wantedName, from: name) else { continue }
             let distance = (nameDistance, wantedBlock.isEmpty ? 0 : editDistance(wantedBlock, block))
             if best.map({ distance < $0.distance }) ?? true {
                 best = (path, distance)

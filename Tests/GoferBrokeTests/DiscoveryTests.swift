@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Seeds from files and commands.
+
+import Foundation
+import GoferBrokeConfiguration
+import Testing
+
+@testable import GoferBroke
+
+@Suite struct DiscoveryTests {
+    private let path = FileManager.default.temporaryDirectory.appendingPathComponent("seeds-\(UUID().uuidString)").path
+
+    private func node(_ source: SeedSource, cluster: String, isSeed: Bool = false) throws -> GossipNode {
+        var configuration = GossipNode.Configuration(cluster: cluster, name: "joiner")
+        configuration.node.seedSources = [source]
+        configuration.node.isSeed = isSeed
+        let node = try GossipNode(configuration: configuration, logger: quietLogger())
+        try node.start()
+        return node
+    }
+
+    private func failure(of command: String, timeout: Duration = .seconds(20)) async -> String {
+        do throws(DiscoveryFailure) {
+            return "succeeded with \(try await SeedSource.exec(command).addresses(timeout: timeout))"
+        } catch {
+            return error.reason
+        }
+    }
+
+    @Test func aListHasCommentsCommasAndAnyLineEnds() throws {
+        let addresses = try SeedSource.addresses(in: Array("\u{feff}# seeds\r\na, b:1\t[::1]:2 # c\ra\n".utf8))
+        #expect(addresses.map(\.description) == ["a:8081", "b:1", "[::1]:2"])
+    }
+
+    @Test(arguments: ["", "# none", "a b:0", "exec=true", "file=/x", "a\0", String(repeating: "a ", count: 40_000)])
+    func aBadListFailsAsAWhole(text: String) {
+        #expect(throws: DiscoveryFailure.self) { try SeedSource.addresses(in: Array(text.utf8)) }
+    }
+
+    @Test func aNodeWaitsForItsFileAndKeepsTheLastGoodList() async throws {
+        defer { try? FileManager.default.removeItem(atPath: self.path) }
+        try await withCluster(of: 1) { cluster in
+            let node = try self.node(.file(self.path), cluster: cluster.name)
+            try await eventually("the missing file is reported") { node.problems.contains { $0.code == .discoveryFailed } }
+            #expect(!node.state.withLock { $0.isJoined })
+
+            let seed = Endpoint(host: "127.0.0.1", port: cluster.nodes[0].port)
+            try "\(seed)\n".write(toFile: self.path, atomically: true, encoding: .utf8)
+            try await within("it joins") { try await node.waitForMembers(atLeast: 2) }
+            try await eventually("the problem ends") { node.problems.isEmpty }
+
+            try "<html>".write(toFile: self.path, atomically: true, encoding: .utf8)
+            try await eventually("the bad list is reported") { node.problems.contains { $0.summary.contains("<html>") } }
+            #expect(node.state.withLock { $0.discoveries.flatMap(\.addresses) } == [seed])
+            try node.setSeedSources([])
+            #expect(node.problems.isEmpty)
+            await node.shutdown()
+        }
+    }
+
+    @Test func aNodeJoinsThroughACommand() async throws {
+        try await withCluster(of: 1) { cluster in
+            let node = try self.node(.exec("echo 127.0.0.1:\(cluster.nodes[0].port)"), cluster: cluster.name)
+            try await within("it joins") { try await node.waitForMembers(atLeast: 2) }
+            await node.shutdown()
+        }
+    }
+
+    @Test func aSeedNodeStartsAClusterIfDiscoveryFails() async throws {
+        let node = try self.node(.file(self.path), cluster: Unique.name("discovery"), isSeed: true)
+        try await within("it starts a cluster") { try await node.waitUntilJoined() }
+        await node.shutdown()
+    }
+
+    @Test func commandFailuresNameTheirCause() async {
+        #expect(await self.failure(of: "sh -c 'echo a; echo denied >&2; exit 3'") == "the command exited with status 3: denied")
+        #expect(await self.failure(of: self.path).hasPrefix("cannot run the command: No such file"))
+        #expect(await self.failure(of: "head -c 1000000 /dev/zero") == "the command printed more than 65536 bytes")
+        #expect(await self.failure(of: "echo $HOME") == #"expected HOST or HOST:PORT, found "$HOME""#)
+    }
+
+    @Test func aTimeoutKillsTheCommandsChildrenToo() async throws {
+        defer { try? FileManager.default.removeItem(atPath: self.path) }
+        let reason = await self.failure(of: "sh -c 'sleep 60 & echo $! > \(self.path); wait'", timeout: .seconds(3))
+        #expect(reason.hasPrefix("the command did not finish"))
+        let child = try #require(pid_t(String(contentsOfFile: self.path, encoding: .utf8).trimmingCharacters(in: .newlines)))
+        try await eventually("the child is gone") {
+            // In a container, nobody may reap it.
+            kill(child, 0) != 0 || (try? String(contentsOfFile: "/proc/\(child)/stat", encoding: .utf8))?.contains(") Z ") == true
+        }
+    }
+}
