@@ -70,6 +70,8 @@ static void follow_answered(gb_peer *peer, const gb_address *before, uint8_t bef
     if (peer->answered_at != 0 && peer->answered_at <= before_count) {
         const gb_address *answered = &before[peer->answered_at - 1];
         place = place_of(after, after_count, answered->host, answered->port);
+        /* A refusal at its new addresses proves nothing, and it may have moved behind a NAT. */
+        peer->is_diallable = peer->is_diallable && place != 0;
     }
     peer->answered_at = place & 15u;
 }

@@ -16,6 +16,8 @@
 #define UNNAMED_CLUSTER "default"
 /* After this many failed dials of each seed, a joining node lets former members claim it. */
 #define SEED_FAILURES_BEFORE_ADOPTION 6u
+/* For this long after the start, addresses that an older release stored count as seeds. */
+#define UPGRADE_TIME (600 * ENGINE_S)
 
 static bool is_enabled(const gb_engine *e)
 {
@@ -40,7 +42,8 @@ static bool leads_to_seed(const gb_engine *e, const gb_link *link)
         }
         /* Nodes that restart with addresses stored by an older release create several ids at
          * once, and may have no seed through which to merge them. */
-        bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0;
+        bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0 &&
+                                     e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
         if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
             return true;
         }

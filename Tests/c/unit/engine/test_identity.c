@@ -394,3 +394,18 @@ GB_TEST(identity, a_scope_mismatch_is_no_evidence_of_a_crash)
     }
     world_close(w);
 }
+
+GB_TEST(identity, an_address_stored_by_an_older_release_is_trusted_only_after_the_start)
+{
+    world *w = open_unnamed(t, 4);
+    world_start(w, 0, 1);
+    w->nodes[1].hint_count = 1;
+    world_start_with(w, 1, "node-1", 1, (uint32_t[]){0, 2}, 2);
+    world_run(w, 660 * WORLD_S);
+    start(w, 2, "node-2", 1, 2);
+    start(w, 3, "node-3", 1, 2);
+    world_run(w, 120 * WORLD_S);
+    expect_uint(world_live_members(w, 1), 2);
+    expect_uint(world_live_members(w, 2), 2);
+    world_close(w);
+}

@@ -140,6 +140,23 @@ GB_TEST(traversal, a_node_that_can_be_dialled_again_is_no_longer_behind_nat)
     world_close(w);
 }
 
+GB_TEST(traversal, a_node_that_moves_behind_a_nat_learns_it)
+{
+    world *w = open_world(t, 3, 2, false);
+    start_all(w);
+    expect_uint(flags_of(w, 0, 1) & GB_MEMBER_IS_DIALLABLE, GB_MEMBER_IS_DIALLABLE);
+    w->nodes[1].lan = 1;
+    (void)snprintf(w->nodes[1].host, sizeof w->nodes[1].host, "192.168.1.7");
+    const gb_address moved = {GB_SCOPE_PRIVATE, gb_slice_from_str(w->nodes[1].host), 7000};
+    expect_ok(gb_engine_advertise(w->nodes[1].engine, w->now, &moved, 1));
+    expect_true(world_cut_link(w, 1, 0) && world_cut_link(w, 1, 2));
+    world_run(w, 20 * WORLD_S);
+    expect_uint(flags_of(w, 0, 1) & (GB_MEMBER_IS_BEHIND_NAT | GB_MEMBER_IS_DIALLABLE),
+                GB_MEMBER_IS_BEHIND_NAT);
+    expect_uint(flags_of(w, 1, 2) & ROUTE, PUNCHED);
+    world_close(w);
+}
+
 /* With 24 members the links follow the rings, so a home is as a rule no neighbour. */
 GB_TEST(traversal, rings_are_linked_across_many_nats_while_links_break_and_nodes_restart)
 {
