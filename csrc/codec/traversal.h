@@ -11,7 +11,7 @@
 /* The longest numeric address, with room to spare. */
 #define GB_NUMERIC_HOST_SIZE_MAX 63
 /* Bytes that may be unacknowledged in each direction of a tunnel. */
-#define GB_TUNNEL_WINDOW (128u * 1024u)
+#define GB_TUNNEL_WINDOW ((size_t)128 * 1024)
 
 typedef struct gb_dial_back {
     bool has_failed;

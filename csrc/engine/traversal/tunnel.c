@@ -15,8 +15,8 @@
  * stay below what a link may owe its peer. */
 #define TUNNELS_PER_LINK_MAX 24u
 #define TUNNELS_MAX 256u
-#define DATA_SIZE_MAX (32u * 1024u)
-_Static_assert(TUNNELS_PER_LINK_MAX *(size_t)GB_TUNNEL_WINDOW < GB_LINK_QUEUE_MAX,
+#define DATA_SIZE_MAX ((size_t)32 * 1024)
+_Static_assert((TUNNELS_PER_LINK_MAX * GB_TUNNEL_WINDOW) < GB_LINK_QUEUE_MAX,
                "tunnels leave room on their carrier");
 
 typedef struct hop {

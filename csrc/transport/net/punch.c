@@ -53,7 +53,7 @@ static int share_port(const gb_conn *conn, int *fd)
 
 static int bind_beside(gb_conn *conn, const gb_conn *carrier, int family)
 {
-    struct sockaddr_storage local;
+    struct sockaddr_storage local = {0};
     socklen_t size = sizeof local;
     int fd;
     int status = share_port(carrier, &fd);
