@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node's network status, network types and network problems.
 
+import CGoferBroke
 import GoferBrokeConfiguration
 import GoferBrokeMembership
 import Testing
