@@ -81,7 +81,7 @@ import Testing
 
     @Test func aTimeoutKillsTheCommandsChildrenToo() async throws {
         defer { try? FileManager.default.removeItem(atPath: self.path) }
-        let reason = await self.failure(of: "sh -c 'sleep 60 & echo $! > \(self.path); wait'", timeout: .seconds(3))
+        let reason = await self.failure(of: "sh -c 'sleep 3600 & echo $! > \(self.path); wait'", timeout: .seconds(3))
         #expect(reason.hasPrefix("the command did not finish"))
         let child = try #require(pid_t(String(contentsOfFile: self.path, encoding: .utf8).trimmingCharacters(in: .newlines)))
         try await eventually("the child is gone") {
