@@ -103,6 +103,12 @@
 #define handshake_reject gb_internal_handshake_reject
 #define handshake_resume gb_internal_handshake_resume
 #define handshake_welcome gb_internal_handshake_welcome
+#define identity_decode gb_internal_identity_decode
+#define identity_encode gb_internal_identity_encode
+#define identity_init gb_internal_identity_init
+#define identity_merge gb_internal_identity_merge
+#define identity_refuses_hello gb_internal_identity_refuses_hello
+#define identity_refuses_welcome gb_internal_identity_refuses_welcome
 #define incarnation_grew gb_internal_incarnation_grew
 #define index_place gb_internal_index_place
 #define is_heard_of gb_internal_is_heard_of
