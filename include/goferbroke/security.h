@@ -31,7 +31,7 @@ enum {
     GB_PROOF_IDENTITY = 3, /* such a certificate that also matches the identity pattern */
 };
 
-/* Who can use the client port. */
+/* Which clients can use the client port. */
 enum {
     GB_CLIENT_ACCESS_OPEN = 0,        /* anyone who reaches it */
     GB_CLIENT_ACCESS_PLAIN_TOKEN = 1, /* authenticated clients; a token may arrive unencrypted */
