@@ -2,6 +2,7 @@
 """Helpers of the TLS tests. Certificates come from the `openssl` program, so they do not depend on `gofer cert`."""
 
 import base64
+import contextlib
 import dataclasses
 import hashlib
 import itertools
@@ -172,8 +173,10 @@ def send_over_tls(node, flags, name="visitor", alpn=ALPN):
     command = ["openssl", "s_client", "-quiet", "-connect", node.address, "-alpn", alpn, *flags]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
         try:
-            process.stdin.write(member_hello(name))
-            process.stdin.close()
+            # A refused s_client may have ended already.
+            with contextlib.suppress(BrokenPipeError):
+                process.stdin.write(member_hello(name))
+                process.stdin.close()
             return first_frame_type(process.stdout.fileno())
         finally:
             process.kill()
