@@ -37,6 +37,7 @@
 #include "engine/session/rounds.h"
 #include "engine/traversal/punch.h"
 #include "engine/traversal/traversal.h"
+#include "engine/traversal/tunnel.h"
 #include "engine/tunnels.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -350,7 +351,7 @@ void gb_engine_sent(gb_engine *e, gb_time_us now, uint64_t id, size_t byte_count
     GB_ASSERT(byte_count <= link->queued);
     link->queued -= byte_count;
     feed_drained(e, link, byte_count);
-    if (!feed_is_empty(link)) {
+    if (!feed_is_empty(link) || link->nat.tunnel_count > 0) {
         link_touch(link); /* there may be room again */
     }
 }
@@ -470,6 +471,9 @@ static void flush_work(gb_engine *e)
             break;
         }
         link_touch(link_of(node));
+    }
+    if (e->nat.tunnel_count > 0) {
+        tunnel_feed(e);
     }
     GB_LIST_EACH(node, &e->table.touched)
     {

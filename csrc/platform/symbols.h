@@ -276,6 +276,7 @@
 #define tunnel_deinit gb_internal_tunnel_deinit
 #define tunnel_dial gb_internal_tunnel_dial
 #define tunnel_end gb_internal_tunnel_end
+#define tunnel_feed gb_internal_tunnel_feed
 #define tunnel_frame gb_internal_tunnel_frame
 #define tunnel_write gb_internal_tunnel_write
 #define tunnels_consume gb_internal_tunnels_consume

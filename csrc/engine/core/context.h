@@ -272,6 +272,7 @@ struct gb_engine {
         uint32_t tunnel_count;
         uint32_t relayed_count; /* of them, those between two other members */
         uint64_t relayed_bytes;
+        uint64_t piece_no; /* counts the pieces of data that tunnels have sent */
     } nat;
 
     /* session/stalls.c */

@@ -191,7 +191,8 @@ typedef struct gb_link {
         uint8_t route;       /* gb_link_route */
         bool is_unreachable; /* the acceptor has reported that it cannot dial the dialler */
         bool is_relay;       /* that acceptor relays */
-        bool is_home;
+        bool is_home : 1;
+        bool is_own_turn : 1; /* its own data goes before that of its tunnels */
         uint8_t dial_back_step;
         uint8_t tunnel_count; /* that it carries */
         uint16_t target_slot; /* LINK_PUNCHED */

@@ -11,18 +11,18 @@
 
 #include <string.h>
 
-/* A node in the largest full mesh can have all its links on one carrier. Their windows together
- * stay below what a link may owe its peer. */
+/* A node in the largest full mesh can have all its links on one carrier. */
 #define TUNNELS_PER_LINK_MAX 24u
 #define TUNNELS_MAX 256u
 #define DATA_SIZE_MAX ((size_t)32 * 1024)
-_Static_assert((TUNNELS_PER_LINK_MAX * GB_TUNNEL_WINDOW) < GB_LINK_QUEUE_MAX,
-               "tunnels leave room on their carrier");
 
 typedef struct hop {
-    uint64_t carrier; /* 0: an end has no second hop */
-    uint32_t id;      /* odd if the carrier's dialler chose it */
-    size_t unacked;   /* sent on this hop */
+    uint64_t carrier;  /* 0: an end has no second hop */
+    uint32_t id;       /* odd if the carrier's dialler chose it */
+    size_t unacked;    /* sent on this hop */
+    gb_out waiting;    /* for the tunnel's window, or for room on the carrier */
+    size_t waiting_at; /* of `waiting`, what has been sent */
+    uint64_t piece_no; /* of its last piece; the hop with the lowest sends next */
 } hop;
 
 typedef struct tunnel {
@@ -30,8 +30,6 @@ typedef struct tunnel {
     hop hops[2];
     /* Of an end: */
     uint64_t link;
-    gb_out waiting;    /* for the window */
-    size_t waiting_at; /* of `waiting`, what has been sent */
     size_t owed;
     size_t delivered; /* since the last acknowledgement */
 } tunnel;
@@ -69,6 +67,124 @@ static gb_queued_effect *add_effect(gb_engine *e, uint8_t kind, uint64_t link)
     return effect;
 }
 
+/* ---- Sending ----------------------------------------------------------------------------------
+ */
+
+static size_t waiting_size(const hop *h)
+{
+    return h->waiting.len - h->waiting_at;
+}
+
+static size_t sendable_size(const hop *h)
+{
+    return earlier(waiting_size(h), GB_TUNNEL_WINDOW - h->unacked);
+}
+
+static void wake_carrier(gb_engine *e, const hop *h)
+{
+    gb_link *carrier = sendable_size(h) > 0 ? link_find(e, h->carrier) : NULL;
+    if (carrier != NULL) {
+        link_touch(carrier);
+    }
+}
+
+/* Keeps `bytes` for tunnel_feed. Returns false if there is no memory. */
+static bool enqueue(gb_engine *e, hop *h, gb_slice bytes)
+{
+    if (bytes.len == 0) {
+        return true;
+    }
+    if (gb_out_reserve(&h->waiting, bytes.len) != GB_OK) {
+        return false;
+    }
+    memcpy(h->waiting.base + h->waiting.len, bytes.base, bytes.len);
+    h->waiting.len += bytes.len;
+    wake_carrier(e, h);
+    return true;
+}
+
+/* A piece is a fraction of the carrier's window, so that tunnels take short turns on a slow one. */
+static void send_piece(gb_engine *e, const gb_link *carrier, tunnel *t, hop *h)
+{
+    size_t size = earlier(sendable_size(h), earlier(carrier->sending.window / 4, DATA_SIZE_MAX));
+    const gb_tunnel_message data = {.kind = GB_TUNNEL_DATA,
+                                    .bytes = gb_slice_make(h->waiting.base + h->waiting_at, size)};
+    send_on(e, h->carrier, h->id, &data);
+    h->waiting_at += size;
+    h->unacked += size;
+    h->piece_no = ++e->nat.piece_no;
+    size_t left = waiting_size(h);
+    if (left == 0) {
+        gb_out_deinit(&h->waiting);
+        h->waiting_at = 0;
+    } else if (h->waiting_at >= left) {
+        memcpy(h->waiting.base, h->waiting.base + h->waiting_at, left);
+        h->waiting.len = left;
+        h->waiting_at = 0;
+    }
+    size_t paid = earlier(size, t->owed);
+    t->owed -= paid;
+    gb_link *link = paid > 0 ? link_find(e, t->link) : NULL;
+    if (link != NULL) {
+        link->queued -= paid;
+        feed_drained(e, link, paid);
+        link_touch(link);
+    }
+}
+
+/* The last bytes may be a BYE, so one piece goes out even if the carrier is busy. */
+static void close_hop(gb_engine *e, tunnel *t, hop *h)
+{
+    const gb_link *carrier = link_find(e, h->carrier);
+    for (bool has_room = carrier != NULL; has_room && sendable_size(h) > 0;
+         has_room = feed_has_room(e, carrier, GB_LANE_USER)) {
+        send_piece(e, carrier, t, h);
+    }
+    send_close(e, h->carrier, h->id);
+}
+
+/* Sends a piece of the tunnel that has waited longest. Returns false if none has anything. */
+static bool send_next(gb_engine *e, const gb_link *carrier)
+{
+    tunnel *owner = NULL;
+    hop *next = NULL;
+    GB_LIST_EACH(node, &e->nat.tunnels)
+    {
+        for (size_t side = 0; side < 2; side++) {
+            hop *h = &tunnel_of(node)->hops[side];
+            if (h->carrier == carrier->id && sendable_size(h) > 0 &&
+                (next == NULL || h->piece_no < next->piece_no)) {
+                owner = tunnel_of(node);
+                next = h;
+            }
+        }
+    }
+    if (next != NULL) {
+        send_piece(e, carrier, owner, next);
+    }
+    return next != NULL;
+}
+
+void tunnel_feed(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.touched)
+    {
+        gb_link *carrier = GB_CONTAINER_OF(node, gb_link, touched);
+        if (carrier->nat.tunnel_count == 0 || !link_is_member(carrier) ||
+            !feed_has_room(e, carrier, GB_LANE_USER)) {
+            continue;
+        }
+        /* The carrier's own data and its tunnels take turns to go first, so neither starves. */
+        if (carrier->nat.is_own_turn) {
+            feed_link(e, carrier);
+        }
+        carrier->nat.is_own_turn = false;
+        while (feed_has_room(e, carrier, GB_LANE_USER) && send_next(e, carrier)) {
+            carrier->nat.is_own_turn = true;
+        }
+    }
+}
+
 /* ---- Life -------------------------------------------------------------------------------------
  */
 
@@ -84,9 +200,10 @@ static uint32_t next_id(gb_link *carrier)
     return carrier->nat.tunnel_no * 2 + (carrier->is_dialled ? 1 : 0);
 }
 
-static void attach(hop *out, gb_link *carrier, uint32_t id)
+static void attach(gb_engine *e, hop *out, gb_link *carrier, uint32_t id)
 {
     *out = (hop){.carrier = carrier->id, .id = id};
+    gb_out_init(&out->waiting, e->allocator);
     carrier->nat.tunnel_count++;
 }
 
@@ -94,8 +211,7 @@ static tunnel *tunnel_open(gb_engine *e, gb_link *carrier, uint32_t id)
 {
     tunnel *t = gb_alloc_zeroed(e->allocator, sizeof *t);
     if (t != NULL) {
-        gb_out_init(&t->waiting, e->allocator);
-        attach(&t->hops[0], carrier, id);
+        attach(e, &t->hops[0], carrier, id);
         gb_list_push_back(&e->nat.tunnels, &t->node);
         e->nat.tunnel_count++;
     }
@@ -110,11 +226,13 @@ static void tunnel_free(gb_engine *e, tunnel *t)
             carrier->nat.tunnel_count--;
             e->rings.dial_check_at = e->now; /* it may have been kept only for this */
         }
+        if (t->hops[i].carrier != 0) {
+            gb_out_deinit(&t->hops[i].waiting);
+        }
     }
     e->nat.relayed_count -= t->hops[1].carrier != 0 ? 1 : 0;
     e->nat.tunnel_count--;
     gb_list_remove(&t->node);
-    gb_out_deinit(&t->waiting);
     gb_free(e->allocator, t);
 }
 
@@ -122,7 +240,7 @@ static void tunnel_free(gb_engine *e, tunnel *t)
 static void tunnel_break(gb_engine *e, tunnel *t, size_t side)
 {
     if (is_relayed_here(t)) {
-        send_close(e, t->hops[1 - side].carrier, t->hops[1 - side].id);
+        close_hop(e, t, &t->hops[1 - side]);
     } else if (add_effect(e, GB_EFFECT_TUNNEL_LOST, t->link) == NULL &&
                link_find(e, t->link) != NULL) {
         link_doom(link_find(e, t->link), GB_CLOSE_RELAY);
@@ -183,7 +301,7 @@ static bool open_relay(gb_engine *e, gb_link *from, uint32_t id, const gb_tunnel
     if (t == NULL) {
         return false;
     }
-    attach(&t->hops[1], to, next_id(to));
+    attach(e, &t->hops[1], to, next_id(to));
     e->nat.relayed_count++;
     send_on(e, to->id, t->hops[1].id, &(gb_tunnel_message){.kind = GB_TUNNEL_INCOMING});
     return true;
@@ -222,53 +340,18 @@ static tunnel *find_end(const gb_engine *e, uint64_t link)
     return NULL;
 }
 
-static void drain(gb_engine *e, tunnel *t)
-{
-    size_t sent = 0;
-    while (t->waiting_at < t->waiting.len && t->hops[0].unacked < GB_TUNNEL_WINDOW) {
-        size_t size = earlier(t->waiting.len - t->waiting_at,
-                              earlier(GB_TUNNEL_WINDOW - t->hops[0].unacked, DATA_SIZE_MAX));
-        const gb_tunnel_message data = {
-            .kind = GB_TUNNEL_DATA, .bytes = gb_slice_make(t->waiting.base + t->waiting_at, size)};
-        send_on(e, t->hops[0].carrier, t->hops[0].id, &data);
-        t->waiting_at += size;
-        t->hops[0].unacked += size;
-        sent += size;
-    }
-    size_t left = t->waiting.len - t->waiting_at;
-    if (left == 0) {
-        gb_out_deinit(&t->waiting);
-        t->waiting_at = 0;
-    } else if (t->waiting_at >= left) {
-        memcpy(t->waiting.base, t->waiting.base + t->waiting_at, left);
-        t->waiting.len = left;
-        t->waiting_at = 0;
-    }
-    size_t paid = earlier(sent, t->owed);
-    t->owed -= paid;
-    gb_link *link = link_find(e, t->link);
-    if (link != NULL && paid > 0) {
-        link->queued -= paid;
-        feed_drained(e, link, paid);
-        link_touch(link);
-    }
-}
-
 bool tunnel_write(gb_engine *e, uint64_t link, gb_slice bytes, size_t owed)
 {
     tunnel *t = find_end(e, link);
     if (t == NULL) {
         return false;
     }
-    if (gb_out_reserve(&t->waiting, bytes.len) != GB_OK) {
+    if (!enqueue(e, &t->hops[0], bytes)) {
         send_close(e, t->hops[0].carrier, t->hops[0].id);
         tunnel_break(e, t, 0);
         return true;
     }
-    memcpy(t->waiting.base + t->waiting.len, bytes.base, bytes.len);
-    t->waiting.len += bytes.len;
     t->owed += owed;
-    drain(e, t);
     return true;
 }
 
@@ -276,7 +359,7 @@ bool tunnel_end(gb_engine *e, uint64_t link)
 {
     tunnel *t = find_end(e, link);
     if (t != NULL) {
-        send_close(e, t->hops[0].carrier, t->hops[0].id);
+        close_hop(e, t, &t->hops[0]);
         tunnel_free(e, t);
     }
     return t != NULL;
@@ -318,20 +401,20 @@ static bool pass(gb_engine *e, tunnel *t, size_t side, const gb_tunnel_message *
             return false;
         }
         t->hops[side].unacked -= message->number;
-    } else if (!is_relayed_here(t)) {
+        wake_carrier(e, &t->hops[side]);
+        if (is_relayed_here(t)) {
+            send_on(e, other->carrier, other->id, message);
+        }
+        return true;
+    }
+    if (!is_relayed_here(t)) {
         return deliver(e, t, message->bytes);
-    } else if (other->unacked + message->bytes.len > GB_TUNNEL_WINDOW) {
+    }
+    if (other->unacked + waiting_size(other) + message->bytes.len > GB_TUNNEL_WINDOW) {
         return false;
-    } else {
-        other->unacked += message->bytes.len;
-        e->nat.relayed_bytes += message->bytes.len;
     }
-    if (is_relayed_here(t)) {
-        send_on(e, other->carrier, other->id, message);
-    } else {
-        drain(e, t);
-    }
-    return true;
+    e->nat.relayed_bytes += message->bytes.len;
+    return enqueue(e, other, message->bytes);
 }
 
 static tunnel *find_hop(const gb_engine *e, const gb_link *carrier, uint32_t id, size_t *side)

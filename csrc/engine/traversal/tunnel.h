@@ -25,7 +25,10 @@ void tunnel_frame(gb_engine *e, gb_link *carrier, const gb_frame *frame);
 /* Queues `bytes`, of which `owed` count as the link's own once they have left. Returns false if the
  * link has no tunnel. */
 bool tunnel_write(gb_engine *e, uint64_t link, gb_slice bytes, size_t owed);
-/* Bytes that wait for the window are dropped. Returns false if the link has no tunnel. */
+/* Moves waiting data onto the touched carriers, as far as their send windows allow, because their
+ * heartbeats wait behind it. Call before feeding the links: it makes room on relayed ones. */
+void tunnel_feed(gb_engine *e);
+/* Bytes that cannot be sent now are dropped. Returns false if the link has no tunnel. */
 bool tunnel_end(gb_engine *e, uint64_t link);
 /* Ends every tunnel on a link that is closing. */
 void tunnel_carrier_lost(gb_engine *e, const gb_link *carrier);

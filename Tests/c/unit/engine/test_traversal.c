@@ -2,6 +2,8 @@
 /* NAT detection, hole punching and relayed links. */
 #include "watcher.h"
 
+#include "engine/core/context.h"
+#include "engine/core/link_table.h"
 #include "engine/driver.h"
 
 #include <stdio.h>
@@ -97,6 +99,49 @@ GB_TEST(traversal, a_relayed_link_carries_large_values_and_gives_way_to_a_punche
     expect_uint(flags_of(w, 2, 1) & ROUTE, PUNCHED);
     expect_uint(w->nodes[1].events[GB_EVENT_LINK_CLOSED], closed);
     expect_uint(status_of(w, 0).relayed_links, 0);
+    world_check(w);
+    world_close(w);
+}
+
+/* The most bytes that a heartbeat would wait behind on any direct link. */
+static size_t longest_direct_queue(world *w)
+{
+    size_t longest = 0;
+    for (uint32_t i = 0; i < w->options.node_count; i++) {
+        GB_LIST_EACH(node, &w->nodes[i].engine->table.links)
+        {
+            const gb_link *link = link_of(node);
+            if (link->nat.route == LINK_DIRECT && link->queued > longest) {
+                longest = link->queued;
+            }
+        }
+    }
+    return longest;
+}
+
+GB_TEST(traversal, tunnels_share_a_slow_carrier_and_do_not_delay_its_heartbeats)
+{
+    world *w = open_world(t, 6, 1, true);
+    start_all(w);
+    expect_uint(status_of(w, 0).relayed_links, 10);
+    w->options.byte_rate = UINT64_C(64) * 1024;
+    static char value[4 * 1024];
+    memset(value, 'v', sizeof value - 1);
+    for (uint32_t i = 0; i < 3 * 40; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "k%u", (unsigned)i);
+        world_set(w, i % 3, key, value);
+    }
+    size_t longest = 0;
+    for (uint32_t i = 0; i < 600 && !world_is_converged(w, NULL); i++) {
+        world_run(w, 100 * WORLD_MS);
+        size_t queued = longest_direct_queue(w);
+        longest = queued > longest ? queued : longest;
+    }
+    expect_true(world_is_converged(w, NULL));
+    expect_true(status_of(w, 0).relayed_bytes > 40 * sizeof value);
+    expect_true(longest <= 4 * ENGINE_WINDOW_MIN);
+    expect_uint(status_of(w, 0).relayed_links, 10);
     world_check(w);
     world_close(w);
 }
