@@ -42,8 +42,9 @@ typedef struct gb_conn_owner {
     /* A connection was freed or a listener was closed. The owner may free the set during this
      * call if nothing else is open. */
     void (*released)(void *user);
-    /* Returns true if the owner itself listens on `address`. */
-    bool (*is_at)(void *user, const struct sockaddr_storage *address);
+    /* Sets `is_own[i]` to whether the owner itself listens on `addresses[i]`. */
+    void (*find_own)(void *user, const struct sockaddr_storage *addresses, uint32_t count,
+                     bool *is_own);
     /* Optional. See gb_engine_seed_sweep. */
     struct gb_sweep *(*sweep)(void *user, uint64_t link);
 } gb_conn_owner;

@@ -290,7 +290,7 @@ static uint32_t dial_first(const gb_dial *dial, uint32_t count)
 /* One name may stand for many nodes, and the resolver puts a machine's own address first: we are
  * the last whom we look for. */
 static void dial_order(gb_conn *conn, const struct sockaddr_storage *addresses, uint32_t count,
-                       const gb_sweep *sweep)
+                       const bool *is_own, const gb_sweep *sweep)
 {
     enum { RANK_UNTRIED, RANK_OVERTAKEN, RANK_OWN, RANK_SKIPPED };
     gb_dial *dial = conn->dial;
@@ -301,7 +301,7 @@ static void dial_order(gb_conn *conn, const struct sockaddr_storage *addresses, 
         ranks[i] = mark == GB_SWEEP_UNTRIED ? RANK_UNTRIED : RANK_OVERTAKEN;
         if (mark == GB_SWEEP_CONNECTED) {
             ranks[i] = RANK_SKIPPED;
-        } else if (count > 1 && conn->set->owner->is_at(conn->set->user, &addresses[i])) {
+        } else if (is_own[i]) {
             ranks[i] = RANK_OWN;
         }
     }
@@ -328,10 +328,14 @@ static void dial_all(gb_conn *conn, const struct sockaddr_storage *addresses, ui
         dial_fail_later(conn, UV_ENOMEM);
         return;
     }
-    dial_order(conn, addresses, count, dial_sweep(conn));
+    bool is_own[GB_DIAL_ADDRESSES_MAX] = {false};
+    if (count > 1) {
+        conn->set->owner->find_own(conn->set->user, addresses, count, is_own);
+    }
+    dial_order(conn, addresses, count, is_own, dial_sweep(conn));
     if (dial->count == 0) {
-        dial_order(conn, addresses, count,
-                   NULL); /* the name has lost the addresses that were left */
+        /* The name has lost the addresses that were left. */
+        dial_order(conn, addresses, count, is_own, NULL);
     }
     if (is_race) {
         dial_race(conn);

@@ -296,7 +296,8 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
     return GB_OK;
 }
 
-bool gb_node_is_at(const gb_node *node, const struct sockaddr_storage *address)
+static bool is_at(const gb_node *node, const struct ifaddrs *interfaces,
+                  const struct sockaddr_storage *address)
 {
     char host[GB_HOST_SIZE_MAX + 1];
     uint16_t port;
@@ -311,8 +312,15 @@ bool gb_node_is_at(const gb_node *node, const struct sockaddr_storage *address)
         return true;
     }
     bool is_family_bound = strchr(host, ':') == NULL || strchr(node->bound_host, ':') != NULL;
-    struct ifaddrs *interfaces = interfaces_open();
-    bool is_own = is_family_bound && gb_interfaces_have(interfaces, host);
+    return is_family_bound && gb_interfaces_have(interfaces, host);
+}
+
+void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,
+                      bool *is_own)
+{
+    struct ifaddrs *interfaces = gb_host_is_wildcard(node->bound_host) ? interfaces_open() : NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        is_own[i] = is_at(node, interfaces, &addresses[i]);
+    }
     interfaces_close(interfaces);
-    return is_own;
 }

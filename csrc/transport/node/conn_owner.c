@@ -82,9 +82,10 @@ static void on_released(void *user)
     gb_node_check_gone(user);
 }
 
-static bool is_at(void *user, const struct sockaddr_storage *address)
+static void find_own(void *user, const struct sockaddr_storage *addresses, uint32_t count,
+                     bool *is_own)
 {
-    return gb_node_is_at(user, address);
+    gb_node_find_own(user, addresses, count, is_own);
 }
 
 static gb_sweep *sweep_of(void *user, uint64_t link)
@@ -107,7 +108,7 @@ void gb_node_init_conns(gb_node *node)
         .tunnel_send = on_tunnel_send,
         .tunnel_close = on_tunnel_close,
         .released = on_released,
-        .is_at = is_at,
+        .find_own = find_own,
         .sweep = sweep_of,
     };
     gb_conn_set_init(&node->net, node->loop, &owner, node);

@@ -308,8 +308,9 @@ gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_addre
 void gb_node_note_seeds(gb_node *node, const gb_address *seeds, uint32_t count, gb_time_us now);
 /* Loop thread, with `stats_mutex` held. Updates what gb_node_read_network returns. */
 void gb_node_publish_network(gb_node *node);
-/* Does this node listen there? Loop thread. */
-bool gb_node_is_at(const gb_node *node, const struct sockaddr_storage *address);
+/* Sets `is_own[i]` to whether this node listens on `addresses[i]`. Loop thread. */
+void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,
+                      bool *is_own);
 /* Seeds without our own addresses; slices point into `seeds`. Errors: GB_EINVAL. */
 gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
                            gb_address_list *list, gb_err_info *info);
