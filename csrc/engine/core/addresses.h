@@ -7,6 +7,18 @@
 
 #include "engine/core/peer.h"
 
+#include <string.h>
+
+/* Whether `host` is an IP address and not a name. */
+static inline bool host_is_numeric(gb_slice host)
+{
+    size_t digits = 0;
+    for (size_t i = 0; i < host.len; i++) {
+        digits += host.base[i] == '.' || (host.base[i] >= '0' && host.base[i] <= '9') ? 1 : 0;
+    }
+    return digits == host.len || memchr(host.base, ':', host.len) != NULL;
+}
+
 /* Where it can be dialled: `*out` lies in the peer, or in `memory` and the record that it was read
  * from, until either changes. Returns how many. */
 uint8_t peer_addresses(const gb_engine *e, const gb_peer *peer, gb_node_record *memory,

@@ -2,6 +2,8 @@
 /* scope.c: see scope.h. */
 #include "engine/session/scope.h"
 
+#include "engine/core/addresses.h"
+
 #include <stdio.h>
 
 /* Leaves room for the advice at the end of the text. */
@@ -14,14 +16,22 @@ static const char *scope_name(uint32_t scope)
 
 bool scope_refuses(const gb_engine *e, const gb_hello *hello, char text[SCOPE_TEXT_SIZE])
 {
-    if (e->strict_scope == 0 || hello->address_count == 0 || hello->instance == e->instance) {
+    if (e->strict_scope == 0 || hello->instance == e->instance) {
         return false;
     }
-    const gb_address *widest = &hello->addresses[0];
-    for (uint8_t i = 1; i < hello->address_count; i++) {
-        widest = hello->addresses[i].scope > widest->scope ? &hello->addresses[i] : widest;
+    /* Release 0.1 does not resolve a name to classify it, so a name may have any scope. */
+    const gb_address *widest = NULL;
+    bool has_name = false;
+    for (uint8_t i = 0; i < hello->address_count; i++) {
+        const gb_address *address = &hello->addresses[i];
+        if (!host_is_numeric(address->host)) {
+            has_name = true;
+        } else if (widest == NULL || address->scope > widest->scope) {
+            widest = address;
+        }
     }
-    if (widest->scope == e->strict_scope) {
+    if (widest == NULL || widest->scope == e->strict_scope ||
+        (has_name && widest->scope < e->strict_scope)) {
         return false;
     }
     size_t shown = widest->host.len < SHOWN_HOST_SIZE_MAX ? widest->host.len : SHOWN_HOST_SIZE_MAX;

@@ -67,20 +67,11 @@ static bool is_hidden(const gb_engine *e)
 /* ---- The side that dials back -----------------------------------------------------------------
  */
 
-static bool is_numeric(gb_slice host)
-{
-    size_t digits = 0;
-    for (size_t i = 0; i < host.len; i++) {
-        digits += host.base[i] == '.' || (host.base[i] >= '0' && host.base[i] <= '9') ? 1 : 0;
-    }
-    return digits == host.len || memchr(host.base, ':', host.len) != NULL;
-}
-
 /* A host name may stand for the observed address, so it never counts as translated. */
 static bool is_translated(const gb_address *addresses, uint8_t count, gb_slice observed)
 {
     for (uint8_t i = 0; i < count; i++) {
-        if (!is_numeric(addresses[i].host) || gb_slice_equal(addresses[i].host, observed)) {
+        if (!host_is_numeric(addresses[i].host) || gb_slice_equal(addresses[i].host, observed)) {
             return false;
         }
     }
