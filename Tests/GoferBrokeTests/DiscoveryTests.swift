@@ -66,6 +66,24 @@ import Testing
         }
     }
 
+    @Test func aRestartedNodeDialsItsStoredAddressesIfDiscoveryFails() async throws {
+        let directory = self.path + "-data"
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        try await withCluster(of: 1) { cluster in
+            for source in [SeedSource.exec("echo 127.0.0.1:\(cluster.nodes[0].port)"), SeedSource.file(self.path)] {
+                var configuration = GossipNode.Configuration(cluster: cluster.name, name: "joiner")
+                configuration.node.seedSources = [source]
+                configuration.node.dataDirectory = directory
+                let node = try GossipNode(configuration: configuration, logger: quietLogger())
+                try node.start()
+                try await within("it joins") { try await node.waitUntilJoined() }
+                try await within("it finds the other member") { try await node.waitForMembers(atLeast: 2) }
+                _ = await node.leaveAndReport()
+                await node.shutdown()
+            }
+        }
+    }
+
     @Test func aSeedNodeStartsAClusterIfDiscoveryFails() async throws {
         let node = try self.node(.file(self.path), cluster: Unique.name("discovery"), isSeed: true)
         try await within("it starts a cluster") { try await node.waitUntilJoined() }

@@ -32,6 +32,7 @@ void gb_engine_join(gb_engine *e, gb_time_us now)
     engine_at(e, now);
     if (!e->is_stopped && !e->is_leaving) {
         e->join.is_joining = true;
+        e->join.awaits_seeds = false;
         e->rings.dial_check_at = e->now;
     }
 }
@@ -87,6 +88,20 @@ void gb_engine_restore_cluster_ids(gb_engine *e, const gb_cluster_ids *ids)
 {
     e->identity.ids = *ids;
     e->identity.was_restored = ids->count > 0;
+}
+
+void gb_engine_join_stored(gb_engine *e, gb_time_us now, const gb_address *stored, uint32_t count)
+{
+    if (count == 0 || e->join.seed_count > 0 || e->join.is_joined ||
+        (e->join.is_joining && !e->join.awaits_seeds) ||
+        gb_engine_set_seeds(e, now, stored, count) != GB_OK) {
+        return;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        e->join.seeds[i].is_hint = true;
+    }
+    gb_engine_join(e, now);
+    e->join.awaits_seeds = true;
 }
 
 void gb_engine_mark_seeds_stored(gb_engine *e)

@@ -17,6 +17,9 @@ void gb_engine_set_strict_scope(gb_engine *engine, uint32_t scope);
 const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *engine);
 /* Call before joining, with the ids that an earlier process stored. */
 void gb_engine_restore_cluster_ids(gb_engine *engine, const gb_cluster_ids *ids);
+/* See gb_node_join_stored. */
+void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *stored,
+                           uint32_t count);
 /* Marks the present seeds as stored addresses, which never merge two unnamed clusters. */
 void gb_engine_mark_seeds_stored(gb_engine *engine);
 

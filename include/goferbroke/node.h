@@ -120,6 +120,10 @@ GB_EXTERN gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info);
 /* Errors of all commands: GB_ECLOSED (rejected, replaced or left), GB_EFULL (65,536 wait),
  * GB_ENOMEM; of gb_node_set_seeds also GB_EINVAL. */
 GB_EXTERN gb_err gb_node_join(gb_node *node);
+/* For a node whose seeds are not known yet: joins through the addresses in its data directory, but
+ * starts no cluster if none answers. Does nothing if the node has seeds or no stored addresses, or
+ * after gb_node_join. gb_node_set_seeds replaces these addresses. */
+GB_EXTERN gb_err gb_node_join_stored(gb_node *node);
 /* Asynchronous; GB_EVENT_LEFT tells the end of it. */
 GB_EXTERN gb_err gb_node_leave(gb_node *node);
 /* As gb_engine_forget, but asynchronous: GB_CHANGE_FORGOTTEN follows, unless the member comes back

@@ -330,6 +330,12 @@ final class NodeHandle: @unchecked Sendable {
         }
     }
 
+    func joinStored() throws(GoferBrokeError) {
+        try self.withNode("join") { node throws(GoferBrokeError) in
+            try GoferBrokeError.check(gb_node_join_stored(node), "join")
+        }
+    }
+
     func leave() throws(GoferBrokeError) {
         try self.withNode("leave") { node throws(GoferBrokeError) in
             try GoferBrokeError.check(gb_node_leave(node), "leave")

@@ -140,5 +140,7 @@ extension GossipNode {
         }
         // An error means that the node is closing.
         if after.addresses != before.addresses || !before.wasTried { try? self.joinIfSeeded() }
+        // A restarted node can still find its cluster through the addresses in its data directory.
+        if after.failure != nil { try? self.handle.joinStored() }
     }
 }

@@ -182,6 +182,7 @@ struct gb_engine {
     /* overlay/seeds.c */
     struct {
         bool is_joining;
+        bool awaits_seeds; /* it dials only stored addresses, and must not start a cluster */
         bool is_joined;
         bool is_established;  /* was linked to others, or runs as their seed */
         bool has_met_member;  /* this process has received another member's node record */

@@ -277,7 +277,7 @@ void join_check(gb_engine *e)
         const gb_seed *seed = &e->join.seeds[i];
         others += seed->is_self || (seed->is_hint && seed->has_failed) ? 0 : 1;
     }
-    if (others == 0) {
+    if (others == 0 && !e->join.awaits_seeds) {
         joined(e);
         return;
     }

@@ -67,6 +67,11 @@ gb_err gb_node_join(gb_node *node)
     return post_simple(node, GB_COMMAND_JOIN);
 }
 
+gb_err gb_node_join_stored(gb_node *node)
+{
+    return post_simple(node, GB_COMMAND_JOIN_STORED);
+}
+
 gb_err gb_node_leave(gb_node *node)
 {
     return post_simple(node, GB_COMMAND_LEAVE);

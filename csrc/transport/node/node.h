@@ -39,6 +39,7 @@ typedef enum gb_node_state {
 
 typedef enum gb_command_kind {
     GB_COMMAND_JOIN,
+    GB_COMMAND_JOIN_STORED,
     GB_COMMAND_LEAVE,
     GB_COMMAND_FORGET,
     GB_COMMAND_ACT,
@@ -286,6 +287,8 @@ gb_err gb_node_start_store(gb_node *node);
 void gb_node_store_generation(gb_node *node, uint64_t generation);
 /* Members' addresses that were known in an earlier life, beside no seeds of the host's. */
 void gb_node_use_stored_seeds(gb_node *node);
+/* Carries out gb_node_join_stored. Loop thread. */
+void gb_node_dial_stored(gb_node *node, gb_time_us now);
 void gb_node_store_addresses(gb_node *node, gb_time_us now);
 
 /* ---- addresses.c: threads of the host.

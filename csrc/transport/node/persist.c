@@ -44,6 +44,25 @@ void gb_node_store_generation(gb_node *node, uint64_t generation)
     }
 }
 
+static uint32_t read_stored_seeds(const gb_node *node, gb_address seeds[GB_SEEDS_MAX])
+{
+    uint32_t count = 0;
+    while (count < GB_SEEDS_MAX &&
+           gb_store_address(node->store, count, &seeds[count].host, &seeds[count].port)) {
+        seeds[count].scope = GB_SCOPE_PUBLIC;
+        count++;
+    }
+    return count;
+}
+
+void gb_node_dial_stored(gb_node *node, gb_time_us now)
+{
+    if (node->store != NULL) {
+        gb_address seeds[GB_SEEDS_MAX];
+        gb_engine_join_stored(node->engine, now, seeds, read_stored_seeds(node, seeds));
+    }
+}
+
 void gb_node_use_stored_seeds(gb_node *node)
 {
     if (node->seeds_are_own || node->store == NULL) {
@@ -51,12 +70,7 @@ void gb_node_use_stored_seeds(gb_node *node)
     }
     node->seeds_are_own = true; /* once */
     gb_address seeds[GB_SEEDS_MAX];
-    uint32_t count = 0;
-    while (count < GB_SEEDS_MAX &&
-           gb_store_address(node->store, count, &seeds[count].host, &seeds[count].port)) {
-        seeds[count].scope = GB_SCOPE_PUBLIC;
-        count++;
-    }
+    uint32_t count = read_stored_seeds(node, seeds);
     if (count > 0) {
         (void)gb_engine_set_seeds(node->engine, gb_now(), seeds, count);
         gb_engine_mark_seeds_stored(node->engine);

@@ -158,6 +158,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_JOIN:
         gb_engine_join(node->engine, now);
         break;
+    case GB_COMMAND_JOIN_STORED:
+        gb_node_dial_stored(node, now);
+        break;
     case GB_COMMAND_LEAVE:
         /* What was taken is told and kept; from now on nothing is taken. */
         gb_pending_close(&node->pending);

@@ -351,11 +351,52 @@ static void note_seed_failure(world_node *node, const gb_event *event, void *use
     }
 }
 
+GB_TEST(identity, a_node_that_waits_for_seeds_starts_no_cluster_if_stored_addresses_are_silent)
+{
+    world *w = world_open(t, &(world_options){.node_count = 2});
+    w->nodes[1].is_join_deferred = true;
+    world_start_with(w, 1, "node-1", 1, NULL, 0);
+    const gb_address stored = {GB_SCOPE_LOCAL, gb_slice_from_str(w->nodes[0].host), 7000};
+    gb_engine_join_stored(w->nodes[1].engine, w->now, &stored, 1);
+    world_flush(w, 1);
+    world_run(w, 30 * WORLD_S);
+    expect_true(w->nodes[1].events[GB_EVENT_SEED_FAILED] > 1);
+    expect_uint(w->nodes[1].events[GB_EVENT_JOINED], 0);
+    world_start(w, 0, 1);
+    world_run(w, 30 * WORLD_S);
+    expect_uint(w->nodes[1].events[GB_EVENT_JOINED], 1);
+    expect_true(world_is_converged(w, NULL));
+    world_close(w);
+}
+
+static void use_numeric_hosts(world *w)
+{
+    for (uint32_t i = 0; i < w->options.node_count; i++) {
+        (void)snprintf(w->nodes[i].host, sizeof w->nodes[i].host, "10.0.0.%u", (unsigned)i);
+    }
+}
+
+/* Release 0.1 calls every host name public, whatever it resolves to. */
+GB_TEST(identity, a_strict_node_accepts_a_member_that_advertises_a_host_name)
+{
+    for (uint32_t strict = 0; strict < 2; strict++) {
+        world_options options = {.node_count = 2};
+        world *w = world_open(t, &options);
+        w->nodes[strict].scope = w->nodes[strict].strict_scope = GB_SCOPE_PRIVATE;
+        w->nodes[1 - strict].scope = GB_SCOPE_PUBLIC;
+        world_start(w, 0, 1);
+        world_start(w, 1, 1);
+        expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_S));
+        world_close(w);
+    }
+}
+
 GB_TEST(identity, a_strict_node_refuses_another_scope_in_both_directions)
 {
     for (uint32_t strict = 0; strict < 2; strict++) {
         world_options options = {.node_count = 2, .on_event = note_seed_failure};
         world *w = world_open(t, &options);
+        use_numeric_hosts(w);
         w->nodes[strict].scope = w->nodes[strict].strict_scope = GB_SCOPE_PRIVATE;
         w->nodes[1 - strict].scope = GB_SCOPE_PUBLIC;
         world_start(w, 0, 1);
@@ -376,6 +417,7 @@ GB_TEST(identity, a_scope_mismatch_is_no_evidence_of_a_crash)
 {
     world_options options = {.node_count = 3, .has_detector = true};
     world *w = world_open(t, &options);
+    use_numeric_hosts(w);
     w->nodes[1].scope = w->nodes[1].strict_scope = w->nodes[0].scope = GB_SCOPE_PRIVATE;
     for (uint32_t i = 0; i < 3; i++) {
         world_start(w, i, 1);

@@ -600,7 +600,9 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
     if (w->options.has_traversal) {
         gb_engine_enable_traversal(node->engine, !node->is_relay_off);
     }
-    gb_engine_join(node->engine, w->now);
+    if (!node->is_join_deferred) {
+        gb_engine_join(node->engine, w->now);
+    }
     node_flush(node);
     return GB_OK;
 }

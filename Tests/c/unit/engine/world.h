@@ -41,6 +41,7 @@ typedef struct world_node {
     /* For its next start: */
     uint8_t scope;             /* of its address; 0: GB_SCOPE_LOCAL */
     uint8_t strict_scope;      /* see gb_engine_set_strict_scope */
+    bool is_join_deferred;     /* gb_engine_join is not called */
     uint32_t hint_count;       /* the last so many seeds are stored addresses */
     gb_cluster_ids stored_ids; /* as if from a data directory */
     uint64_t bytes_received;

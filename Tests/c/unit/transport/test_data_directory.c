@@ -517,6 +517,14 @@ GB_TEST(data_directory, known_addresses_bring_a_node_back)
     expect_ok(gb_node_join(node));
     kit_wait_members(&k, node, GB_STATUS_ALIVE, 2);
     expect_ok(gb_node_close(node));
+    /* No seeds are known yet. */
+    options.seed_count = 0;
+    node = kit_node(&k, &options);
+    expect_ok(gb_node_join_stored(node));
+    const gb_event *joined = kit_event(&k, node, GB_EVENT_JOINED);
+    expect_uint(joined->count, 2);
+    gb_event_release(node, joined);
+    expect_ok(gb_node_close(node));
     expect_ok(gb_node_close(other));
     kit_close(&k);
 }
