@@ -71,6 +71,16 @@ class Names(Case):
         self.found()
         self.joiner(SERVICE).expect(JOINED)
 
+    def test_a_short_name_is_searched_after_the_bare_name_is_refused(self):
+        self.serve(srv("a.shop.test"), host("a.shop.test", MEMBER))
+        self.resolver("search shop.test")
+        self.found()
+        self.joiner("_gossip._tcp").expect(JOINED)
+
+    def test_a_target_that_does_not_resolve_is_named(self):
+        self.serve(srv("a.shop.test"))
+        self.joiner(SERVICE).expect("cannot resolve the SRV target a.shop.test: unknown host")
+
     def test_an_answer_that_is_too_large_for_udp_is_read_completely(self):
         stale = [line for i in range(1, 101) for line in (srv(f"s{i}.shop.test"), host(f"s{i}.shop.test", f"127.0.2.{i}"))]
         self.serve(*stale[:100], srv("a.shop.test", priority=1), host("a.shop.test", MEMBER), *stale[100:])
@@ -81,7 +91,7 @@ class Names(Case):
 
     def test_the_target_dot_means_that_there_is_no_service(self):
         server = self.serve(f"srv-host={SERVICE}")
-        self.joiner(SERVICE).expect('error="unknown host"')
+        self.joiner(SERVICE).expect("the SRV records offer no service")
         server.expect(r"query\[SRV\]")
         self.assertNotIn("query[A]", server.text)
 
@@ -90,7 +100,7 @@ class Names(Case):
         self.resolver(server="127.0.0.54")
         self.found()
         node = self.joiner(SERVICE)
-        node.expect('error="the DNS server did not answer"')
+        node.expect("the DNS server refused the query, failed or is down")
         self.resolver()
         node.expect(JOINED)
 

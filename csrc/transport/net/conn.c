@@ -178,12 +178,16 @@ void gb_conn_abort(gb_conn *conn)
 
 void gb_conn_lost(gb_conn *conn, uint8_t cause, int status)
 {
+    gb_conn_lost_because(conn, cause, status == 0 ? "" : gb_status_text(status));
+}
+
+void gb_conn_lost_because(gb_conn *conn, uint8_t cause, const char *reason)
+{
     gb_conn_set *set = conn->set;
     uint64_t link = conn->link;
     gb_conn_abort(conn);
     if (link != 0) {
-        gb_slice text = gb_slice_from_str(status == 0 ? "" : gb_status_text(status));
-        set->owner->closed(set->user, link, cause, text);
+        set->owner->closed(set->user, link, cause, gb_slice_from_str(reason));
     }
 }
 

@@ -151,6 +151,8 @@ void gb_conn_end(gb_conn *conn, uint8_t cause, const char *text);
 void gb_conn_abort(gb_conn *conn);
 /* Close at once and tell the engine. `status`: a libuv error, 0: none. */
 void gb_conn_lost(gb_conn *conn, uint8_t cause, int status);
+/* The same with a text, which must not belong to the connection. */
+void gb_conn_lost_because(gb_conn *conn, uint8_t cause, const char *reason);
 
 /* Connections that were stopped for having read enough in their turn. */
 void gb_conn_resume_all(gb_loop *loop);

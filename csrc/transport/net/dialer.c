@@ -344,10 +344,15 @@ static void dial_all(gb_conn *conn, const struct sockaddr_storage *addresses, ui
     }
 }
 
-static void on_resolved(void *user, int status, const struct sockaddr_storage *addresses,
-                        uint32_t count)
+static void on_resolved(void *user, int status, const char *reason,
+                        const struct sockaddr_storage *addresses, uint32_t count)
 {
     gb_conn *conn = user;
+    if (reason[0] != '\0') {
+        conn->dial->request = NULL;
+        gb_conn_lost_because(conn, gb_conn_cause(status), reason);
+        return;
+    }
     if (status != 0) {
         dial_note_failure(conn->dial, status);
     }

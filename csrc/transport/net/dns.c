@@ -20,6 +20,7 @@ typedef struct dns_lookup {
     uv_thread_t thread;
     struct gb_dns_name *name;
     int status;
+    char reason[GB_LOOKUP_REASON_SIZE];
     uint32_t count;
     struct sockaddr_storage addresses[GB_DIAL_ADDRESSES_MAX];
 } dns_lookup;
@@ -90,7 +91,7 @@ static void names_trim(gb_loop *loop)
 }
 
 /* Tells all who wait. */
-static void name_answered(gb_dns_name *name, int status)
+static void name_answered(gb_dns_name *name, int status, const char *reason)
 {
     /* That nobody can say it now does not mean that it has changed. */
     bool is_said = status == 0 || status == UV_EAI_NONAME || status == UV_EAI_NODATA;
@@ -103,7 +104,7 @@ static void name_answered(gb_dns_name *name, int status)
     }
     for (gb_list_node *node; (node = gb_list_pop_front(&batch)) != NULL;) {
         gb_dns_request *request = GB_CONTAINER_OF(node, gb_dns_request, node);
-        request->done(request->user, is_known ? 0 : status, name->addresses,
+        request->done(request->user, is_known ? 0 : status, is_known ? "" : reason, name->addresses,
                       is_known ? name->count : 0);
         gb_free(name->loop->allocator, request);
     }
@@ -114,8 +115,8 @@ static void lookup_run(void *argument)
 {
     dns_lookup *lookup = argument;
     const gb_dns_name *name = lookup->name;
-    lookup->status =
-        gb_name_lookup(name->host, name->port, uv_hrtime(), lookup->addresses, &lookup->count);
+    lookup->status = gb_name_lookup(name->host, name->port, uv_hrtime(), lookup->addresses,
+                                    &lookup->count, lookup->reason);
     (void)uv_async_send(&lookup->done);
 }
 
@@ -127,10 +128,10 @@ static void on_lookup_closed(uv_handle_t *handle)
     gb_dns_name *name = lookup->name;
     gb_loop *loop = name->loop;
     int status = lookup->count > 0 ? name_remember(name, lookup) : lookup->status;
-    gb_free(loop->allocator, lookup);
     name->is_resolving = false;
     loop->lookup_count--;
-    name_answered(name, status);
+    name_answered(name, status, lookup->reason);
+    gb_free(loop->allocator, lookup);
     names_look_up(loop);
 }
 

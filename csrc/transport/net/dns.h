@@ -9,9 +9,10 @@
 
 typedef struct gb_dns_request gb_dns_request;
 
-/* `status` 0 and `count` addresses with their port (lent for the call), or a UV_EAI_… code. */
-typedef void (*gb_dns_done_fn)(void *user, int status, const struct sockaddr_storage *addresses,
-                               uint32_t count);
+/* `status` 0 and `count` addresses with their port (lent for the call), or a UV_EAI_… code.
+ * `reason` (lent) explains that code, or is empty. */
+typedef void (*gb_dns_done_fn)(void *user, int status, const char *reason,
+                               const struct sockaddr_storage *addresses, uint32_t count);
 
 /* Resolve for TCP; `done` is called once in a later turn, unless the request is abandoned.
  * Returns lent until then; NULL: no memory. Loop thread, as all of these. */

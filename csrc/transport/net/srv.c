@@ -24,6 +24,8 @@
 /* For each name server. c-ares doubles the timeout on the second try. */
 #define SRV_TIMEOUT_MS 2000
 #define SRV_TRIES 2
+/* The greatest `ndots` that resolv.conf allows. */
+#define SRV_NDOTS_MAX 15
 /* Targets are resolved one after another, so a silent name server could hold a thread for long. */
 #define SRV_TARGETS_TIMEOUT_US 30000000
 /* This many addresses or records keep their order when there are too many. */
@@ -197,29 +199,42 @@ static void library_init(void)
     (void)ares_library_init(ARES_LIB_INIT_ALL); /* it can fail only on Windows */
 }
 
-/* Each query has a channel of its own, which reads resolv.conf again. */
-static srv_query srv_ask(const char *name)
+/* Each query has a channel of its own, which reads resolv.conf again. With `is_list_first`, the
+ * search list is tried before the name itself, whatever `ndots` says. */
+static srv_query srv_search(const char *name, bool is_list_first)
 {
     static uv_once_t once = UV_ONCE_INIT;
     uv_once(&once, library_init);
     gb_fd_guard_standard();
     ares_channel channel;
-    struct ares_options options = {.timeout = SRV_TIMEOUT_MS, .tries = SRV_TRIES};
-    int status = ares_init_options(&channel, &options, ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES);
+    struct ares_options options = {
+        .timeout = SRV_TIMEOUT_MS, .tries = SRV_TRIES, .ndots = SRV_NDOTS_MAX};
+    int mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | (is_list_first ? ARES_OPT_NDOTS : 0);
+    int status = ares_init_options(&channel, &options, mask);
     if (status != ARES_SUCCESS) {
         return (srv_query){.status = status};
     }
     srv_query query = channel_search(channel, name);
-    /* c-ares ends the search at a domain whose server fails, before it has tried the name itself.
-     * Only records count here: the name may still exist in the domain that failed. */
-    char absolute[GB_HOST_SIZE_MAX + 2];
-    if (!is_answered(query.status) && name[strlen(name) - 1] != '.' &&
-        make_absolute(name, absolute, sizeof absolute)) {
-        srv_query plain = channel_search(channel, absolute);
-        query = plain.status == ARES_SUCCESS ? plain : query;
-    }
     ares_destroy(channel);
     return query;
+}
+
+/* c-ares ends a search at the first query that fails. That may skip the name itself or the search
+ * list, so both are tried again. Only records count then: the name whose query failed may exist. */
+static srv_query srv_ask(const char *name)
+{
+    srv_query query = srv_search(name, false);
+    char absolute[GB_HOST_SIZE_MAX + 2];
+    if (is_answered(query.status) || name[strlen(name) - 1] == '.' ||
+        !make_absolute(name, absolute, sizeof absolute)) {
+        return query;
+    }
+    srv_query again = srv_search(absolute, false);
+    /* A silent server would only hold the thread for longer. */
+    if (!is_answered(again.status) && again.status != ARES_ETIMEOUT) {
+        again = srv_search(name, true);
+    }
+    return again.status == ARES_SUCCESS ? again : query;
 }
 
 /* ---- Following SRV records ------------------------------------------------------------------ */
@@ -268,11 +283,20 @@ static int target_lookup(const struct ares_srv_reply *record, address_list *list
                : UV_EAI_NONAME;
 }
 
-static int targets_lookup(struct ares_srv_reply *records, address_list *list)
+static void explain(char *reason, const char *text)
+{
+    (void)snprintf(reason, GB_LOOKUP_REASON_SIZE, "%s", text);
+}
+
+static int targets_lookup(struct ares_srv_reply *records, address_list *list, char *reason)
 {
     uint32_t count = 0;
     for (const struct ares_srv_reply *at = records; at != NULL; at = at->next) {
         count += is_usable(at) ? 1 : 0;
+    }
+    if (count == 0) {
+        explain(reason,
+                "the SRV records offer no service: their target is \".\" or their port is 0");
     }
     int status = UV_EAI_NONAME;
     gb_time_us deadline = gb_now() + SRV_TARGETS_TIMEOUT_US;
@@ -284,32 +308,47 @@ static int targets_lookup(struct ares_srv_reply *records, address_list *list)
         }
         int one = target_lookup(record, list);
         status = one == UV_EAI_NONAME ? status : one;
+        if (one != 0 && i == 0) {
+            (void)snprintf(reason, GB_LOOKUP_REASON_SIZE, "cannot resolve the SRV target %s: %s",
+                           record->host, gb_status_text(one));
+        }
         record->port = 0;
     }
     return list->count > 0 ? 0 : status;
 }
 
-static int srv_lookup(const char *name, uint16_t port, address_list *list)
+static int srv_lookup(const char *name, uint16_t port, address_list *list, char *reason)
 {
     srv_query query = srv_ask(name);
     if (!is_answered(query.status)) {
+        /* c-ares 1.18 has one status for the answers REFUSED and SERVFAIL and for a closed port. */
+        if (query.status != ARES_ENOMEM && query.status != ARES_ETIMEOUT) {
+            explain(reason,
+                    "no SRV record found: the DNS server refused the query, failed or is down");
+        }
         return query.status == ARES_ENOMEM ? UV_ENOMEM : UV_EAI_AGAIN;
     }
     if (query.records == NULL) {
-        return host_lookup(name, port, list);
+        int status = host_lookup(name, port, list);
+        explain(reason, "the name has no SRV record");
+        return status;
     }
-    int status = targets_lookup(query.records, list);
+    int status = targets_lookup(query.records, list, reason);
     ares_free_data(query.records);
     return status;
 }
 
 int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
-                   struct sockaddr_storage *addresses, uint32_t *count)
+                   struct sockaddr_storage *addresses, uint32_t *count, char *reason)
 {
+    reason[0] = '\0';
     address_list list = {.addresses = addresses};
     gb_rng_init(&list.rng, seed);
-    int status =
-        name[0] == GB_SRV_PREFIX ? srv_lookup(name, port, &list) : host_lookup(name, port, &list);
+    int status = name[0] == GB_SRV_PREFIX ? srv_lookup(name, port, &list, reason)
+                                          : host_lookup(name, port, &list);
+    if (status == 0) {
+        reason[0] = '\0';
+    }
     *count = list.count;
     return status;
 }

@@ -87,7 +87,7 @@ __attribute__((visibility("default"))) int getaddrinfo(const char *node, const c
     if (node != NULL && (strcmp(node, "target.") == 0 || strcmp(node, "_shop._tcp.test") == 0)) {
         return next("127.0.0.1", service, hints, out);
     }
-    if (node != NULL && (strncmp(node, "target", 6) == 0 || strncmp(node, "gone", 4) == 0)) {
+    if (node != NULL && (strncmp(node, "target", 6) == 0 || strstr(node, "gone") != NULL)) {
         return EAI_NONAME;
     }
     /* "b\u00fccher.test" as it is written in the DNS. */
@@ -164,16 +164,30 @@ static void answer_add(uint16_t priority, uint16_t weight, uint16_t port, const 
     put(label, (size_t)size + 1);
 }
 
+/* Would c-ares try a name with one dot as it is, before the search list? */
+static bool is_bare_name_first(ares_channel channel)
+{
+    struct ares_options options = {.ndots = 1};
+    int mask = 0;
+    (void)ares_save_options(channel, &options, &mask);
+    bool is_first = (mask & ARES_OPT_NDOTS) == 0 || options.ndots <= 1;
+    ares_destroy_options(&options);
+    return is_first;
+}
+
 /* Stands in for the network part of c-ares; Tests/integration/test_dns.py uses a real server. */
 __attribute__((visibility("default"))) void ares_search(ares_channel channel, const char *name,
                                                         int dnsclass, int type,
                                                         ares_callback callback, void *arg)
 {
-    (void)channel;
     (void)dnsclass;
     if (strncmp(name, "_silent", 7) == 0) {
         stay_silent();
         callback(arg, ARES_ETIMEOUT, 1, NULL, 0);
+    } else if (strcmp(name, "_short._tcp") == 0 && !is_bare_name_first(channel)) {
+        callback(arg, ARES_SUCCESS, 0, srv_answer, (int)srv_size);
+    } else if (strncmp(name, "_short", 6) == 0) {
+        callback(arg, ARES_ECONNREFUSED, 0, NULL, 0); /* how c-ares 1.18 reports REFUSED */
     } else if (strncmp(name, "_shop._tcp.test", 15) != 0 || type != 33 || srv_size == 0) {
         callback(arg, ARES_ENOTFOUND, 0, NULL, 0);
     } else {
@@ -182,11 +196,12 @@ __attribute__((visibility("default"))) void ares_search(ares_channel channel, co
 }
 
 static struct sockaddr_storage found[GB_DIAL_ADDRESSES_MAX];
+static char reason[GB_LOOKUP_REASON_SIZE];
 
 static uint32_t look_up(const char *name, uint64_t seed)
 {
     uint32_t count;
-    return gb_name_lookup(name, 1, seed, found, &count) == 0 ? count : 0;
+    return gb_name_lookup(name, 1, seed, found, &count, reason) == 0 ? count : 0;
 }
 
 static struct sockaddr_in found_at(uint32_t index)
@@ -233,8 +248,34 @@ GB_TEST(dns, an_srv_name_counts_as_a_host_only_if_it_has_no_records)
     srv_size--; /* the root is a single zero */
     srv_answer[srv_size - 8]--;
     uint32_t count;
-    expect_int(gb_name_lookup("_shop._tcp.test", 1, 0, found, &count), UV_EAI_NONAME);
+    expect_int(gb_name_lookup("_shop._tcp.test", 1, 0, found, &count, reason), UV_EAI_NONAME);
     expect_uint(count, 0);
+    expect_true(strstr(reason, "target is \".\"") != NULL);
+}
+
+GB_TEST(dns, a_short_srv_name_is_searched_after_the_bare_name_is_refused)
+{
+    answer_begin(1);
+    answer_add(0, 0, 8001, "target");
+    expect_uint(look_up("_short._tcp", 0), 1);
+    expect_uint(found_port(0), 8001);
+}
+
+GB_TEST(dns, a_failed_srv_lookup_says_what_is_missing)
+{
+    expect_uint(look_up("_short._tcp.refused", 0), 0);
+    expect_true(strstr(reason, "refused the query") != NULL);
+    answer_begin(1);
+    answer_add(0, 0, 8001, "gone");
+    expect_uint(look_up("_shop._tcp.test", 0), 0);
+    expect_str(reason, "cannot resolve the SRV target gone: unknown host");
+    answer_begin(2);
+    answer_add(0, 0, 8001, "gone");
+    answer_add(1, 0, 8001, "target");
+    expect_uint(look_up("_shop._tcp.test", 0), 1);
+    expect_str(reason, "");
+    expect_uint(look_up("_gone._tcp.test", 0), 0);
+    expect_str(reason, "the name has no SRV record");
 }
 
 GB_TEST(dns, a_damaged_srv_answer_gives_no_addresses)
