@@ -73,6 +73,15 @@ import Testing
         await node.shutdown()
     }
 
+    @Test(arguments: ["0.0.0.0", "::"])
+    func anAdvertisedWildcardIsAProblemAtOnce(host: String) async throws {
+        let node = try self.node(.dynamic, advertising: host)
+        node.checkNetwork(node.network, at: .now)
+        #expect(node.problems.map(\.code) == [.advertisedAddressUnreachable])
+        #expect(node.problems.first?.summary.contains("wildcard") == true)
+        await node.shutdown()
+    }
+
     @Test func loopbackLostAndStallingAreReported() async throws {
         let node = try self.node(.private, advertising: "10.0.0.1")
         var status = self.status(.private, "127.0.1.1")

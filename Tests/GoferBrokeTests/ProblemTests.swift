@@ -28,6 +28,13 @@ import Testing
         #expect(list.current.isEmpty)
     }
 
+    @Test func theAdviceFollowsTheLatestCause() {
+        var list = ProblemList()
+        #expect(self.observe(.noSeedAnswers, in: &list, second: 0) == nil)
+        #expect(self.observe(.joinRefusedForNetwork, in: &list, second: 5)?.advice == ProblemKind.joinRefusedForNetwork.advice)
+        #expect(list.resolve(.noSeedAnswers).count == 1)
+    }
+
     @Test func shortBurstsNeverBecomeAProblem() {
         var list = ProblemList()
         for second in 0..<300 {

@@ -96,6 +96,7 @@ class NetworkTypeTests(TopologyCase):
         seed = self.start(self.private, "seed", self.private.address, network_type="PRIVATE", settings=STRICT)
         joiner = self.launch(self.public, "joiner", self.private.address, network_type="PRIVATE")
         joiner.expect(r"cannot join through a seed.*203\.0\.113\.1 is public.*StrictNetworkType")
+        joiner.expect("a seed answers, but an address does not fit the network type")
         self.assertEqual(statuses(seed), {"seed": "alive"})
 
 

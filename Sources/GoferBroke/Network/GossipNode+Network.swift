@@ -32,12 +32,15 @@ extension GossipNode {
         let lost = (status.advertised + [status.bound]).first(where: \.isLost)
         self.updateProblem(.advertisedAddressLost, detail: lost?.description, at: now)
 
+        let wildcard = status.advertised.first { $0.addressClass == .wildcard }
+        self.updateProblem(.advertisedAddressWildcard, subject: "wildcard", detail: wildcard?.description, at: now)
+
         let clusterType = self.configuration.effectiveNetworkType
         let observed = clusterType == .private || clusterType == .public ? status.observedAddress : nil
         let unreachable = observed.map {
             "it advertises \(status.advertised.map(\.description).joined(separator: ", ")) and is seen at \($0)"
         }
-        self.updateProblem(.advertisedAddressUnreachable, detail: unreachable, at: now)
+        self.updateProblem(.advertisedAddressUnreachable, detail: wildcard == nil ? unreachable : nil, at: now)
 
         // A loopback address has its own problem.
         self.updateProblem(.networkTypeMismatch, detail: loopback == nil ? status.mismatch : nil, at: now)

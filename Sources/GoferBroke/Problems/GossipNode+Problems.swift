@@ -62,7 +62,8 @@ extension GossipNode {
             return state.lastSeedFailure.map { "last attempt: \($0)" } ?? "no attempt has finished yet"
         }
         if let detail {
-            self.observeProblem(.noSeedAnswers, detail: detail, at: now)
+            let isRefused = self.state.withLock { $0.seedsComplainedAbout.values.contains(.networkMismatch) }
+            self.observeProblem(isRefused ? .joinRefusedForNetwork : .noSeedAnswers, detail: detail, at: now)
         }
     }
 

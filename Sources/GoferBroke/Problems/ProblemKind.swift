@@ -32,6 +32,15 @@ struct ProblemKind: Sendable {
         delay: .seconds(5)
     )
 
+    /// The wording of ``noSeedAnswers`` when a seed does answer, but it or this node refuses the other's address.
+    static let joinRefusedForNetwork = Self(
+        code: .noSeedAnswers,
+        severity: .warning,
+        message: "cannot join the cluster: a seed answers, but an address does not fit the network type",
+        advice: "advertise an address that fits (--advertise), or restart the node that refuses it without Cluster.StrictNetworkType",
+        delay: .seconds(5)
+    )
+
     static let dataDirectoryFull = Self(
         code: .dataDirectoryFull,
         severity: .error,
@@ -136,11 +145,20 @@ struct ProblemKind: Sendable {
         delay: .seconds(15)
     )
 
+    /// The wording of ``advertisedAddressUnreachable`` for a wildcard, which needs no failed dial as evidence.
+    static let advertisedAddressWildcard = Self(
+        code: .advertisedAddressUnreachable,
+        severity: .warning,
+        message: "this node advertises a wildcard address, which other machines cannot dial",
+        advice: "set AdvertiseAddresses (--advertise) to an address that they can reach, or omit it and pass the wildcard to --node-ip"
+    )
+
     static let networkTypeMismatch = Self(
         code: .networkTypeMismatch,
         severity: .warning,
         message: "an advertised address does not fit the network type",
-        advice: "advertise an address that fits (--advertise), or change ClusterNetworkType (--cluster-network); DYNAMIC allows any"
+        advice: "advertise an address that fits (--advertise); the type is the cluster's and cannot change while the cluster runs, "
+            + "so to allow any address, stop all nodes and start each with --cluster-network DYNAMIC"
     )
 
     static let linkStalls = Self(
@@ -154,7 +172,7 @@ struct ProblemKind: Sendable {
     static let discoveryFailed = Self(
         code: .discoveryFailed,
         severity: .warning,
-        message: "cannot discover seeds; keeping the last good list",
+        message: "cannot discover seeds; any addresses found earlier stay in use",
         advice: "correct the file or the command; it must give addresses that are separated by white space or commas"
     )
 }

@@ -44,6 +44,7 @@ struct ProblemList: Sendable {
         }
         self.conditions[index].lastSeen = now
         self.conditions[index].problem.summary = "\(kind.message) (\(detail))"
+        self.conditions[index].problem.advice = kind.advice
         guard !self.conditions[index].hasBegun, now - self.conditions[index].firstSeen >= kind.delay else { return nil }
         self.conditions[index].hasBegun = true
         return self.conditions[index].problem

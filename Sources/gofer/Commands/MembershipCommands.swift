@@ -17,6 +17,9 @@ struct JoinCommand: ParsableCommand {
             The node keeps retrying an address that fails, except its own address and a client port. The addresses are not written \
             to its configuration file.
 
+            Joining another cluster that has the same name, or where both have none, merges the two. If both have a member with \
+            the same name, the older process stops. Rename such members first.
+
             Examples:
 
               gofer join 10.0.0.7:8081

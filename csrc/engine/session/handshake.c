@@ -213,7 +213,7 @@ static void meet_namesake(gb_engine *e, gb_link *link, const gb_hello *hello)
     if (!yields_name(e, hello)) {
         if (claim_of(hello) == CLAIM_ESTABLISHED) {
             reject(e, link, GB_EREPLACED, 0,
-                   "a newer process with the same name runs at this address");
+                   "a newer process with the same name runs at the address that was dialled");
         } else {
             reject(e, link, GB_EREJECTED_NAME_IN_USE, 0,
                    "the node at this address has the same name");
