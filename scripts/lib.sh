@@ -8,7 +8,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # Builds of all scripts share these folders; each kind of build has its own, so that none undoes another's work.
 swift_scratch="$root/.build"
 # The package and the Swift example share it; a cached manifest would be that of whichever was built last.
-swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching --disable-index-store)
+swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
 # Package.swift reads this. It is set for every script, because builds with different flags would invalidate each other.
 export GOFERBROKE_WARNINGS_AS_ERRORS=1
 c_scratch="$root/.build-c"
