@@ -24,6 +24,8 @@ struct SimulationOptions: Sendable {
     var hasConfiguration = true
     /// Whether who starts with its data tries the members it knew, as a data directory allows.
     var areAddressesKept = false
+    /// Whether engines use NAT traversal, as real nodes do that are not on loopback.
+    var usesTraversal = false
     /// What is compared with the truth.
     var checks = CheckLevel.everybody
     var makeDetector: @Sendable (String, UInt64, DetectorSettings, UInt64) -> any FailureDetector = {
@@ -71,6 +73,7 @@ final class Simulation {
 
     var history = History()
     var deaths = DeathWatch()
+    var traversalCounts = TraversalCounts()
     var violations: [Violation] = []
     var trace: ((UInt64, String) -> Void)?
     var plan: [(Simulation) -> Void] = []
@@ -282,6 +285,7 @@ final class Simulation {
         case .connected(let connection, let use):
             guard self.isUsed(connection, use), self.connections[Int(connection)].ends[0].isOpen else { return }
             engine.connected(self.connections[Int(connection)].ends[0].link, now: local)
+        case .punched(let link): engine.connected(link, now: local)
         case .bytes(var link, let payload, let connection, let use, let side):
             if link == 0, self.isUsed(connection, use) {
                 // They came before the process had accepted the connection, and its host has kept them.

@@ -71,7 +71,7 @@ extension Simulation {
         self.deaths.countOfRunning += 1
         self.tell { "\(observer.name) holds \(target.name) for dead, which runs" }
         guard !self.deaths.faulty.contains(slot), !self.deaths.faulty.contains(observer.slot) else { return }
-        guard !target.isBehindNAT || self.isCalmForNAT(observer, target) else { return }
+        guard !target.isHidden || self.isCalmForNAT(observer, target) else { return }
         guard self.areJoined(observer, target) || self.isJoinedSinceStart(target, with: observer) else { return }
         self.deaths.falseDeaths.append(
             .init(time: self.now, observer: observer.slot, target: slot, generation: member.generation)
@@ -137,7 +137,7 @@ extension Simulation {
         let tables = self.pathTables(since: begin)
         return part >= 0
             && self.places.contains { other in
-                parts[Int(other.slot)] == part && !(other.isBehindNAT && target.isBehindNAT)
+                parts[Int(other.slot)] == part && !(other.isHidden && target.isHidden)
                     && tables.allSatisfy { $0.isOpen(target.slot, other.slot) }
             }
     }
@@ -160,7 +160,7 @@ extension Simulation {
         var part = [Int32](repeating: -1, count: self.places.count)
         let well = self.places.filter { self.isWell($0, since: since) }
         // Who can't be dialled joins nobody with others: after a split it may take it long to find both.
-        var rest = well.filter { !$0.isBehindNAT }.map(\.slot)
+        var rest = well.filter { !$0.isHidden }.map(\.slot)
         var number: Int32 = 0
         while let first = rest.popLast() {
             var frontier = [first]
@@ -179,8 +179,12 @@ extension Simulation {
             }
             number += 1
         }
-        for hidden in well where hidden.isBehindNAT {
-            let known = well.first { other in !other.isBehindNAT && tables.allSatisfy { $0.isOpen(hidden.slot, other.slot) } }
+        for hidden in well where hidden.isHidden {
+            let known = well.first { other in
+                // A public node cannot dial a node behind a router, so that node must have its address.
+                !other.isHidden && (hidden.router == nil || self.canDial(hidden, other))
+                    && tables.allSatisfy { $0.isOpen(hidden.slot, other.slot) }
+            }
             part[Int(hidden.slot)] = known.map { part[Int($0.slot)] } ?? number
             number += known == nil ? 1 : 0
         }

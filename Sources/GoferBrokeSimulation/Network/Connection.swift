@@ -110,4 +110,10 @@ struct SimulatedConnection {
     var dialDeadline: UInt64
     /// Where the dialler wanted to go; it may be that nobody is there.
     var target: Endpoint
+    /// The dialler's port as the acceptor sees it.
+    var sourcePort: UInt16 = 1
+    /// Set if the dial is one side of a hole punch.
+    var punch: PunchRoute?
+    /// A router on its path has lost its tables, so no packet arrives any more.
+    var isSevered = false
 }

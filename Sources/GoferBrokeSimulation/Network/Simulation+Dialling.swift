@@ -46,7 +46,9 @@ extension Simulation {
         self.freeConnections.append(number)
     }
 
-    func dial(_ target: Endpoint, timeout: UInt64, link: UInt64, from place: NodePlace) {
+    /// Returns the number of the connection.
+    @discardableResult
+    func dial(_ target: Endpoint, timeout: UInt64, link: UInt64, from place: NodePlace) -> Int32 {
         var end = ConnectionEnd(node: place.slot, life: place.life)
         end.link = link
         end.isOpen = true
@@ -55,6 +57,10 @@ extension Simulation {
         place.links[link] = NodePlace.LinkPlace(connection: number, use: use, side: 0)
         self.push(.synAttempt, at: self.now, subject: number, guardNumber: use)
         self.push(.dialTimeout, at: self.now + timeout, subject: number, guardNumber: use)
+        if self.options.usesTraversal {
+            self.connections[Int(number)].sourcePort = place.takeSourcePort()
+        }
+        return number
     }
 
     func onSynAttempt(_ event: SimulatedEvent) {
@@ -69,9 +75,13 @@ extension Simulation {
         // Somebody may have moved there since the dial began; but who has taken the connection already keeps it.
         let acceptor = connection.ends[1]
         let isTaken = acceptor.isOpen || acceptor.stream.isSlow
-        let target = isTaken ? acceptor.node : self.placeByHost[connection.target.host] ?? -1
+        let target = isTaken ? acceptor.node : connection.punch.map(self.punchTarget) ?? self.placeByHost[connection.target.host] ?? -1
         self.connections[Int(number)].ends[1].node = target
-        guard target >= 0, connection.target.port == NodePlace.port else { return }
+        guard target >= 0 else { return }
+        if connection.punch == nil {
+            let dialler = self.places[Int(connection.ends[0].node)]
+            guard connection.target.port == NodePlace.port, !self.places[Int(target)].isBehindRouter(for: dialler) else { return }
+        }
         let path = self.paths.path(from: connection.ends[0].node, to: target)
         guard !self.roll({ $0.chance(path.loss) }) else { return }
         self.push(.synArrival, at: self.now + self.latency(path), subject: number, guardNumber: event.guardNumber)
@@ -85,6 +95,10 @@ extension Simulation {
         let number = event.subject
         guard self.isUsed(number, event.guardNumber), !self.connections[Int(number)].isAnswered else { return }
         let (dialler, target) = (self.connections[Int(number)].ends[0].node, self.connections[Int(number)].ends[1].node)
+        if let route = self.connections[Int(number)].punch {
+            if target >= 0 { self.onPunchArrival(number, route) }
+            return
+        }
         let place = self.places[Int(target)]
         guard !self.paths.isDown(target), !place.isBehindNAT || place.isRefusingNAT else { return }
         let back = self.paths.path(from: target, to: dialler)
@@ -134,7 +148,8 @@ extension Simulation {
     func accept(_ number: Int32, use: UInt32, at place: NodePlace, engine: EngineHandle) {
         guard self.isUsed(number, use), self.connections[Int(number)].ends[1].isOpen else { return }
         let dialler = self.places[Int(self.connections[Int(number)].ends[0].node)]
-        guard let link = engine.accepted(from: dialler.host, port: 1, now: place.clock(self.now)) else {
+        let port = self.connections[Int(number)].sourcePort
+        guard let link = engine.accepted(from: dialler.host(seenBy: place), port: port, now: place.clock(self.now)) else {
             self.connections[Int(number)].ends[1].isOpen = false
             self.sendReset(number, to: 0)
             return

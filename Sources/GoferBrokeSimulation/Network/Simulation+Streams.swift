@@ -27,7 +27,7 @@ extension Simulation {
         let path = self.paths.path(from: from, to: to)
         let isSlow =
             self.connections[Int(number)].ends[side].stream.isSlow || path.loss > 0
-            || self.paths.loss(from: to, to: from) > 0
+            || self.paths.loss(from: to, to: from) > 0 || self.connections[Int(number)].isSevered
         if isSlow {
             self.enqueue(piece, number, side)
             self.pump(number, side)
@@ -195,7 +195,7 @@ extension Simulation {
     /// The host of the other end says that there is no such connection; a packet that can be lost.
     func sendReset(_ number: Int32, to side: Int) {
         let (from, to) = (self.connections[Int(number)].ends[1 - side].node, self.connections[Int(number)].ends[side].node)
-        guard from >= 0, to >= 0 else { return }
+        guard from >= 0, to >= 0, !self.connections[Int(number)].isSevered else { return }
         let path = self.paths.path(from: from, to: to)
         guard !self.roll({ $0.chance(path.loss) }) else { return }
         let at = max(self.now + self.latency(path), self.connections[Int(number)].ends[1 - side].stream.lastArrival)
@@ -350,7 +350,7 @@ extension Simulation {
         let (number, receiver, sender) = (event.subject, Int(event.side), 1 - Int(event.side))
         let end = self.connections[Int(number)].ends[receiver]
         let place = self.places[Int(end.node)]
-        guard !self.isDark(end) else { return }
+        guard !self.isDark(end), !self.connections[Int(number)].isSevered else { return }
         guard self.onRawArrival != nil || (end.isOpen && end.life == place.life && place.isRunning) else {
             self.sendReset(number, to: sender)
             return

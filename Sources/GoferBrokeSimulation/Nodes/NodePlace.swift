@@ -10,6 +10,8 @@ internal import GoferBrokeMembership
 enum NodeInput {
     case accepted(connection: Int32, use: UInt32)
     case connected(connection: Int32, use: UInt32)
+    /// The SYN of the other side of a hole punch has connected this link.
+    case punched(link: UInt64)
     case bytes(link: UInt64, payload: Int32, connection: Int32, use: UInt32, side: UInt8)
     case departed(link: UInt64, size: Int)
     case closed(link: UInt64, LinkEnd)
@@ -79,6 +81,12 @@ final class NodePlace {
     var isBehindNAT = false
     /// Some such hosts say that nobody is there, the others say nothing: both kinds are met.
     var isRefusingNAT: Bool { self.slot.isMultiple(of: 2) }
+    /// The router that it is behind. Unlike `isBehindNAT`, a router translates addresses and can be punched.
+    var router: NATRouter?
+    var mayRelay = true
+    var sourcePortNumber = 0
+    /// Its links by member, when they were last counted.
+    var linkKinds: [String: LinkKind] = [:]
     var turnCost: UInt64 = 0
     var busyUntil: UInt64 = 0
     var uplinkFreeAt: UInt64 = 0

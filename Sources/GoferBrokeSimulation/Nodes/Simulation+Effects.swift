@@ -24,6 +24,12 @@ extension Simulation: EngineDriver {
         self.dial(endpoint, timeout: timeout, link: link, from: place)
     }
 
+    func enginePunches(_ endpoint: Endpoint, timeout: UInt64, link: UInt64, carrier: UInt64) {
+        guard let place = self.current else { return }
+        self.tell { "\(place.name) punches \(endpoint.host):\(endpoint.port)" }
+        self.punch(endpoint, timeout: timeout, link: link, carrier: carrier, from: place)
+    }
+
     func engineCloses(_ link: UInt64) {
         guard let place = self.current else { return }
         self.close(link, of: place, as: .end)

@@ -14,7 +14,7 @@ extension Simulation {
     // MARK: Places
 
     /// A place for a node, where nothing runs yet.
-    func addPlace(_ name: String) -> NodePlace {
+    func addPlace(_ name: String, behind router: NATRouter? = nil) -> NodePlace {
         let slot = Int32(self.places.count)
         let place = NodePlace(
             slot: slot,
@@ -24,6 +24,7 @@ extension Simulation {
         )
         // No two hosts were switched on at once.
         place.clockAhead = self.roll { $0.below(UInt64(1_000_000)) }
+        place.router = router
         self.places.append(place)
         self.paths.addPlace()
         self.giveAddress(to: place)
@@ -34,6 +35,10 @@ extension Simulation {
 
     /// The one that it has now, or the next that nobody has: a name may look like the address of somebody who moved.
     private func giveAddress(to place: NodePlace) {
+        if self.options.usesTraversal {
+            // The engine recognises a translated address, and punches, only if addresses are numeric.
+            place.host = "\(place.router == nil ? 100 : 10).\(place.slot / 256).\(place.slot % 256).\(place.moves + 1)"
+        }
         while self.placeByHost[place.host] != nil {
             place.moves += 1
             place.host = "\(place.name)-\(place.moves)"
@@ -143,6 +148,9 @@ extension Simulation {
                     timeToLive: time,
                     now: local
                 )
+            }
+            if self.options.usesTraversal {
+                engine.enableTraversal(mayRelay: place.mayRelay)
             }
             engine.join(now: local)
         } catch {

@@ -16,6 +16,8 @@ public struct FaultOutcome: Sendable {
     public var nodeSeconds: Double
     /// A hash of every event of the run: the same seed gives the same one.
     public var fingerprint: UInt64
+    /// What NAT traversal did. Nil if the scenario does not use it.
+    public var traversal: TraversalCounts?
 }
 
 extension FaultScenario {
@@ -35,7 +37,8 @@ extension FaultScenario {
             simulation.trace = { time, line in trace("[\(Double((time - 1_000_000) / 1_000) / 1_000)] \(line)") }
         }
         for number in 0..<self.nodes {
-            let place = simulation.addPlace(Self.name(of: number))
+            let place = simulation.addPlace(Self.name(of: number), behind: self.nat.router(of: number))
+            place.mayRelay = !self.nat.withoutRelay.contains(number)
             place.isBehindNAT = self.behindNAT.contains(number)
         }
         for place in simulation.places {
@@ -55,6 +58,12 @@ extension FaultScenario {
                 }
             }
         }
+        for loss in self.nat.tableLosses {
+            simulation.schedule(after: loss.time) { $0.loseTables(ofRouter: loss.router) }
+        }
+        if self.nat.usesTraversal {
+            simulation.onSecond = { [unowned simulation] _ in simulation.countTraversedLinks() }
+        }
         simulation.forgetMembers(every: self.forgetInterval, for: self.calmAt)
         simulation.run(for: self.calmAt)
         var calm: Duration?
@@ -66,6 +75,9 @@ extension FaultScenario {
                 // Who was frozen until now has its turn first.
                 simulation.run(for: .milliseconds(10))
                 simulation.checkWishes()
+                if self.nat.usesTraversal {
+                    simulation.checkTraversal()
+                }
                 if self.isPushOn, !self.isPaperMode {
                     simulation.checkPushes()
                 }
@@ -91,7 +103,8 @@ extension FaultScenario {
             calm: calm,
             virtualTime: .microseconds(Int64(simulation.now - 1_000_000)),
             nodeSeconds: simulation.seconds * Double(self.nodes),
-            fingerprint: simulation.fingerprint
+            fingerprint: simulation.fingerprint,
+            traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil
         )
     }
 
@@ -116,6 +129,9 @@ extension FaultScenario {
         options.cluster.gossipMode = self.isPaperMode ? .paper : .push
         options.cluster.gossipInterval = self.isPushOn && !self.isPaperMode ? .seconds(1) : .milliseconds(200)
         options.bandwidth = UInt64(self.bandwidth)
+        options.usesTraversal = self.nat.usesTraversal
+        options.cluster.isFastCrashDetectionOn = self.isFastCrashDetectionOn
+        if self.isUnnamed { options.cluster.name = ClusterConfiguration().name }
         return Simulation(options)
     }
 }
@@ -224,7 +240,7 @@ extension Simulation {
     /// left.
     private func helpStrangers() {
         let staying = self.running.filter { !$0.isLeaving }
-        let open = staying.filter { !$0.isBehindNAT }
+        let open = staying.filter { !$0.isHidden }
         guard let known = open.first(where: \.isJoined) ?? open.first else { return }
         let acquainted = self.acquaintances(of: known, among: staying)
         for place in staying where !acquainted.contains(place.slot) {
@@ -253,8 +269,8 @@ extension Simulation {
 
     /// Whether a node has another's present address, as a seed or from its record. A record of a life before is no help where it has
     /// moved since, nor is the mere name of its present life.
-    private func canDial(_ place: NodePlace, _ other: NodePlace) -> Bool {
-        guard !other.isBehindNAT else { return false }
+    func canDial(_ place: NodePlace, _ other: NodePlace) -> Bool {
+        guard !other.isBehindNAT, !other.isBehindRouter(for: place) else { return false }
         let known = place.engine?.member(other.name)
         return other.moves == 0 ? known != nil || place.seeds.contains(other.slot) : known?.address == other.endpoint
     }
@@ -283,7 +299,9 @@ extension Simulation {
     /// Somebody loses its power long after all have agreed: twice the time that others may take to know it (docs/RESULTS.md).
     fileprivate func checkDeath() {
         self.run(for: .seconds(20))
-        let candidates = self.running.filter { !$0.isBehindNAT }
+        // Without its last public node, a cluster behind routers falls apart.
+        let isPublicNeeded = self.options.usesTraversal && self.running.count { !$0.isHidden } == 1
+        let candidates = self.running.filter { !$0.isBehindNAT && ($0.isHidden || !isPublicNeeded) }
         // A single judge has nobody to confirm it, and waits for longer.
         guard self.violations.isEmpty, self.running.count(where: \.hasDetector) > 3, let place = self.roll({ $0.pick(candidates) }) else {
             return

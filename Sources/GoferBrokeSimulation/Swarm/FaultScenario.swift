@@ -49,6 +49,10 @@ public struct FaultScenario: Sendable, Hashable {
     public var steps: [Step] = []
     /// When the calm begins.
     public var calmAt = Duration.zero
+    /// Whether the cluster has the default name, so that its nodes recognise each other by cluster ids.
+    var isUnnamed = false
+    var isFastCrashDetectionOn = true
+    var nat = NATLayout()
 
     /// A cluster that nothing befalls.
     public init(seed: UInt64, nodes: Int) {
@@ -71,7 +75,21 @@ extension FaultScenario: CustomStringConvertible {
         if self.bandwidth != Self(seed: 0, nodes: 0).bandwidth { lines.append("bandwidth \(self.bandwidth)") }
         lines += self.behindNAT.map { "behind-nat \($0)" }
         lines += self.withoutDetector.map { "without-detector \($0)" }
-        lines += self.steps.map { "\($0.time.text) \($0.fault)" }
+        if self.isUnnamed { lines.append("cluster unnamed") }
+        if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
+        lines += self.nat.settingLines
+        var losses = self.nat.tableLosses[...]
+        func printLosses(before time: Duration?) {
+            while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
+                lines.append("\(loss.time.text) lose-tables \(loss.router)")
+                losses.removeFirst()
+            }
+        }
+        for step in self.steps {
+            printLosses(before: step.time)
+            lines.append("\(step.time.text) \(step.fault)")
+        }
+        printLosses(before: nil)
         lines.append("\(self.calmAt.text) calm")
         return lines.joined(separator: "\n") + "\n"
     }
@@ -106,10 +124,15 @@ extension FaultScenario: CustomStringConvertible {
                 return only.duration()
             })()
         {
-            guard time >= self.steps.last?.time ?? .zero else { return false }
+            guard time >= self.steps.last?.time ?? .zero, time >= self.nat.tableLosses.last?.time ?? .zero else { return false }
             let rest = line.dropFirst(first.count + 1)
             if rest == "calm" {
                 self.calmAt = time
+                return true
+            }
+            if words.next() == "lose-tables" {
+                guard let router = words.natural(), router < self.nat.sites.count, words.isAtEnd else { return false }
+                self.nat.tableLosses.append(.init(time: time, router: router))
                 return true
             }
             guard let fault = Fault(rest) else { return false }
@@ -137,6 +160,14 @@ extension FaultScenario: CustomStringConvertible {
         case "push": return assign(words.choice("on", "off"), to: &self.isPushOn)
         case "mode": return assign(words.choice("paper", "push"), to: &self.isPaperMode)
         case "bandwidth": return assign(words.natural().flatMap { $0 > 0 ? $0 : nil }, to: &self.bandwidth)
+        case "cluster": return assign(words.choice("unnamed", "named"), to: &self.isUnnamed)
+        case "fast-crash-detection": return assign(words.choice("on", "off"), to: &self.isFastCrashDetectionOn)
+        case "traversal": return assign(words.choice("on", "off"), to: &self.nat.usesTraversal)
+        case "router": return self.nat.takeRouter(&words)
+        case "without-relay":
+            guard let node = words.natural() else { return false }
+            self.nat.withoutRelay.append(node)
+            return true
         case "behind-nat":
             guard let node = words.natural() else { return false }
             self.behindNAT.append(node)
@@ -150,7 +181,7 @@ extension FaultScenario: CustomStringConvertible {
     }
 
     private var nodesNamed: [Int] {
-        self.behindNAT + self.withoutDetector + self.steps.flatMap { $0.fault.nodes }
+        self.behindNAT + self.withoutDetector + self.nat.nodesNamed + self.steps.flatMap { $0.fault.nodes }
     }
 }
 

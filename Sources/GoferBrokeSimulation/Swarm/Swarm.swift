@@ -9,6 +9,14 @@ extension FaultScenario {
         var maker = ScenarioMaker(seed: seed)
         return maker.make()
     }
+
+    /// A random cluster of 4 to 16 nodes with random faults, in which most nodes are behind NAT routers and all use NAT traversal.
+    public static func randomWithNAT(seed: UInt64) -> FaultScenario {
+        var maker = ScenarioMaker(seed: seed, nodes: 4...16)
+        var scenario = maker.make()
+        scenario.addRandomNAT()
+        return scenario
+    }
 }
 
 /// Makes one random scenario.
@@ -22,10 +30,12 @@ private struct ScenarioMaker {
     var hoarder: Int?
     var hoarding: SimulationRandom
 
-    init(seed: UInt64) {
+    init(seed: UInt64, nodes range: ClosedRange<Int>? = nil) {
         self.random = SimulationRandom(seed: seed ^ 0x5eed_5eed_5eed_5eed)
         // Small clusters are meshes, larger ones have rings: both kinds often.
-        let nodes = self.random.chance(0.5) ? 5 + self.random.below(12) : 17 + self.random.below(24)
+        let sizes: ClosedRange<Int>
+        if let range { sizes = range } else { sizes = self.random.chance(0.5) ? 5...16 : 17...40 }
+        let nodes = sizes.lowerBound + self.random.below(sizes.count)
         self.scenario = FaultScenario(seed: seed, nodes: nodes)
         self.runs = Array(repeating: true, count: nodes)
         self.hoarding = SimulationRandom(seed: seed ^ 0x40a2_d40a_2d40_a2d4)

@@ -177,6 +177,7 @@ struct SimulateSwarm: ParsableCommand {
 
               gofer simulate swarm --seeds 1..300
               gofer simulate swarm --seeds 17..17 --trace
+              gofer simulate swarm --nat --seeds 1..300
             """
     )
 
@@ -184,6 +185,7 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Print JSON.") var json = false
     @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
     @Flag(name: .long, help: "Continue after a seed has failed.") var keepGoing = false
+    @Flag(name: .long, help: "Use clusters of 4 to 16 nodes, most of them behind NAT routers.") var nat = false
 
     func run() throws {
         let range = try self.range()
@@ -192,9 +194,9 @@ struct SimulateSwarm: ParsableCommand {
         let clock = ContinuousClock()
         let begin = clock.now
         for seed in range {
-            let scenario = FaultScenario.random(seed: seed)
+            let scenario = self.nat ? FaultScenario.randomWithNAT(seed: seed) : FaultScenario.random(seed: seed)
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
-            LastWords.prepare("seed \(seed) of the swarm")
+            LastWords.prepare("seed \(seed) of the swarm\(self.nat ? " with --nat" : "")")
             let hasFailed = swarm.add(seed, scenario, scenario.run(trace: trace))
             if hasFailed, !self.json {
                 // At once: the others may take hours.

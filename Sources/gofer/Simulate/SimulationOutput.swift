@@ -81,6 +81,8 @@ struct SwarmReport {
     var failures: [(seed: UInt64, scenario: FaultScenario, violations: [Violation])] = []
     private var fingerprint: UInt64 = 0
     private var mostNodes = 0
+    /// Nil until a scenario has used NAT traversal.
+    private var traversal: TraversalCounts?
 
     init(_ name: String, first: UInt64, last: UInt64) {
         self.name = name
@@ -96,6 +98,13 @@ struct SwarmReport {
         self.virtualSeconds += Double(outcome.virtualTime / .seconds(1))
         self.nodeHours += outcome.nodeSeconds / 3_600
         self.fingerprint = (self.fingerprint &* 31) &+ outcome.fingerprint
+        if let counts = outcome.traversal {
+            var sum = self.traversal ?? TraversalCounts()
+            sum.punchedLinks += counts.punchedLinks
+            sum.relayedLinks += counts.relayedLinks
+            sum.tableLosses += counts.tableLosses
+            self.traversal = sum
+        }
         if let calm = outcome.calm {
             self.calms.append(Double(calm / .milliseconds(1)) / 1_000)
         }
@@ -129,6 +138,9 @@ struct SwarmReport {
             ("node_hours", .number(self.nodeHours)),
             ("calm_s_mean", .number(self.meanCalm)),
             ("calm_s_max", .number(self.longestCalm)),
+            ("punched_links", .number(Double(self.traversal?.punchedLinks ?? 0))),
+            ("relayed_links", .number(Double(self.traversal?.relayedLinks ?? 0))),
+            ("table_losses", .number(Double(self.traversal?.tableLosses ?? 0))),
         ])
         return JSONText.object([
             ("scenario", .text(self.name)),
@@ -164,6 +176,9 @@ struct SwarmReport {
             lines.append(
                 "agreement after \(SimulationText.number(meanCalm)) s of calm on average, \(SimulationText.number(longestCalm)) s at most"
             )
+        }
+        if let counts = self.traversal {
+            lines.append("\(counts.punchedLinks) punched links, \(counts.relayedLinks) relayed links, \(counts.tableLosses) table losses")
         }
         lines.append("fingerprint \(String(self.fingerprint, radix: 16))")
         return lines.joined(separator: "\n") + "\n"

@@ -61,6 +61,8 @@ package protocol EngineDriver: DeltaWatcher {
     func engineSends(_ bytes: UnsafeRawBufferPointer, on link: UInt64)
     /// The answer is `connected` or `closed`, within `timeout` microseconds.
     func engineDials(_ endpoint: Endpoint, timeout: UInt64, link: UInt64)
+    /// Like a dial, but from the local port of the link `carrier`, while the peer dials back.
+    func enginePunches(_ endpoint: Endpoint, timeout: UInt64, link: UInt64, carrier: UInt64)
     /// After the bytes sent before it.
     func engineCloses(_ link: UInt64)
     func engineNotifies(_ event: NodeEvent)
@@ -177,6 +179,11 @@ package final class EngineHandle {
 
     // MARK: Commands
 
+    /// Call it before ``join(now:)``. Without `mayRelay` the node neither relays for others nor uses a relayed link.
+    package func enableTraversal(mayRelay: Bool) {
+        gb_engine_enable_traversal(self.engine, mayRelay)
+    }
+
     package func join(now: UInt64) {
         gb_engine_join(self.engine, now)
     }
@@ -268,6 +275,12 @@ package final class EngineHandle {
             case GB_EFFECT_DIAL:
                 let endpoint = Endpoint(host: effect.host.text, port: effect.port)
                 driver.engineDials(endpoint, timeout: effect.timeout_us, link: effect.link)
+            case GB_EFFECT_PUNCH:
+                var carrier: UInt64 = 0
+                var isAcceptor = false
+                guard gb_engine_punch_route(self.engine, effect.link, &carrier, &isAcceptor) else { break }
+                let endpoint = Endpoint(host: effect.host.text, port: effect.port)
+                driver.enginePunches(endpoint, timeout: effect.timeout_us, link: effect.link, carrier: carrier)
             case GB_EFFECT_CLOSE:
                 driver.engineCloses(effect.link)
             default:

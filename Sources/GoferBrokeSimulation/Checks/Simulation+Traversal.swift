@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Counts punched and relayed links, and checks that nodes behind routers get the links that they can have.
+
+internal import GoferBroke
+
+/// What NAT traversal did in a run.
+public struct TraversalCounts: Sendable, Hashable {
+    /// Links that were made by hole punching. Links are sampled once a simulated second, so shorter ones may be missed.
+    public var punchedLinks = 0
+    /// Links that ran through a relay, sampled in the same way.
+    public var relayedLinks = 0
+    /// How often a router lost its tables.
+    public var tableLosses = 0
+
+    /// All counts are zero.
+    public init() {}
+}
+
+extension Simulation {
+    /// Counts each link that is punched or relayed now and was not at the last call, at its end with the lesser name.
+    func countTraversedLinks() {
+        for place in self.running {
+            for member in place.engine?.members ?? [] where place.name < member.name && member.link != place.linkKinds[member.name] {
+                place.linkKinds[member.name] = member.link
+                self.traversalCounts.punchedLinks += member.link == .punched ? 1 : 0
+                self.traversalCounts.relayedLinks += member.link == .relayed ? 1 : 0
+            }
+        }
+    }
+
+    /// In a full mesh, every two nodes that the routers allow to have a link get one within 30 s.
+    func checkTraversal() {
+        guard self.violations.isEmpty, self.running.count <= 16 else { return }
+        _ = self.run(within: .seconds(30), step: .milliseconds(250)) { self.missingLink() == nil }
+        if self.violations.isEmpty, let violation = self.missingLink() { self.violate(violation) }
+    }
+
+    private func missingLink() -> Violation? {
+        let running = self.running
+        let hasRelay = running.contains { !$0.isHidden && $0.mayRelay }
+        func canLink(_ a: NodePlace, _ b: NodePlace) -> Bool {
+            guard let first = a.router, let second = b.router, first != second else { return true }
+            return (first.kind == .keepsPorts && second.kind == .keepsPorts) || (hasRelay && a.mayRelay && b.mayRelay)
+        }
+        for place in running {
+            for other in running where other !== place && canLink(place, other) && place.engine?.member(other.name)?.link == nil {
+                return Violation(kind: .links, observer: place.name, text: "has no link to \(other.name) 30 s after all agreed")
+            }
+        }
+        return nil
+    }
+}
