@@ -266,6 +266,7 @@ struct gb_engine {
         uint32_t home_count;
         gb_time_us homeless_until; /* GB_NO_TIME: it has a home */
         gb_time_us seek_at;        /* the next dial for another home */
+        gb_time_us publish_at;     /* the homes are not published again before this */
         char observed[64];         /* the host at which its homes see this node */
         gb_list attempts;
         uint32_t attempt_count;

@@ -18,6 +18,8 @@
 /* How often a node without a home, or with only one, dials a member that could become one. */
 #define FIRST_HOME_PAUSE (2 * ENGINE_S)
 #define SECOND_HOME_PAUSE (60 * ENGINE_S)
+/* Links often end together, and each change of the homes is an update for the whole cluster. */
+#define PUBLISH_PAUSE (50 * ENGINE_MS)
 
 /* ---- The published fact: the observed host, then the homes' names, one a line -----------------
  */
@@ -235,12 +237,19 @@ static gb_time_us keep_homes(gb_engine *e)
     if (count == 0 && !is_hidden(e)) {
         return GB_NO_TIME;
     }
+    if (e->now < e->nat.publish_at) {
+        return e->nat.publish_at;
+    }
+    uint64_t change_no = gb_map_change_no(e->map);
     gb_err err = e->now >= e->nat.homeless_until
                      ? self_delete(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_NAT_GROUP),
                                    gb_slice_from_str(ENGINE_NAT_KEY))
                      : publish(e, homes, count);
     if (err != GB_OK) {
         return e->now + ENGINE_S;
+    }
+    if (gb_map_change_no(e->map) != change_no) {
+        e->nat.publish_at = e->now + PUBLISH_PAUSE;
     }
     if (count == ENGINE_HOMES_MAX || !is_hidden(e)) {
         return GB_NO_TIME;
