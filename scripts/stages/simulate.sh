@@ -8,22 +8,28 @@ stage_costs() { GOFER=$(release_path gofer) scripts/costs; }
 # Random clusters with random faults, half of the seeds in each of two processes, and printed scenarios that failed once. A failure prints
 # its seed and its scenario.
 stage_simulate() {
-    local first half status=0 output
-    first=$swarm_first
-    half=$((swarm_seeds / 2))
-    local gofer
+    local gofer status=0
     gofer=$(release_path gofer)
-    "$gofer" simulate swarm --keep-going --seeds "$first..$((first + half - 1))" >"$logs/swarm-1.log" 2>&1 &
-    local other=$!
-    "$gofer" simulate swarm --keep-going --seeds "$((first + half))..$((first + swarm_seeds - 1))" >"$logs/swarm-2.log" 2>&1 || status=1
-    wait "$other" || status=1
+    run_swarm swarm "$swarm_seeds" || status=1
+    run_swarm swarm-nat "$nat_seeds" --nat || status=1
     replay_regressions || status=1
-    cat "$logs/swarm-1.log" "$logs/swarm-2.log"
-    output=$(cat "$logs/swarm-1.log" "$logs/swarm-2.log")
-    # "N seeds, N failed" of each; one that broke off has none.
-    counted_seeds "$output" || status=1
     # 64 nodes under load that lose a link each second: it fails where changes come late.
     [ "$is_long" = no ] || check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s || status=1
+    return $status
+}
+
+# run_swarm LOG_NAME SEED_COUNT [FLAG]
+run_swarm() {
+    local log=$logs/$1 count=$2 first=$swarm_first half=$(($2 / 2)) status=0 output
+    local swarm=("$(release_path gofer)" simulate swarm --keep-going "${@:3}")
+    "${swarm[@]}" --seeds "$first..$((first + half - 1))" >"$log-1.log" 2>&1 &
+    local other=$!
+    "${swarm[@]}" --seeds "$((first + half))..$((first + count - 1))" >"$log-2.log" 2>&1 || status=1
+    wait "$other" || status=1
+    output=$(cat "$log-1.log" "$log-2.log")
+    printf '%s\n' "$output"
+    # "N seeds, N failed" of each; one that broke off has none.
+    counted_seeds "$output" "$count" || status=1
     return $status
 }
 
@@ -46,12 +52,12 @@ replay_regressions() {
     [ $bad = 0 ] && [ $good != 0 ]
 }
 
-# counted_seeds OUTPUT: counts the seeds of both processes
+# counted_seeds OUTPUT SEED_COUNT: counts the seeds of both processes
 counted_seeds() {
     local ran failed
     ran=$(grep -oE '^[0-9]+ seeds, [0-9]+ failed' <<<"$1" | awk '{ n += $1; f += $3 } END { print n + 0, f + 0 }')
     failed=${ran#* } ran=${ran% *}
-    [ "$ran" = "$swarm_seeds" ] || { counted 0 1 0; return 1; }
+    [ "$ran" = "$2" ] || { counted 0 1 0; return 1; }
     counted $((ran - failed)) "$failed" 0
     [ "$failed" = 0 ]
 }

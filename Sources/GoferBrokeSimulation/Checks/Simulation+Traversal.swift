@@ -35,6 +35,16 @@ extension Simulation {
         if self.violations.isEmpty, let violation = self.missingLink() { self.violate(violation) }
     }
 
+    /// The dials that a quiet node may make in ten seconds because routers prevent links. It goes on dialling, punching and probing
+    /// each member that it has no link to, and it helps the other nodes to probe theirs.
+    func traversalDials(of place: NodePlace) -> UInt64 {
+        guard self.options.usesTraversal else { return 0 }
+        func unlinkedCount(_ place: NodePlace) -> Int {
+            place.engine?.members.count { !$0.isSelf && $0.status < .dead && $0.link == nil } ?? 0
+        }
+        return UInt64(10 * unlinkedCount(place) + self.running.map(unlinkedCount).reduce(0, +))
+    }
+
     private func missingLink() -> Violation? {
         let running = self.running
         let hasRelay = running.contains { !$0.isHidden && $0.mayRelay }

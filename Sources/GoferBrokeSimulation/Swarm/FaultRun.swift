@@ -327,7 +327,7 @@ extension Simulation {
             let (dials, changes) = (engine.statistics.dials - before.dials, engine.changeNumber - before.changes)
             // In the paper's mode each round may have a dial of its own.
             let rounds = self.options.cluster.gossipMode == .paper ? 10 / self.options.cluster.gossipInterval.inSeconds : 0
-            if dials > 50 + UInt64(rounds) || changes > 50 {
+            if dials > 50 + UInt64(rounds) + self.traversalDials(of: place) || changes > 50 {
                 let text = "\(dials) dials and \(changes) changes in ten seconds, long after all agreed"
                 self.violate(Violation(kind: .unrest, observer: place.name, text: text))
             }
