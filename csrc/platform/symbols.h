@@ -241,6 +241,7 @@
 #define push_tell_soon gb_internal_push_tell_soon
 #define raise_known gb_internal_raise_known
 #define reachability_dial_back gb_internal_reachability_dial_back
+#define reachability_dial_home gb_internal_reachability_dial_home
 #define reachability_due gb_internal_reachability_due
 #define reachability_linked gb_internal_reachability_linked
 #define reachability_read gb_internal_reachability_read

@@ -218,8 +218,10 @@ static void resolve_duplicate(gb_engine *e, gb_link *fresh, gb_link *old)
          */
         stays = fresh;
     }
-    if ((fresh->nat.route == LINK_RELAYED) != (old->nat.route == LINK_RELAYED)) {
-        stays = fresh->nat.route == LINK_RELAYED ? old : fresh;
+    if (fresh->nat.route != old->nat.route) {
+        /* Direct before punched before relayed. Only a direct link can carry punches and tunnels.
+         */
+        stays = fresh->nat.route < old->nat.route ? fresh : old;
     }
     stays->duplicate_ping = engine_request_no(e);
     stays->duplicate_at = e->now;

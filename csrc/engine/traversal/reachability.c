@@ -207,6 +207,17 @@ static uint32_t choose_homes(gb_engine *e, gb_link **homes)
     return count;
 }
 
+static bool lacks_direct_link(const gb_peer *peer)
+{
+    return peer->link == NULL || peer->link->nat.route != LINK_DIRECT;
+}
+
+bool reachability_dial_home(gb_engine *e, gb_peer *peer)
+{
+    return lacks_direct_link(peer) &&
+           ring_dial(e, peer, peer->link == NULL ? PURPOSE_VISIT : PURPOSE_RING);
+}
+
 static void visit_possible_home(gb_engine *e)
 {
     gb_peer *picked = NULL;
@@ -214,13 +225,13 @@ static void visit_possible_home(gb_engine *e)
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && peer->is_announced && peer->status == GB_STATUS_ALIVE &&
-            !peer->is_behind_nat && peer->link == NULL && peer->dialling == NULL) {
+            !peer->is_behind_nat && lacks_direct_link(peer) && peer->dialling == NULL) {
             seen++;
             picked = gb_rng_below(&e->rng, seen) == 0 ? peer : picked;
         }
     }
     if (picked != NULL) {
-        (void)ring_dial(e, picked, PURPOSE_VISIT);
+        (void)reachability_dial_home(e, picked);
     }
 }
 

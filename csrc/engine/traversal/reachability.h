@@ -22,6 +22,9 @@ void reachability_read(const gb_engine *e, const gb_peer *peer, gb_homes *out);
 /* A direct link with the feature was established, and `hello` is the peer's. */
 void reachability_linked(gb_engine *e, gb_link *link, const gb_hello *hello);
 void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame);
+/* Dials a member for a direct link, which replaces a punched or relayed one. Returns false if no
+ * dial began. */
+bool reachability_dial_home(gb_engine *e, gb_peer *peer);
 /* Returns when it has work next. */
 gb_time_us reachability_due(gb_engine *e);
 

@@ -130,9 +130,8 @@ static void begin_punch(gb_engine *e, attempt *a, gb_peer *peer)
         a->carrier = home->link->id;
         a->step = STEP_PUNCHING;
         a->at = e->now + wait;
-    } else if (home != NULL && home->link == NULL &&
-               (home->dialling != NULL ||
-                (a->step == STEP_BEGIN && ring_dial(e, home, PURPOSE_VISIT)))) {
+    } else if (home != NULL && (home->dialling != NULL ||
+                                (a->step == STEP_BEGIN && reachability_dial_home(e, home)))) {
         a->step = STEP_HOME_DIALLED;
         a->at = e->now + HOME_POLL;
     } else {
