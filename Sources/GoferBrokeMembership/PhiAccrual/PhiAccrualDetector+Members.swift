@@ -184,6 +184,11 @@ extension PhiAccrualDetector {
 
     mutating func forgetMember(_ name: String) {
         guard let slot = self.slot(of: name), slot != self.selfSlot else { return }
+        let record = self.records[Int(slot)]
+        if record.status == .suspect {
+            // The engine may have learned the member again before it carried out this suspicion. Nothing else would end it there.
+            self.actions.append(.declareAlive(target: name, generation: record.generation, incarnation: record.incarnation))
+        }
         self.cancelCheck(slot)
         // What we said of it stays said until its grave ends, which the engine sees to: to others, who forget it a moment later, a
         // retraction would say that we heard from it.
