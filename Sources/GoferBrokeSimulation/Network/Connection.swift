@@ -106,6 +106,8 @@ struct SimulatedConnection {
     var isFree = false
     /// The dial was answered, one way or the other, or given up.
     var isAnswered = false
+    /// The acceptor was reset before the dialler had an answer. If the dialler's own reset is lost, its dial times out.
+    var wasResetUnanswered = false
     var attempt: UInt32 = 0
     var dialDeadline: UInt64
     /// Where the dialler wanted to go; it may be that nobody is there.

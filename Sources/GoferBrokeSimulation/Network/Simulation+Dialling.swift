@@ -131,7 +131,8 @@ extension Simulation {
 
     func onDialTimeout(_ event: SimulatedEvent) {
         let number = event.subject
-        guard self.isUsed(number, event.guardNumber), !self.connections[Int(number)].isAnswered else { return }
+        guard self.isUsed(number, event.guardNumber) else { return }
+        guard !self.connections[Int(number)].isAnswered || self.connections[Int(number)].wasResetUnanswered else { return }
         self.connections[Int(number)].isAnswered = true
         let end = self.connections[Int(number)].ends[0]
         guard end.isOpen else { return }

@@ -211,6 +211,9 @@ extension Simulation {
             self.freeIfOver(number)
             return
         }
+        if side == 1, !self.connections[Int(number)].isAnswered {
+            self.connections[Int(number)].wasResetUnanswered = true
+        }
         self.connections[Int(number)].isAnswered = true
         self.connections[Int(number)].ends[side].isOpen = false
         self.connections[Int(number)].ends[side].hasEnded = true

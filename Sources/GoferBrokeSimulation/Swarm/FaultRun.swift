@@ -311,10 +311,12 @@ extension Simulation {
         func isKnown(to other: NodePlace) -> Bool {
             other.engine?.member(place.name).map { $0.status >= .dead || $0.generation != generation } ?? true
         }
-        let isOver = self.run(within: .seconds(12), step: .milliseconds(250)) { self.running.allSatisfy(isKnown) }
+        // Observers do not dial a node behind a router when another one accuses it, so its suspicion timeout shrinks later.
+        let bound = place.router == nil ? 12 : 20
+        let isOver = self.run(within: .seconds(bound), step: .milliseconds(250)) { self.running.allSatisfy(isKnown) }
         if !isOver, self.violations.isEmpty, let other = self.running.first(where: { !isKnown(to: $0) }) {
             self.tellStory(of: place, by: other)
-            self.violate(.unnoticed, at: other, "\(place.name) lost its power 12 s ago")
+            self.violate(.unnoticed, at: other, "\(place.name) lost its power \(bound) s ago")
         }
     }
 
