@@ -268,11 +268,17 @@ void peer_note_departed(gb_engine *e, gb_peer *peer, const gb_link *link,
     if (entry->departed == 0 || peer_is_self(e, peer)) {
         return;
     }
-    if (entry->departed == FORGET_DEPARTED && entry->incarnation >= peer->incarnation) {
-        peer->is_forget_requested = true;
-    }
     uint64_t most = e->settings.departed_retention_us;
     bool is_over = entry->departed - 1 >= most / ENGINE_MS;
+    /* A tombstone of a member that is still live here, or only just departed, may come from a
+     * request that this node missed. Its peers may have missed that too, and are told of a
+     * tombstone only once per link. */
+    bool is_early =
+        is_over && (peer->departed_at == GB_NO_TIME || e->now - peer->departed_at < most / 2);
+    if ((entry->departed == FORGET_DEPARTED || is_early) &&
+        entry->incarnation >= peer->incarnation) {
+        peer->is_forget_requested = true;
+    }
     uint64_t age = is_over ? most : (entry->departed - 1) * ENGINE_MS;
     if (peer_is_live(peer) && peer->has_record) {
         /* Accusations say that it departed, as long as it is remembered. */
