@@ -14,15 +14,12 @@ extension Scenario {
         simulation.schedule(after: .zero) { $0.changePaths { $0.spreadOverRegions() } }
         guard run.build(simulation) else { return }
         let duration = run.options.duration ?? .seconds(3_600)
-        let before = simulation.bytesSent
         for step in 1...100 {
             simulation.run(for: duration / 100)
             run.progress(Double(step) / 100)
         }
-        let rate = Double(simulation.bytesSent - before) / Double(run.nodeCount) / max(duration.inSeconds, 1)
         run.settle(simulation)
         run.report("deaths", Double(simulation.deaths.count), atMost: 0)
-        run.report("payload_bytes_per_node_s", rate)
     }
 }
 
