@@ -574,7 +574,11 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
                               : "another process with the same name and generation is known");
         return;
     }
-    if (namesake != NULL && hello.generation < namesake->generation && name_is_free(namesake)) {
+    /* Another process at the member's own address shows that the member has gone. */
+    if (namesake != NULL && hello.generation < namesake->generation &&
+        (name_is_free(namesake) ||
+         (link->dial.expected_slot == namesake->slot && namesake->link == NULL &&
+          link->dial.expected_generation == namesake->generation))) {
         goodbye_older_life(e, link, namesake);
         return;
     }

@@ -238,3 +238,20 @@ GB_TEST(traversal, rings_are_linked_across_many_nats_while_links_break_and_nodes
     world_check(w);
     world_close(w);
 }
+
+/* Nobody can tell the node behind NAT that the former process has gone, and nobody can dial it. */
+GB_TEST(traversal, a_node_without_a_detector_finds_a_home_that_returns_with_a_lower_generation)
+{
+    world_options options = {.node_count = 2, .has_traversal = true};
+    world *w = world_open(t, &options);
+    w->nodes[1].lan = 1;
+    world_start(w, 0, 5000);
+    world_start(w, 1, 0);
+    world_run(w, 5 * WORLD_S);
+    w->nodes[0].is_frozen = true;
+    world_run(w, 20 * WORLD_S);
+    world_kill(w, 0);
+    world_start(w, 0, 10);
+    expect_true(world_run_until(w, world_is_converged, NULL, 60 * WORLD_S));
+    world_close(w);
+}
