@@ -137,7 +137,9 @@ extension Simulation {
         let tables = self.pathTables(since: begin)
         return part >= 0
             && self.places.contains { other in
+                // The target cannot dial a node behind a router, so that node must have its address.
                 parts[Int(other.slot)] == part && !(other.isHidden && target.isHidden)
+                    && (other.router == nil || self.canDial(other, target))
                     && tables.allSatisfy { $0.isOpen(target.slot, other.slot) }
             }
     }

@@ -210,6 +210,12 @@ extension Simulation {
         guard !target.isRunning || target.generation != member.generation, place.clock(self.now) < grave.time + retention else { return }
         // What it said itself just before its end may be read only now.
         guard self.now >= max(target.lastUnwellAt, place.lastUnwellAt) + Self.lastWordTime else { return }
+        // A refutation revives it too, and the first node record to arrive can still be the one from before that.
+        let hasRefuted = self.places.contains { other in
+            guard let known = other.engine?.member(member.name) else { return false }
+            return known.generation == member.generation && known.incarnation > grave.incarnation
+        }
+        guard !hasRefuted else { return }
         self.violate(
             .ghost,
             at: place,
