@@ -19,7 +19,7 @@ static bool hello_is_consistent(const gb_hello *hello)
     if (hello->protocol_min == 0 || hello->protocol_min > hello->protocol_max) {
         return false;
     }
-    if (hello->role < GB_ROLE_MEMBER || hello->role > GB_ROLE_CLIENT) {
+    if (hello->role < GB_ROLE_MEMBER || hello->role > GB_ROLE_BULK) {
         return false;
     }
     /* A client is nobody's participant and need not count its lives. The WELCOME to a client has

@@ -6,7 +6,8 @@
 #include "codec/fields.h"
 #include "codec/out.h"
 
-#define NODE_RECORD_FLAGS (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_LEFT)
+#define NODE_RECORD_FLAGS                                                                          \
+    (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_LEFT | GB_NODE_RECORD_TAKES_CALLS)
 
 /* Reserve `size` bytes at the end of `out`, without a frame around them. */
 static gb_err records_open(gb_out *out, size_t size, gb_writer *writer)

@@ -19,6 +19,7 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
+#include "engine/messaging/messaging.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/seeds.h"
@@ -203,7 +204,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     e->has_detector = options->has_detector;
-    e->features = GB_FEATURES_OURS;
+    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS;
+    e->calls.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
     e->settings = options->settings;
@@ -254,6 +256,9 @@ void gb_engine_close(gb_engine *e)
         return;
     }
     traversal_deinit(e);
+    if (e->calls.state != NULL) {
+        messaging_deinit(e);
+    }
     ENGINE_EACH_LINK(e, link)
     {
         link_free(e, link);
@@ -351,7 +356,7 @@ void gb_engine_sent(gb_engine *e, gb_time_us now, uint64_t id, size_t byte_count
     GB_ASSERT(byte_count <= link->queued);
     link->queued -= byte_count;
     feed_drained(e, link, byte_count);
-    if (!feed_is_empty(link) || link->nat.tunnel_count > 0) {
+    if (!feed_is_empty(link) || link->nat.tunnel_count > 0 || link->messages.first != NULL) {
         link_touch(link); /* there may be room again */
     }
 }
@@ -436,6 +441,7 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     at = earlier(at, e->adoption.verdict_check_at);
     at = earlier(at, e->leave_deadline);
     at = earlier(at, e->next_due);
+    at = earlier(at, e->calls.due_at);
     return at;
 }
 
@@ -462,6 +468,9 @@ static void flush_work(gb_engine *e)
     if (e->now >= e->nat.due_at) {
         traversal_work(e);
     }
+    if (e->calls.state != NULL) {
+        messaging_work(e);
+    }
     at = earlier(at, ring_due(e));
     at = earlier(at, e->nat.due_at);
     e->next_due = earlier(at, self_refutation_due(e));
@@ -478,6 +487,9 @@ static void flush_work(gb_engine *e)
     GB_LIST_EACH(node, &e->table.touched)
     {
         gb_link *link = GB_CONTAINER_OF(node, gb_link, touched);
+        if (link->messages.first != NULL) {
+            messaging_feed(e, link);
+        }
         if (link_is_member(link)) {
             feed_link(e, link);
             if (e->is_leaving) {

@@ -157,6 +157,11 @@ GB_EXTERN gb_err gb_engine_set(gb_engine *engine, gb_time_us now, gb_lane lane, 
  * goes. */
 GB_EXTERN gb_err gb_engine_delete(gb_engine *engine, gb_time_us now, gb_lane lane, gb_slice group,
                                   gb_slice key);
+/* As gb_engine_set in GB_LANE_USER, but the change gets its version after all earlier ones, even if
+ * an earlier change of this key still waits. A reader that sees it therefore sees this node's
+ * earlier writes too, unless they were overwritten since. */
+GB_EXTERN gb_err gb_engine_set_ordered(gb_engine *engine, gb_time_us now, gb_slice group,
+                                       gb_slice key, uint8_t type, gb_slice value, uint32_t ttl_ms);
 /* A detector's answer. Unknown or outdated identities are ignored. */
 GB_EXTERN void gb_engine_act(gb_engine *engine, gb_time_us now, const gb_action *action);
 GB_EXTERN void gb_engine_configure(gb_engine *engine, gb_time_us now,

@@ -54,6 +54,14 @@
     X(GB_EREJECTED_SELF, -216, "rejected: the node connected to itself")                           \
     X(GB_EREPLACED, -217, "a newer process with the same name took over")                          \
     X(GB_EREJECTED_NETWORK, -218, "rejected: the address does not fit the network type")           \
+    X(GB_ENO_HANDLER, -220, "the member has no handler for this name")                             \
+    X(GB_EHANDLER, -221, "the handler failed")                                                     \
+    X(GB_EOVERLOADED, -222, "too many calls or bytes are in flight")                               \
+    X(GB_ETOO_OLD, -223, "the member runs a release that cannot answer")                           \
+    X(GB_EDIED, -224, "the member died, left or restarted")                                        \
+    X(GB_ECANCELLED, -225, "the call was cancelled")                                               \
+    X(GB_EANSWER_LOST, -226, "the answer was lost; the handler may have run")                      \
+    X(GB_EINCOMPLETE, -227, "not all required members succeeded")                                  \
     X(GB_EIO, -300, "input/output error")                                                          \
     X(GB_EADDRINUSE, -301, "address already in use")                                               \
     X(GB_ECONNREFUSED, -302, "connection refused")                                                 \

@@ -68,6 +68,17 @@ enum {
     GB_EVENT_CLIENT_REQUEST = 40, /* link, request_id, payload, flags: GB_CLIENT_… */
     GB_EVENT_CLIENT_CANCEL = 41,  /* link, request_id: wants no more of that stream */
     GB_EVENT_CLIENT_CLOSED = 42,  /* link: the client has gone; its streams end */
+    /* --- calls (messaging.h) --- */
+    GB_EVENT_CALL = 50, /* a request or query to answer: call, name and generation (the caller),
+                           text (topic), payload, context, duration_us (time left), flags
+                           (GB_CALL_IS_QUERY), count (grows with each call of that process) */
+    GB_EVENT_CALL_CANCELLED = 51, /* call: its caller cancelled it, or its time is over */
+    GB_EVENT_USER = 52,   /* a user event: name and generation (the sender), text (topic), payload,
+                             context, count (as for GB_EVENT_CALL) */
+    GB_EVENT_ANSWER = 53, /* one member's outcome of an own call: call, name, generation, code,
+                             payload */
+    GB_EVENT_CALL_DONE = 54, /* an own call has ended: call, code, count (members that succeeded);
+                                of a request also name, generation and payload */
 };
 
 /* gb_event.flags of GB_EVENT_JOINED */
@@ -156,6 +167,8 @@ typedef struct gb_event {
     gb_slice payload;
     gb_record *record;
     gb_record *before;
+    uint64_t call;
+    gb_slice context;
 } gb_event;
 
 /* What a host's detector answers. */

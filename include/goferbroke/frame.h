@@ -58,6 +58,7 @@ enum {
     GB_FRAME_DIAL_BACK = 22,
     GB_FRAME_PUNCH = 23,
     GB_FRAME_TUNNEL = 24,
+    GB_FRAME_MESSAGE = 25, /* with GB_FEATURE_CALLS */
     /* Role client: payloads are JSON texts, docs/WIRE.md, section 8, and docs/CLIENT.md. */
     GB_FRAME_CLIENT_REQUEST = 64,
     GB_FRAME_CLIENT_RESPONSE = 65, /* the only or the last answer to a request */

@@ -31,6 +31,7 @@
 #include "goferbroke/event.h"
 #include "goferbroke/engine.h"
 #include "goferbroke/traversal.h"
+#include "goferbroke/messaging.h"
 
 /* Layer 4, transport. */
 #include "goferbroke/node.h"

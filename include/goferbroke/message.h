@@ -36,6 +36,7 @@ enum {
     GB_ROLE_MEMBER = 1, /* a node that stays */
     GB_ROLE_PROBE = 2,  /* asks who is there, then closes */
     GB_ROLE_CLIENT = 3, /* the command-line tool or another program on a client door */
+    GB_ROLE_BULK = 4, /* a member's second connection, for bulk requests; needs GB_FEATURE_CALLS */
 };
 
 /* Feature bits of HELLO. A node refuses a peer that lacks a bit which it requires (none yet). */
@@ -43,6 +44,7 @@ enum {
 #define GB_FEATURE_LOAD UINT64_C(0x2) /* load in heartbeats and digests; direct exchanges */
 /* DIAL-BACK, PUNCH and TUNNEL; offered only after gb_engine_enable_traversal. */
 #define GB_FEATURE_TRAVERSAL UINT64_C(0x4)
+#define GB_FEATURE_CALLS UINT64_C(0x10) /* MESSAGE and GB_ROLE_BULK */
 #define GB_FEATURES_OURS (GB_FEATURE_PUSH | GB_FEATURE_LOAD)
 
 #define GB_PROTOCOL_MIN 1u
@@ -356,6 +358,7 @@ GB_EXTERN gb_err gb_client_frame_encode(gb_out *out, uint8_t frame_type, uint32_
 /* Key group "node", key "self": what a node says of itself. */
 #define GB_NODE_RECORD_HAS_DETECTOR 0x01u
 #define GB_NODE_RECORD_LEFT 0x02u
+#define GB_NODE_RECORD_TAKES_CALLS 0x04u /* it offers GB_FEATURE_CALLS */
 typedef struct gb_node_record {
     uint8_t flags;
     uint64_t instance;

@@ -21,6 +21,7 @@
 #define GOFERBROKE_NODE_H
 
 #include <goferbroke/engine.h>
+#include <goferbroke/messaging.h>
 #include <goferbroke/network.h>
 #include <goferbroke/security.h>
 
@@ -179,6 +180,17 @@ GB_EXTERN gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_sli
 /* Errors: as gb_node_set, and GB_ENOTFOUND. */
 GB_EXTERN gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
 
+/* As gb_node_set in GB_LANE_USER, with the guarantee of gb_engine_set_ordered. It covers the writes
+ * that had returned before this one began. */
+GB_EXTERN gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                                     gb_slice value, uint64_t ttl_ms);
+
+/* As gb_engine_set_tag and gb_engine_delete_tag. On return, readers of this node see the change, so
+ * both wait for the loop. Read tags with gb_node_get or gb_node_list in GB_LANE_MEMBERSHIP, group
+ * GB_GROUP_TAGS. Further errors: GB_EBUSY (called from the loop's thread), GB_EFULL. */
+GB_EXTERN gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value);
+GB_EXTERN gb_err gb_node_delete_tag(gb_node *node, gb_slice key);
+
 /* Blocks until every change in GB_LANE_USER that was accepted before this call is on disk (fsync),
  * including changes that flow control still holds back. It does not wait for other members.
  * Concurrent calls share one write. `info` (may be NULL) names the cause of a failure.
@@ -197,6 +209,22 @@ GB_EXTERN gb_err gb_node_sync_key(gb_node *node, gb_slice group, gb_slice key, g
  * and fills `info` (may be NULL) as gb_node_sync does while writes fail. Returns GB_OK once a retry
  * has written everything, and for a node without a data directory. */
 GB_EXTERN gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info);
+
+/* ---- Calls (see messaging.h) ----------------------------------------------------------------- */
+
+/* Starts a call without waiting. `*id` is set before any event of the call is queued, and is their
+ * `call`. Exactly one GB_EVENT_CALL_DONE follows, which is never dropped for a full event queue. It
+ * also carries the errors of gb_engine_call that only the loop can find. A receipt covers the
+ * writes that had returned before. `info` may be NULL.
+ * Errors, after which no event follows: as gb_call_check, GB_EOVERLOADED (GB_CALLS_MAX, which
+ * counts a call until its GB_EVENT_CALL_DONE is taken, or GB_CALL_BYTES_MAX), GB_ECLOSED, GB_EFULL,
+ * GB_ENOMEM. */
+GB_EXTERN gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info);
+/* These three are as the engine's functions, and have the errors of all commands too. A topic is
+ * served when gb_node_serve returns, so it waits for the loop (GB_EBUSY on the loop's thread). */
+GB_EXTERN gb_err gb_node_cancel(gb_node *node, uint64_t id);
+GB_EXTERN gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served);
+GB_EXTERN gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload);
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 

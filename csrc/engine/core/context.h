@@ -277,6 +277,13 @@ struct gb_engine {
         uint64_t piece_no; /* counts the pieces of data that tunnels have sent */
     } nat;
 
+    /* messaging/ */
+    struct {
+        struct gb_messaging *state; /* NULL until the first call */
+        gb_time_us due_at;
+        bool are_rings_stale; /* the members have changed since the last route */
+    } calls;
+
     /* session/stalls.c */
     gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];
 
@@ -350,6 +357,11 @@ void self_refute(gb_engine *e, uint64_t incarnation);
 static inline gb_time_us self_refutation_due(const gb_engine *e)
 {
     return e->own.refute_incarnation > e->own.incarnation ? e->own.refute_at : GB_NO_TIME;
+}
+/* Members or links have changed, which matters to open calls if there can be any. */
+static inline void engine_look_at_calls(gb_engine *e)
+{
+    e->calls.due_at = e->calls.state != NULL ? e->now : e->calls.due_at;
 }
 static inline bool engine_is_paper(const gb_engine *e)
 {

@@ -51,7 +51,7 @@ static void copy_slice(gb_slice *slice, uint8_t **at)
 static size_t event_bytes(const gb_event *event)
 {
     return event->name.len + event->accuser.len + event->text.len + event->host.len +
-           event->payload.len;
+           event->payload.len + event->context.len;
 }
 
 static gb_event *event_alloc(gb_engine *e, size_t bytes)
@@ -79,6 +79,7 @@ static gb_event *event_copy(gb_engine *e, const gb_event *event)
     copy_slice(&copy->text, &at);
     copy_slice(&copy->host, &at);
     copy_slice(&copy->payload, &at);
+    copy_slice(&copy->context, &at);
     if (copy->record != NULL) {
         (void)gb_record_ref(copy->record);
     }

@@ -32,6 +32,7 @@ typedef enum gb_link_purpose {
     PURPOSE_VISIT,  /* one exchange with a random member */
     PURPOSE_REVIVE, /* does one that has gone answer? */
     PURPOSE_PROBE,
+    PURPOSE_BULK,
 } gb_link_purpose;
 
 typedef enum gb_link_route { LINK_DIRECT, LINK_PUNCHED, LINK_RELAYED } gb_link_route;
@@ -47,6 +48,8 @@ typedef struct gb_feed_queue {
 typedef struct gb_know_page gb_know_page; /* core/peer_versions.h */
 
 typedef struct gb_loose_index gb_loose_index; /* core/name_index.h */
+
+typedef struct gb_queued_message gb_queued_message; /* messaging/channel.c */
 
 typedef struct gb_link {
     gb_list_node node; /* in engine->table.links */
@@ -204,6 +207,17 @@ typedef struct gb_link {
         uint64_t carrier;    /* LINK_PUNCHED: the link whose local port it uses */
     } nat;
 
+    /* messaging/ */
+    struct {
+        gb_queued_message *first;
+        gb_queued_message *last;
+        gb_out partial;        /* the fragments of a message that is arriving */
+        gb_time_us kept_until; /* requests need the link until then */
+        uint64_t cancelled;    /* the number of the own call that was cancelled on it last */
+        bool is_gossip_first;
+        bool has_sync_goals;
+    } messages;
+
     /* session/leave.c */
     struct {
         bool leave_told; /* our leave is in its feed, or was */
@@ -244,10 +258,15 @@ static inline bool link_is_carrier(const gb_link *link)
     return link != NULL && link_is_member(link) && link->nat.route == LINK_DIRECT &&
            (link->features & GB_FEATURE_TRAVERSAL) != 0;
 }
-/* Whether NAT traversal needs it, although the rings may not. */
+/* Whether NAT traversal or a request needs it, although the rings may not. */
 static inline bool link_is_kept(const gb_engine *e, const gb_link *link)
 {
-    return link->nat.is_home || link->nat.tunnel_count > 0 || e->now < link->nat.kept_until;
+    return link->nat.is_home || link->nat.tunnel_count > 0 || e->now < link->nat.kept_until ||
+           e->now < link->messages.kept_until;
+}
+static inline void link_keep_until(gb_link *link, gb_time_us at)
+{
+    link->messages.kept_until = at > link->messages.kept_until ? at : link->messages.kept_until;
 }
 /* Where an accepted link comes from; empty if the driver gave no numeric host. */
 gb_slice link_observed_host(const gb_link *link);

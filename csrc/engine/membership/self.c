@@ -28,8 +28,10 @@
 gb_err engine_publish_self(gb_engine *e)
 {
     gb_node_record record = {
-        .flags = (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
-                           (e->is_leaving ? GB_NODE_RECORD_LEFT : 0)),
+        .flags =
+            (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
+                      (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
+                      ((e->features & GB_FEATURE_CALLS) != 0 ? GB_NODE_RECORD_TAKES_CALLS : 0)),
         .instance = e->instance,
         .incarnation = e->own.incarnation,
         .address_count = e->address_count,

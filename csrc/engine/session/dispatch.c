@@ -8,6 +8,7 @@
 #include "engine/core/peer.h"
 #include "engine/membership/index_frame.h"
 #include "engine/membership/probe.h"
+#include "engine/messaging/messaging.h"
 #include "engine/replication/apply.h"
 #include "engine/replication/exchange.h"
 #include "engine/replication/pull.h"
@@ -166,6 +167,13 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     case GB_FRAME_TUNNEL:
         receive_traversal(e, link, frame);
         return;
+    case GB_FRAME_MESSAGE:
+        if ((link->features & GB_FEATURE_CALLS) != 0) {
+            messaging_frame(e, link, frame);
+        } else {
+            receive_unknown(e, link, frame);
+        }
+        return;
     case GB_FRAME_ERROR:
         link_doom(link, GB_CLOSE_PROTOCOL);
         return;
@@ -221,6 +229,17 @@ static void receive_client(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
 }
 
+static void receive_bulk(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    if (frame->type == GB_FRAME_MESSAGE) {
+        messaging_frame(e, link, frame);
+    } else if (frame->type == GB_FRAME_BYE || frame->type == GB_FRAME_ERROR) {
+        link_doom(link, GB_CLOSE_BYE);
+    } else {
+        receive_unknown(e, link, frame);
+    }
+}
+
 static void receive_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     if (link->state == LINK_WELCOMED) {
@@ -237,6 +256,8 @@ static void receive_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
         }
         if (link->role == GB_ROLE_CLIENT) {
             receive_client(e, link, frame);
+        } else if (link->role == GB_ROLE_BULK) {
+            receive_bulk(e, link, frame);
         } else {
             receive_member(e, link, frame);
         }

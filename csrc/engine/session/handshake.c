@@ -18,6 +18,7 @@
 #include "engine/membership/probe.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/seeds.h"
+#include "engine/session/bulk.h"
 #include "engine/session/identity.h"
 #include "engine/session/lifecycle.h"
 #include "engine/session/scope.h"
@@ -69,6 +70,8 @@ void handshake_begin(gb_engine *e, gb_link *link)
     engine_fill_hello(e, &hello);
     if (link->purpose == PURPOSE_PROBE) {
         hello.role = GB_ROLE_PROBE;
+    } else if (link->purpose == PURPOSE_BULK) {
+        hello.role = GB_ROLE_BULK;
     }
     (void)link_encoded(e, link, identity_encode(e, link, GB_FRAME_HELLO, &hello));
 }
@@ -429,6 +432,14 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
         accept_probe(e, link, &hello);
         return;
     }
+    if (hello.role == GB_ROLE_BULK) {
+        if (!bulk_is_member(e, &hello)) {
+            reject(e, link, GB_EREJECTED_ROLE, 0, "only a known member may open a bulk connection");
+        } else if (send_welcome(e, link, &hello)) {
+            bulk_open(e, link);
+        }
+        return;
+    }
     if (identity_refuses_hello(e, &hello, &identity)) {
         reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_CLUSTER_TEXT);
         return;
@@ -534,6 +545,10 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, GB_EREJECTED_VERSION, "WELCOME chose a version that was not offered");
         return;
     }
+    if (link->purpose == PURPOSE_BULK) {
+        bulk_welcome(e, link, &hello);
+        return;
+    }
     bool is_foreign = identity_refuses_welcome(e, link, &hello, &identity);
     if (link->purpose == PURPOSE_PROBE) {
         probe_dial_ended(e, link, is_foreign ? NULL : &hello, is_foreign ? GB_CLOSE_PROTOCOL : 0);
@@ -619,7 +634,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     link_doom(link, GB_CLOSE_BY_US);
-    if (link->purpose == PURPOSE_PROBE) {
+    if (link->purpose == PURPOSE_PROBE || link->purpose == PURPOSE_BULK) {
         link->doom_cause = GB_CLOSE_PROTOCOL;
         return; /* whoever it is, it is not the one that we looked for */
     }

@@ -13,6 +13,7 @@
 #include "engine/core/upcalls.h"
 #include "engine/membership/probe.h"
 #include "engine/membership/verdicts.h"
+#include "engine/messaging/messaging.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/seeds.h"
 #include "engine/replication/digest_out.h"
@@ -36,6 +37,9 @@ void engine_stop(gb_engine *e)
 {
     e->is_stopped = true;
     e->join.is_joining = false;
+    if (e->calls.state != NULL) {
+        messaging_stop(e);
+    }
     ENGINE_EACH_LINK(e, link)
     {
         if (link->state == LINK_OPEN) {
@@ -189,6 +193,9 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
     if (state == LINK_OPEN) {
         engine_look_at_nat(e);
     }
+    if (e->calls.state != NULL) {
+        messaging_link_lost(e, link);
+    }
     probe_link_lost(e, link->id);
     flow_link_lost(e, link);
 }
@@ -340,6 +347,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
         join_seed_answered(e, link->dial.seed_index, peer_name(e, peer));
     }
     probe_helper_linked(e, link);
+    engine_look_at_calls(e);
     e->join.is_established = e->join.is_established || e->join.is_joining || e->join.is_joined;
     e->rings.dial_check_at = e->now; /* it may be outside the rings */
 }

@@ -15,6 +15,7 @@
 #include "engine/replication/scuttlebutt.h"
 #include "engine/replication/send_queue.h"
 #include "engine/replication/tombstones.h"
+#include "engine/session/bulk.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/lifecycle.h"
 #include "platform/hints.h"
@@ -121,7 +122,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         return until;
     }
     if (link->role != GB_ROLE_MEMBER) {
-        return next;
+        return link->role == GB_ROLE_BULK ? bulk_due(e, link) : next;
     }
     gb_time_us silent_until = link->heard_at + e->settings.link_timeout_us;
     if (e->now >= silent_until) {

@@ -208,7 +208,7 @@ static size_t record_size(const gb_record *record)
 static gb_queued_event *event_copy(gb_event_queue *queue, const gb_event *event)
 {
     size_t size = sizeof(gb_queued_event) + event->name.len + event->accuser.len + event->text.len +
-                  event->host.len + event->payload.len;
+                  event->host.len + event->payload.len + event->context.len;
     gb_queued_event *queued = event_memory(queue, event, size);
     if (queued == NULL) {
         return NULL;
@@ -222,6 +222,7 @@ static gb_queued_event *event_copy(gb_event_queue *queue, const gb_event *event)
     copy_slice(&queued->event.text, &at);
     copy_slice(&queued->event.host, &at);
     copy_slice(&queued->event.payload, &at);
+    copy_slice(&queued->event.context, &at);
     if (event->record != NULL) {
         (void)gb_record_ref(event->record);
     }

@@ -2,6 +2,7 @@
 /* world.c: see world.h. */
 #include "world.h"
 
+#include <goferbroke/messaging.h>
 #include <goferbroke/traversal.h>
 
 #include "platform/alloc.h"
@@ -599,6 +600,9 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
     node->bytes_received = 0;
     if (w->options.has_traversal) {
         gb_engine_enable_traversal(node->engine, !node->is_relay_off);
+    }
+    if (node->is_old) {
+        gb_engine_disable_calls(node->engine);
     }
     if (!node->is_join_deferred) {
         gb_engine_join(node->engine, w->now);

@@ -37,6 +37,7 @@ typedef struct world_node {
     uint32_t lan;          /* 0: public; otherwise only nodes of the same LAN can dial it */
     bool has_random_ports; /* its router lets no hole punch succeed */
     bool is_relay_off;
+    bool is_old;          /* takes no calls */
     size_t send_size_max; /* a larger send to or from it blocks that stream for good; 0: none */
     /* For its next start: */
     uint8_t scope;             /* of its address; 0: GB_SCOPE_LOCAL */

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* channel.h: messages of any size on one link. They leave in fragments, within the link's window,
+ * so that a heartbeat never waits behind more than gossip would put ahead of it. */
+#ifndef GB_ENGINE_MESSAGING_CHANNEL_H
+#define GB_ENGINE_MESSAGING_CHANNEL_H
+
+#include "engine/messaging/state.h"
+
+/* A payload that several links may be sending. It counts in `buffered_bytes`. */
+typedef struct gb_blob {
+    uint32_t reference_count;
+    size_t size;
+    uint8_t bytes[];
+} gb_blob;
+
+/* NULL without memory. */
+gb_blob *blob_make(gb_engine *e, gb_slice bytes);
+/* NULL is allowed. */
+void blob_release(gb_engine *e, gb_blob *blob);
+/* Whether `size` more bytes fit into GB_CALL_BYTES_MAX. */
+bool channel_has_room(const gb_engine *e, size_t size);
+/* Adds `size` bytes to a buffer, and returns them; NULL without memory. */
+uint8_t *channel_grow(gb_out *buffer, size_t size);
+
+/* Sends or queues a message. `blob`, if not NULL, holds the bytes of its tail. A link that is NULL
+ * or closing is ignored, and a failure closes the link. */
+void channel_send(gb_engine *e, gb_link *link, const gb_call_message *message, gb_blob *blob);
+/* Moves queued fragments to the link while its window has room. */
+void channel_feed(gb_engine *e, gb_link *link);
+/* Takes a MESSAGE frame. Returns true if it completes a valid message, which is lent until
+ * channel_consumed. */
+bool channel_receive(gb_engine *e, gb_link *link, const gb_frame *frame, gb_call_message *out);
+void channel_consumed(gb_link *link);
+void channel_clear(gb_engine *e, gb_link *link);
+
+#endif

@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "engine/messaging/outbound.h"
+
+#include "engine/core/effects.h"
+#include "engine/messaging/selection.h"
+#include "engine/messaging/sending.h"
+#include "engine/messaging/sync.h"
+#include "platform/alloc.h"
+#include "platform/hash.h"
+#include "state/record.h"
+
+static bool has_number(void *user, const void *item, const void *key)
+{
+    (void)user;
+    return ((const gb_outbound *)item)->message.number == *(const uint64_t *)key;
+}
+
+void outbound_init(gb_engine *e, gb_messaging *m)
+{
+    gb_hash_map_init(&m->calls, e->allocator, has_number, NULL);
+    gb_list_init(&m->open);
+    gb_list_init(&m->finished);
+}
+
+static gb_outbound *call_of(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_outbound, node);
+}
+
+static gb_outbound *find(const gb_engine *e, uint64_t number)
+{
+    return gb_hash_map_find(&e->calls.state->calls, gb_hash_mix(number), &number);
+}
+
+static void call_free(gb_engine *e, gb_outbound *call)
+{
+    blob_release(e, call->payload);
+    gb_free(e->allocator, call->relays);
+    gb_free(e->allocator, call);
+}
+
+/* ---- Ending ---------------------------------------------------------------------------------- */
+
+static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payload)
+{
+    gb_messaging *m = e->calls.state;
+    call->is_finished = true;
+    (void)gb_hash_map_remove(&m->calls, gb_hash_mix(call->message.number), &call->message.number);
+    gb_list_remove(&call->node);
+    gb_list_push_back(&m->finished, &call->node);
+    m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
+
+    gb_event event = event_make(e, GB_EVENT_CALL_DONE);
+    event.call = call->id;
+    event.code = code;
+    event.count = call->success_count;
+    event.payload = payload;
+    if (call->message.kind == GB_CALL_REQUEST) {
+        event.name = call->targets[0].name;
+        event.generation = call->targets[0].generation;
+    }
+    effect_notify(e, &event);
+}
+
+static void finish_if_complete(gb_engine *e, gb_outbound *call)
+{
+    bool has_enough = call->needed > 0 && call->success_count >= call->needed;
+    if (has_enough || call->open_count == 0) {
+        bool is_success = has_enough || (call->needed == 0 && call->failure_count == 0);
+        finish(e, call, is_success ? GB_OK : GB_EINCOMPLETE, gb_slice_make(NULL, 0));
+    }
+}
+
+static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_err code,
+                         gb_slice payload)
+{
+    if (call->is_finished || !target->is_open) {
+        return;
+    }
+    target->is_open = false;
+    call->open_count--;
+    call->success_count += code == GB_OK ? 1 : 0;
+    call->failure_count += code != GB_OK && code != GB_ETOO_OLD ? 1 : 0;
+    if (call->message.kind == GB_CALL_REQUEST) {
+        finish(e, call, code, payload);
+        return;
+    }
+    gb_event event = event_make(e, GB_EVENT_ANSWER);
+    event.call = call->id;
+    event.name = target->name;
+    event.generation = target->generation;
+    event.code = code;
+    event.payload = payload;
+    effect_notify(e, &event);
+    finish_if_complete(e, call);
+}
+
+void outbound_free_finished(gb_engine *e)
+{
+    gb_list_node *node;
+    while ((node = gb_list_pop_front(&e->calls.state->finished)) != NULL) {
+        if (call_of(node)->open_count > 0) {
+            sending_cancel(e, call_of(node));
+        }
+        call_free(e, call_of(node));
+    }
+}
+
+void outbound_cancel(gb_engine *e, uint64_t id)
+{
+    GB_LIST_EACH(node, &e->calls.state->open)
+    {
+        if (call_of(node)->id == id) {
+            finish(e, call_of(node), GB_ECANCELLED, gb_slice_make(NULL, 0));
+            return;
+        }
+    }
+}
+
+void outbound_stop(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &e->calls.state->open)
+    {
+        finish(e, call_of(node), GB_ECLOSED, gb_slice_make(NULL, 0));
+    }
+}
+
+void outbound_deinit(gb_engine *e)
+{
+    gb_messaging *m = e->calls.state;
+    gb_list_node *node;
+    while ((node = gb_list_pop_front(&m->open)) != NULL ||
+           (node = gb_list_pop_front(&m->finished)) != NULL) {
+        call_free(e, call_of(node));
+    }
+    gb_hash_map_deinit(&m->calls);
+}
+
+/* ---- Progress -------------------------------------------------------------------------------- */
+
+/* Why a member cannot answer; GB_OK if it still can. */
+static gb_err obstacle(const gb_engine *e, const gb_target *target)
+{
+    if (target->generation == 0) {
+        return GB_EUNKNOWN_NODE;
+    }
+    const gb_peer *peer = peer_at(e, target->slot);
+    if (peer == NULL || !gb_slice_equal(peer_name(e, peer), target->name)) {
+        return GB_EDIED;
+    }
+    if (peer_is_self(e, peer)) {
+        return GB_OK;
+    }
+    if (!peer_is_live(peer) || peer->generation != target->generation) {
+        return GB_EDIED;
+    }
+    /* After a restart, the flags are unknown until the new node record arrives. */
+    return peer->has_record && !peer_takes_calls(peer) ? GB_ETOO_OLD : GB_OK;
+}
+
+static void advance(gb_engine *e, gb_outbound *call)
+{
+    bool is_late = e->now >= call->deadline;
+    if (call->message.kind == GB_CALL_SYNC) {
+        bool is_synced = sync_check(e);
+        if (is_synced || is_late) {
+            finish(e, call, is_synced ? GB_OK : GB_ETIMEDOUT, gb_slice_make(NULL, 0));
+        }
+    } else if (is_late) {
+        sending_timed_out(e, call);
+    }
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        gb_target *target = &call->targets[i];
+        gb_err code = target->is_open ? obstacle(e, target) : GB_OK;
+        if (code != GB_OK || is_late) {
+            close_target(e, call, target, code != GB_OK ? code : GB_ETIMEDOUT,
+                         gb_slice_make(NULL, 0));
+        }
+    }
+    if (!call->is_finished && call->open_count > 0) {
+        sending_advance(e, call);
+    }
+    messaging_wake_at(e, call->is_finished ? GB_NO_TIME : earlier(call->deadline, call->retry_at));
+}
+
+void outbound_work(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &e->calls.state->open)
+    {
+        advance(e, call_of(node));
+    }
+}
+
+void outbound_answer(gb_engine *e, uint64_t number, const gb_answer_entry *entry)
+{
+    gb_outbound *call = find(e, number);
+    if (call != NULL && entry->target < call->target_count) {
+        close_target(e, call, &call->targets[entry->target], entry->code, entry->payload);
+    }
+}
+
+void outbound_from_branch(gb_engine *e, const gb_call_message *message)
+{
+    gb_outbound *call = find(e, message->number);
+    if (call != NULL && message->type == GB_MESSAGE_BROKEN) {
+        sending_broken(e, call, message);
+        return;
+    }
+    /* A member gives the same outcome in every attempt, so a late one counts too. */
+    gb_reader reader;
+    gb_reader_init(&reader, message->tail);
+    while (gb_reader_remaining(&reader) > 0) {
+        gb_answer_entry entry;
+        gb_answer_entry_read(&reader, &entry);
+        outbound_answer(e, message->number, &entry);
+    }
+}
+
+void outbound_link_lost(gb_engine *e, const gb_link *link)
+{
+    GB_LIST_EACH(node, &e->calls.state->open)
+    {
+        sending_link_lost(e, call_of(node), link);
+    }
+}
+
+/* ---- Starting -------------------------------------------------------------------------------- */
+
+/* The least version that includes the present change of a key; 0: it was never written. */
+static uint64_t receipt_version(const gb_engine *e, const gb_call *call)
+{
+    if (gb_map_waiting_get(e->map, GB_LANE_USER, call->group, call->key) != NULL) {
+        return gb_map_version(e->self, GB_LANE_USER) + 1;
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, call->group, call->key);
+    return record == NULL ? 0 : record->version;
+}
+
+static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list)
+{
+    bool is_receipt = request->kind == GB_CALL_RECEIPT;
+    bool has_payload = !is_receipt && request->kind != GB_CALL_SYNC;
+    gb_slice none = gb_slice_make(NULL, 0);
+    gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
+    gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
+    size_t size = sizeof(gb_outbound) + list->count * sizeof(gb_target) + topic.len + context.len;
+    for (uint32_t i = 0; i < list->count; i++) {
+        size += list->targets[i].name.len;
+    }
+    gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
+    gb_blob *payload = call == NULL ? NULL : blob_make(e, has_payload ? request->payload : none);
+    if (payload == NULL) {
+        gb_free(e->allocator, call);
+        return NULL;
+    }
+    uint8_t *at = (uint8_t *)&call->targets[list->count];
+    for (uint32_t i = 0; i < list->count; i++) {
+        call->targets[i] = list->targets[i];
+        call->targets[i].name = slice_move(list->targets[i].name, &at);
+    }
+    call->message.type = GB_MESSAGE_CALL;
+    call->message.kind = request->kind;
+    call->message.instance = e->instance;
+    call->message.number = ++e->calls.state->number;
+    call->message.generation = e->self->generation;
+    call->message.topic = slice_move(topic, &at);
+    call->message.context = slice_move(context, &at);
+    call->message.tail = gb_slice_make(payload->bytes, payload->size);
+    call->payload = payload;
+    call->deadline = e->now + request->timeout_us;
+    call->needed = request->needed;
+    call->target_count = list->count;
+    call->open_count = list->count;
+    call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
+    call->retry_at = GB_NO_TIME;
+    return call;
+}
+
+gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
+{
+    gb_messaging *m = e->calls.state;
+    uint64_t version = request->kind == GB_CALL_RECEIPT ? receipt_version(e, request) : 0;
+    if (request->kind == GB_CALL_RECEIPT && version == 0) {
+        return GB_ENOTFOUND;
+    }
+    if (m->calls.count >= GB_CALLS_MAX ||
+        (request->payload.len > 0 && !channel_has_room(e, request->payload.len))) {
+        return GB_EOVERLOADED;
+    }
+    gb_selection_list list;
+    gb_outbound *call = selection_make(e, request, &list) ? call_make(e, request, &list) : NULL;
+    selection_free(e, &list);
+    if (call == NULL) {
+        return GB_ENOMEM;
+    }
+    if (gb_hash_map_insert(&m->calls, gb_hash_mix(call->message.number), call) != GB_OK) {
+        call_free(e, call);
+        return GB_ENOMEM;
+    }
+    call->id = id;
+    call->message.version = version;
+    gb_list_push_back(&m->open, &call->node);
+    if (request->kind == GB_CALL_SYNC) {
+        m->sync_count++;
+    } else {
+        finish_if_complete(e, call);
+    }
+    if (!call->is_finished) {
+        advance(e, call);
+    }
+    return GB_OK;
+}

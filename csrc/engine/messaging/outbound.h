@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* outbound.h: this node's own calls, from their start to GB_EVENT_CALL_DONE. */
+#ifndef GB_ENGINE_MESSAGING_OUTBOUND_H
+#define GB_ENGINE_MESSAGING_OUTBOUND_H
+
+#include "engine/messaging/channel.h"
+#include "engine/messaging/route.h"
+
+#define OUTBOUND_AVOIDED_MAX 32u
+
+typedef struct gb_target {
+    gb_slice name;
+    uint64_t generation; /* 0: no member has this name */
+    uint64_t link;       /* on which the latest attempt left for it; 0: it has no path */
+    uint16_t slot;
+    bool is_open;
+} gb_target;
+
+typedef struct gb_outbound {
+    gb_list_node node; /* in `open` or `finished` */
+    uint64_t id;
+    gb_call_message message; /* without route and timeout */
+    gb_blob *payload;
+    gb_time_us deadline;
+    bool is_finished;
+    uint32_t needed;
+    uint32_t open_count;
+    uint32_t success_count;
+    uint32_t failure_count; /* without members that are too old */
+
+    /* sending.c */
+    bool is_broken; /* a path of the latest attempt has failed */
+    bool is_bulk;   /* until its bulk connection fails */
+    gb_time_us sent_at;
+    gb_time_us dialled_until; /* a request waits for its own link until then; 0: not dialled */
+    gb_time_us retry_at;      /* GB_NO_TIME: every open target has a path */
+    uint64_t retry_pause;
+    uint16_t *relays; /* slots, in the latest attempt */
+    uint32_t relay_count;
+    uint32_t avoided_count;
+    gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
+
+    uint32_t target_count;
+    gb_target targets[];
+} gb_outbound;
+
+void outbound_init(gb_engine *e, gb_messaging *m);
+void outbound_deinit(gb_engine *e);
+/* `call` has passed gb_call_check. Errors: as gb_engine_call. */
+gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *call);
+void outbound_cancel(gb_engine *e, uint64_t id);
+void outbound_answer(gb_engine *e, uint64_t number, const gb_answer_entry *entry);
+/* ANSWERS or BROKEN for an own call. */
+void outbound_from_branch(gb_engine *e, const gb_call_message *message);
+void outbound_link_lost(gb_engine *e, const gb_link *link);
+/* Handles deadlines, deaths, broken paths and syncs, and sets the next wake-up. */
+void outbound_work(gb_engine *e);
+void outbound_free_finished(gb_engine *e);
+/* Ends every call with GB_ECLOSED. */
+void outbound_stop(gb_engine *e);
+
+#endif

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "engine/messaging/route.h"
+
+#include "platform/alloc.h"
+
+#include <stdlib.h>
+
+#define DEGREE ((size_t)2 * GB_RING_COUNT)
+
+typedef struct ring_entry {
+    uint64_t place;
+    uint16_t slot;
+} ring_entry;
+
+static int compare_entries(const void *a, const void *b)
+{
+    const ring_entry *x = a;
+    const ring_entry *y = b;
+    return x->place != y->place ? (x->place < y->place ? -1 : 1) : (int)x->slot - (int)y->slot;
+}
+
+static bool is_on_rings(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && (peer_is_self(e, peer) || (peer_is_live(peer) && peer->is_announced));
+}
+
+/* The neighbours of every member. They are kept until the membership changes. */
+static bool update_neighbours(gb_engine *e)
+{
+    gb_messaging *m = e->calls.state;
+    uint32_t slots = e->members.peer_count;
+    if (!e->calls.are_rings_stale && m->neighbour_slots == slots) {
+        return true;
+    }
+    gb_free(e->allocator, m->neighbours);
+    m->neighbour_slots = 0;
+    m->neighbours = gb_alloc_array(e->allocator, slots, DEGREE * sizeof *m->neighbours);
+    ring_entry *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
+    if (m->neighbours == NULL || entries == NULL) {
+        gb_free(e->allocator, entries);
+        return false;
+    }
+    memset(m->neighbours, 0xff, slots * DEGREE * sizeof *m->neighbours);
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        uint32_t count = 0;
+        for (uint32_t slot = 0; slot < slots; slot++) {
+            const gb_peer *peer = e->members.peers[slot];
+            if (is_on_rings(e, peer)) {
+                entries[count++] =
+                    (ring_entry){gb_ring_place(peer_name(e, peer), ring), (uint16_t)slot};
+            }
+        }
+        qsort(entries, count, sizeof *entries, compare_entries);
+        for (uint32_t i = 0; i < count; i++) {
+            uint16_t *row = &m->neighbours[entries[i].slot * DEGREE + (size_t)2 * ring];
+            row[0] = entries[(i + 1) % count].slot;
+            row[1] = entries[(i + count - 1) % count].slot;
+        }
+    }
+    gb_free(e->allocator, entries);
+    m->neighbour_slots = slots;
+    e->calls.are_rings_stale = false;
+    return true;
+}
+
+typedef struct search {
+    gb_engine *engine;
+    gb_route *route;
+    const gb_route_edge *avoided;
+    uint32_t avoided_count;
+    uint32_t expanded; /* of route->order */
+} search;
+
+static void reach(search *s, uint16_t from, uint16_t to)
+{
+    const gb_engine *e = s->engine;
+    const gb_peer *peer = peer_at(e, to);
+    if (!is_on_rings(e, peer) || peer_is_self(e, peer) || !peer_takes_calls(peer) ||
+        s->route->places[to].parent != ROUTE_NONE) {
+        return;
+    }
+    for (uint32_t i = 0; i < s->avoided_count; i++) {
+        if (s->avoided[i].from == from && s->avoided[i].to == to) {
+            return;
+        }
+    }
+    s->route->places[to].parent = from;
+    s->route->places[to].first = from == e->self->slot ? to : s->route->places[from].first;
+    s->route->order[s->route->count++] = to;
+}
+
+/* Breadth first, from the members that this node is linked to. */
+static void spread(search *s, bool takes_any_link)
+{
+    const gb_engine *e = s->engine;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if (link_takes_calls(link) && link->peer->link == link &&
+            (takes_any_link || link->peer->is_wanted)) {
+            reach(s, (uint16_t)e->self->slot, link->peer->slot);
+        }
+    }
+    for (; s->expanded < s->route->count; s->expanded++) {
+        uint16_t from = s->route->order[s->expanded];
+        if (peer_at(e, from)->status != GB_STATUS_ALIVE) {
+            continue;
+        }
+        size_t degree = e->rings.is_mesh ? e->members.peer_count : DEGREE;
+        for (size_t i = 0; i < degree; i++) {
+            reach(s, from,
+                  e->rings.is_mesh ? (uint16_t)i : e->calls.state->neighbours[from * DEGREE + i]);
+        }
+    }
+}
+
+bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count, gb_route *out)
+{
+    uint32_t slots = e->members.peer_count;
+    *out = (gb_route){.places = gb_alloc_array(e->allocator, slots, sizeof *out->places),
+                      .order = gb_alloc_array(e->allocator, slots, sizeof *out->order)};
+    if (out->places == NULL || out->order == NULL || (!e->rings.is_mesh && !update_neighbours(e))) {
+        return false;
+    }
+    for (uint32_t slot = 0; slot < slots; slot++) {
+        out->places[slot] = (gb_route_place){.parent = ROUTE_NONE, .target = GB_ROUTE_NO_TARGET};
+    }
+    search s = {e, out, avoided, avoided_count, 0};
+    /* Links outside the rings may close at any moment, so they come last. */
+    spread(&s, false);
+    spread(&s, true);
+    return true;
+}
+
+static gb_route_node node_of(const gb_engine *e, const gb_route *route, uint16_t slot)
+{
+    const gb_peer *peer = peer_at(e, slot);
+    return (gb_route_node){.name = peer_name(e, peer),
+                           .generation = peer->generation,
+                           .target = route->places[slot].target,
+                           .children = {.len = route->places[slot].children_size}};
+}
+
+bool route_encode(const gb_engine *e, gb_route *route)
+{
+    for (uint32_t i = route->count; i-- > 0;) {
+        gb_route_place *place = &route->places[route->order[i]];
+        if (place->target != GB_ROUTE_NO_TARGET || place->children_size > 0) {
+            gb_route_node node = node_of(e, route, route->order[i]);
+            place->size = (uint32_t)gb_route_head_size(&node) + place->children_size;
+            route->places[place->parent].children_size += place->size;
+        }
+    }
+    route->bytes = gb_alloc(e->allocator, (size_t)route->places[e->self->slot].children_size + 1);
+    for (uint32_t i = 0; route->bytes != NULL && i < route->count; i++) {
+        gb_route_place *place = &route->places[route->order[i]];
+        if (place->size == 0) {
+            continue;
+        }
+        place->offset = route->places[place->parent].filled;
+        place->filled = place->offset + place->size - place->children_size;
+        route->places[place->parent].filled += place->size;
+        gb_route_node node = node_of(e, route, route->order[i]);
+        gb_writer writer;
+        gb_writer_init(&writer, route->bytes + place->offset, place->size);
+        gb_route_head_write(&writer, &node);
+    }
+    return route->bytes != NULL;
+}
+
+void route_free(const gb_engine *e, gb_route *route)
+{
+    gb_free(e->allocator, route->places);
+    gb_free(e->allocator, route->order);
+    gb_free(e->allocator, route->bytes);
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* selection.h: the members that a call is for. */
+#ifndef GB_ENGINE_MESSAGING_SELECTION_H
+#define GB_ENGINE_MESSAGING_SELECTION_H
+
+#include "engine/messaging/outbound.h"
+
+/* The names are lent by the call or by the map. It must not be moved. */
+typedef struct gb_selection_list {
+    gb_target *targets;
+    uint32_t count;
+    gb_target only; /* saves an allocation for a request */
+} gb_selection_list;
+
+/* Returns false without memory. selection_free is needed in any case. */
+bool selection_make(const gb_engine *e, const gb_call *call, gb_selection_list *out);
+void selection_free(const gb_engine *e, gb_selection_list *list);
+
+#endif

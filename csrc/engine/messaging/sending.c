@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "engine/messaging/sending.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/link_table.h"
+#include "engine/messaging/inbound.h"
+#include "engine/overlay/dial.h"
+#include "platform/alloc.h"
+
+/* gb_target.link of this node, once the call is delivered here. */
+#define LINK_SELF UINT64_MAX
+/* A request waits this long for a link of its own before it takes a route. */
+#define DIAL_PATIENCE (500 * ENGINE_MS)
+#define RETRY_PAUSE_MIN (50 * ENGINE_MS)
+#define RETRY_PAUSE_MAX (2 * ENGINE_S)
+/* Members without a path that one retry dials. */
+#define DIALS_MAX 32u
+/* An encoded route node without children. */
+#define LEAF_SIZE_MAX (GB_NAME_SIZE_MAX + 32)
+
+static gb_call_message begin_attempt(gb_engine *e, gb_outbound *call)
+{
+    e->calls.state->reroutes += call->sent_at != 0 ? 1 : 0;
+    call->sent_at = e->now + 1;
+    call->is_broken = false;
+    call->message.attempt++;
+    gb_free(e->allocator, call->relays);
+    call->relays = NULL;
+    call->relay_count = 0;
+    gb_call_message message = call->message;
+    message.caller = engine_name(e);
+    message.timeout_us = call->deadline - e->now;
+    return message;
+}
+
+static gb_slice encode_leaf(const gb_outbound *call, const gb_target *target, uint64_t generation,
+                            uint8_t bytes[LEAF_SIZE_MAX])
+{
+    gb_route_node node = {target->name, generation, (uint32_t)(target - call->targets), {0}};
+    gb_writer writer;
+    gb_writer_init(&writer, bytes, LEAF_SIZE_MAX);
+    gb_route_head_write(&writer, &node);
+    return gb_writer_slice_of(&writer);
+}
+
+static void deliver_here(gb_engine *e, gb_outbound *call, gb_target *target)
+{
+    uint8_t leaf[LEAF_SIZE_MAX];
+    gb_call_message message = call->message;
+    message.attempt = 1;
+    message.caller = engine_name(e);
+    message.timeout_us = call->deadline - e->now;
+    message.route = encode_leaf(call, target, e->self->generation, leaf);
+    target->link = LINK_SELF;
+    if (!inbound_call(e, NULL, &message)) {
+        gb_answer_entry entry = {(uint32_t)(target - call->targets), GB_EOVERLOADED, {0}};
+        outbound_answer(e, message.number, &entry);
+    }
+}
+
+/* ---- Requests -------------------------------------------------------------------------------- */
+
+/* The link may still be connecting: messages wait in its queue. NULL if there cannot be one. */
+static gb_link *bulk_link(gb_engine *e, const gb_peer *peer)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link->purpose == PURPOSE_BULK && link->state != LINK_CLOSING && !link->is_doomed &&
+            link->dial.expected_slot == peer->slot &&
+            link->dial.expected_generation == peer->generation) {
+            return link;
+        }
+    }
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    if (count == 0 || (peer->is_behind_nat && !peer->is_diallable)) {
+        return NULL;
+    }
+    const gb_address *address = &addresses[peer_preferred_address(peer, count)];
+    gb_link *link = link_dial(e, PURPOSE_BULK, address->host, address->port);
+    if (link != NULL) {
+        link->role = GB_ROLE_BULK;
+        link->dial.expected_slot = peer->slot;
+        link->dial.expected_generation = peer->generation;
+    }
+    return link;
+}
+
+static void dial(gb_engine *e, gb_peer *peer)
+{
+    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
+        (void)ring_dial(e, peer, PURPOSE_VISIT);
+    }
+}
+
+/* Returns false if the request needs a route. */
+static bool send_directly(gb_engine *e, gb_outbound *call)
+{
+    gb_target *target = &call->targets[0];
+    gb_peer *peer = peer_at(e, target->slot);
+    gb_link *link = call->is_bulk && peer_takes_calls(peer) ? bulk_link(e, peer) : NULL;
+    link = link == NULL && link_takes_calls(peer->link) ? peer->link : link;
+    if (link == NULL) {
+        if (call->dialled_until == 0 && (!peer->is_behind_nat || peer->is_diallable)) {
+            call->dialled_until = e->now + DIAL_PATIENCE;
+            dial(e, peer);
+        }
+        return peer->dialling != NULL && e->now < call->dialled_until;
+    }
+    uint8_t leaf[LEAF_SIZE_MAX];
+    gb_call_message message = begin_attempt(e, call);
+    message.route = encode_leaf(call, target, target->generation, leaf);
+    target->link = link->id;
+    link_keep_until(link, e->now + MESSAGING_LINK_IDLE);
+    link_keep_until(link, call->deadline);
+    channel_send(e, link, &message, call->payload);
+    return true;
+}
+
+/* ---- Routes ---------------------------------------------------------------------------------- */
+
+static bool is_remote(const gb_target *target)
+{
+    return target->is_open && target->link != LINK_SELF;
+}
+
+static void send_route(gb_engine *e, gb_outbound *call, const gb_route *route, uint16_t *relays)
+{
+    gb_call_message message = begin_attempt(e, call);
+    call->relays = relays;
+    for (uint32_t i = 0; i < route->count; i++) {
+        const gb_route_place *place = &route->places[route->order[i]];
+        gb_link *link = peer_at(e, place->first)->link;
+        if (place->target != GB_ROUTE_NO_TARGET) {
+            call->targets[place->target].link = link->id;
+        }
+        if (place->children_size > 0) {
+            relays[call->relay_count++] = route->order[i];
+        }
+        if (place->size > 0 && place->parent == e->self->slot) {
+            message.route = gb_slice_make(route->bytes + place->offset, place->size);
+            channel_send(e, link, &message, call->payload);
+        }
+    }
+}
+
+/* A new attempt interrupts the answers that are under way, so it must reach one more member. */
+static void send_routed(gb_engine *e, gb_outbound *call)
+{
+    gb_route route;
+    bool is_useful = false;
+    bool is_found = route_search(e, call->avoided, call->avoided_count, &route);
+    for (uint32_t i = 0; is_found && i < call->target_count; i++) {
+        const gb_target *target = &call->targets[i];
+        if (is_remote(target) && route.places[target->slot].parent != ROUTE_NONE) {
+            route.places[target->slot].target = i;
+            is_useful = is_useful || target->link == 0;
+        }
+    }
+    uint16_t *relays = is_useful && route_encode(e, &route)
+                           ? gb_alloc_array(e->allocator, route.count, sizeof *relays)
+                           : NULL;
+    if (relays != NULL) {
+        for (uint32_t i = 0; i < call->target_count; i++) {
+            call->targets[i].link = is_remote(&call->targets[i]) ? 0 : call->targets[i].link;
+        }
+        send_route(e, call, &route, relays);
+    }
+    route_free(e, &route);
+}
+
+static bool has_lost_relay(const gb_engine *e, const gb_outbound *call)
+{
+    for (uint32_t i = 0; i < call->relay_count; i++) {
+        const gb_peer *relay = peer_at(e, call->relays[i]);
+        if (relay == NULL || relay->status != GB_STATUS_ALIVE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_target_without_path(const gb_outbound *call)
+{
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (call->targets[i].is_open && call->targets[i].link == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* No known path is left: dial, and give the links that failed another chance. */
+static void retry(gb_engine *e, gb_outbound *call)
+{
+    uint32_t dial_count = 0;
+    for (uint32_t i = 0; i < call->target_count && dial_count < DIALS_MAX; i++) {
+        gb_peer *peer = peer_at(e, call->targets[i].slot);
+        if (call->targets[i].is_open && call->targets[i].link == 0 && peer->link == NULL &&
+            e->now >= peer->dial_at) {
+            dial(e, peer);
+            dial_count++;
+        }
+    }
+    call->avoided_count = 0;
+    call->retry_pause = earlier(2 * call->retry_pause, RETRY_PAUSE_MAX);
+    call->retry_at = GB_NO_TIME;
+}
+
+void sending_advance(gb_engine *e, gb_outbound *call)
+{
+    bool is_broken = call->is_broken || has_lost_relay(e, call);
+    gb_target *self = NULL;
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        gb_target *target = &call->targets[i];
+        if (is_remote(target) && target->slot == e->self->slot) {
+            self = target;
+            target->link = LINK_SELF;
+        } else if (is_remote(target) && is_broken) {
+            target->link = 0;
+        }
+    }
+    call->is_broken = false;
+    call->relay_count = is_broken ? 0 : call->relay_count;
+    if (e->now >= call->retry_at) {
+        retry(e, call);
+    }
+    if (has_target_without_path(call) &&
+        !(call->message.kind == GB_CALL_REQUEST && send_directly(e, call)) &&
+        call->avoided_count < OUTBOUND_AVOIDED_MAX) {
+        send_routed(e, call);
+    }
+    if (!has_target_without_path(call)) {
+        call->retry_at = GB_NO_TIME;
+    } else if (call->retry_at == GB_NO_TIME) {
+        call->retry_pause = call->retry_pause == 0 ? RETRY_PAUSE_MIN : call->retry_pause;
+        call->retry_at = e->now + call->retry_pause;
+    }
+    if (self != NULL) {
+        deliver_here(e, call, self);
+    }
+}
+
+/* ---- Faults ---------------------------------------------------------------------------------- */
+
+void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *report)
+{
+    if (report->attempt == call->message.attempt) {
+        call->is_broken = true;
+        messaging_wake_at(e, e->now);
+    }
+    if (call->avoided_count < OUTBOUND_AVOIDED_MAX) {
+        /* An unknown name still takes a place, which bounds the attempts between two retries. */
+        const gb_peer *relay = peer_named(e, report->relay);
+        const gb_peer *child = peer_named(e, report->child);
+        call->avoided[call->avoided_count++] = (gb_route_edge){
+            relay == NULL ? ROUTE_NONE : relay->slot, child == NULL ? ROUTE_NONE : child->slot};
+    }
+}
+
+void sending_link_lost(gb_engine *e, gb_outbound *call, const gb_link *link)
+{
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (call->targets[i].is_open && call->targets[i].link == link->id) {
+            call->is_broken = true;
+            call->is_bulk = false;
+            messaging_wake_at(e, e->now);
+        }
+    }
+}
+
+void sending_timed_out(gb_engine *e, const gb_outbound *call)
+{
+    /* A bulk connection has no heartbeats. If it may be dead, later requests must not use it. */
+    gb_link *link = call->is_bulk ? link_find(e, call->targets[0].link) : NULL;
+    if (link != NULL && link->role == GB_ROLE_BULK && link->state == LINK_OPEN &&
+        link->heard_at < call->sent_at) {
+        link_doom(link, GB_CLOSE_BY_US);
+    }
+}
+
+void sending_cancel(gb_engine *e, gb_outbound *call)
+{
+    gb_call_message message = {.type = GB_MESSAGE_CANCEL,
+                               .instance = e->instance,
+                               .number = call->message.number,
+                               .attempt = call->message.attempt > 0 ? call->message.attempt : 1};
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        uint64_t id = call->targets[i].is_open ? call->targets[i].link : 0;
+        gb_link *link = id == 0 || id == LINK_SELF ? NULL : link_find(e, id);
+        if (id == LINK_SELF) {
+            inbound_cancel(e, &message);
+        } else if (link != NULL && link->messages.cancelled != message.number) {
+            link->messages.cancelled = message.number;
+            channel_send(e, link, &message, NULL);
+        }
+    }
+}

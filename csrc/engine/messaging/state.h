@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* state.h: what the files of this folder share. An engine allocates it with its first call.
+ *
+ * The caller computes a tree over the members (route.c) and sends each branch its part
+ * (outbound.c). Each member passes the call on, delivers it, and sends answers to its parent
+ * (inbound.c). After any fault on the way, the caller routes the call again to the members that
+ * have not answered, and those deliver it only if it is new to them (history.c). */
+#ifndef GB_ENGINE_MESSAGING_STATE_H
+#define GB_ENGINE_MESSAGING_STATE_H
+
+#include <goferbroke/messaging.h>
+
+#include "codec/calls.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "platform/hash_map.h"
+
+/* A link that has carried a request stays open this long, in case another one follows. */
+#define MESSAGING_LINK_IDLE (30 * ENGINE_S)
+
+typedef struct gb_topic {
+    gb_list_node node;
+    uint8_t size;
+    uint8_t bytes[];
+} gb_topic;
+
+typedef struct gb_messaging {
+    size_t buffered_bytes; /* payloads of own calls, and everything that waits to be sent */
+    uint64_t frames_sent;
+    uint64_t change_no; /* of the map, when receipts and syncs were last checked */
+
+    /* outbound.c */
+    gb_hash_map calls; /* by number */
+    gb_list open;
+    gb_list finished; /* freed by the next flush, since a call may end while it is being routed */
+    uint64_t number;
+    uint64_t reroutes;
+    uint32_t sync_count;
+
+    /* inbound.c */
+    gb_hash_map inbounds; /* by id; those in `active` and in `history` */
+    gb_list active;
+    uint32_t active_count;
+    uint32_t running_count;
+    uint32_t receipt_count; /* of them, receipts */
+    size_t running_bytes;
+    gb_list topics;
+    uint32_t topic_count;
+
+    /* history.c */
+    gb_list history;
+    uint32_t history_count;
+    gb_list kept; /* the answers that are kept for a call that comes again */
+    size_t kept_bytes;
+    gb_hash_map floors;
+    gb_list floor_order;
+
+    /* route.c */
+    uint16_t *neighbours; /* 2 * GB_RING_COUNT for each slot */
+    uint32_t neighbour_slots;
+
+    /* sync.c */
+    bool is_synced;
+    struct gb_sync_goal *goals; /* by slot */
+    uint32_t goal_count;
+    uint32_t goals_met; /* all slots below it */
+} gb_messaging;
+
+static inline void messaging_wake_at(gb_engine *e, gb_time_us at)
+{
+    e->calls.due_at = earlier(e->calls.due_at, at);
+}
+
+static inline bool peer_takes_calls(const gb_peer *peer)
+{
+    return (peer->record_flags & GB_NODE_RECORD_TAKES_CALLS) != 0;
+}
+
+/* NULL is allowed. */
+static inline bool link_takes_calls(const gb_link *link)
+{
+    return link != NULL && link_is_member(link) && (link->features & GB_FEATURE_CALLS) != 0;
+}
+
+static inline gb_peer *peer_named(const gb_engine *e, gb_slice name)
+{
+    const gb_participant *p = gb_map_find(e->map, name);
+    return p == NULL ? NULL : peer_at(e, p->slot);
+}
+
+/* Copies `slice` to `*at`, which advances. */
+static inline gb_slice slice_move(gb_slice slice, uint8_t **at)
+{
+    gb_slice copy = gb_slice_make(*at, slice.len);
+    if (slice.len > 0) {
+        memcpy(*at, slice.base, slice.len);
+    }
+    *at += slice.len;
+    return copy;
+}
+
+#endif

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sync.h: whether this node has caught up with the members that it is linked to. It compares the
+ * map with what exchanges have said about those members, so it works with any release. */
+#ifndef GB_ENGINE_MESSAGING_SYNC_H
+#define GB_ENGINE_MESSAGING_SYNC_H
+
+#include "engine/messaging/state.h"
+
+/* Once true, always true. */
+bool sync_check(gb_engine *e);
+/* Forgets what the links' peers held, because one of the links has closed. */
+void sync_reset(gb_engine *e);
+
+#endif

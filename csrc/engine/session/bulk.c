@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "engine/session/bulk.h"
+
+#include "codec/frame.h"
+#include "engine/core/peer.h"
+#include "engine/core/upcalls.h"
+
+bool bulk_is_member(const gb_engine *e, const gb_hello *hello)
+{
+    const gb_peer *peer = peer_find_live(e, hello->name, hello->generation);
+    return peer != NULL && peer->instance == hello->instance &&
+           (hello->features & e->features & GB_FEATURE_CALLS) != 0;
+}
+
+void bulk_open(gb_engine *e, gb_link *link)
+{
+    link->role = GB_ROLE_BULK;
+    link->state = LINK_OPEN;
+    link->opened_at = e->now;
+    gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    link_touch(link);
+}
+
+void bulk_welcome(gb_engine *e, gb_link *link, const gb_hello *hello)
+{
+    const gb_peer *peer = peer_find_live(e, hello->name, link->dial.expected_generation);
+    if (bulk_is_member(e, hello) && peer != NULL && peer->slot == link->dial.expected_slot) {
+        bulk_open(e, link);
+    } else {
+        link_doom(link, GB_CLOSE_BY_US);
+    }
+}
+
+gb_time_us bulk_due(gb_engine *e, gb_link *link)
+{
+    link_keep_until(link, link->heard_at + e->settings.link_timeout_us);
+    if (e->now < link->messages.kept_until) {
+        return link->messages.kept_until;
+    }
+    link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "idle");
+    return GB_NO_TIME;
+}
