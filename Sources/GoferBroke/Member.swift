@@ -60,6 +60,8 @@ public struct Member: Sendable, Hashable {
     public var reachability = Reachability.private
     /// How this node's link to it was made; nil for this node and for members that it has no link to.
     public var link: LinkKind?
+    /// The labels that the member gave itself, such as `role=api`. A member that died or left keeps its last tags.
+    public var tags: [String: String] = [:]
     /// Also known for a member behind NAT, whose ``reachability`` does not tell.
     var advertisesPublicAddress = false
 

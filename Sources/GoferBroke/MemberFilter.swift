@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// Selects members by status, name and tags.
+
+/// Selects the members that meet all three conditions: status, name and tags.
+///
+/// ```swift
+/// let servers = node.members(matching: .tag("role", "api"))
+/// ```
+public struct MemberFilter: Sendable, Hashable {
+    /// The statuses to select. Nil selects the members that are alive or suspect.
+    public var statuses: Set<Member.Status>?
+    /// The names to select. Nil selects every name, and an empty set selects no member.
+    public var names: Set<String>?
+    /// The tags that a member must have, each with exactly this value.
+    public var tags: [String: String]
+
+    /// Makes a filter. Without arguments it is ``live``.
+    public init(statuses: Set<Member.Status>? = nil, names: Set<String>? = nil, tags: [String: String] = [:]) {
+        self.statuses = statuses
+        self.names = names
+        self.tags = tags
+    }
+
+    /// The members that are alive or suspect.
+    public static let live = MemberFilter()
+    /// All known members, including those that died or left.
+    public static let all = MemberFilter(statuses: Set(Member.Status.allCases))
+
+    /// The live members that have this tag with this value.
+    public static func tag(_ key: String, _ value: String) -> MemberFilter {
+        MemberFilter(tags: [key: value])
+    }
+
+    /// Whether the filter selects this member.
+    public func matches(_ member: Member) -> Bool {
+        (self.statuses?.contains(member.status) ?? (member.status <= .suspect))
+            && (self.names?.contains(member.name) ?? true)
+            && self.tags.allSatisfy { member.tags[$0.key] == $0.value }
+    }
+}
+
+extension ClusterNode {
+    /// The members that the filter selects, in the order of ``members``. This node is included if it matches.
+    public func members(matching filter: MemberFilter) -> [Member] {
+        self.members.filter(filter.matches)
+    }
+}
