@@ -17,7 +17,7 @@ protocol MailboxContent: Sendable {
 final class Mailbox<Content: MailboxContent>: Sendable {
     private struct State {
         var content: Content
-        var waiters: [UInt64: CheckedContinuation<Void, Never>] = [:]
+        var waiters: [UInt64: TrackedContinuation<Void>] = [:]
         var nextWaiter: UInt64 = 0
         var isFinished = false
     }
@@ -30,7 +30,7 @@ final class Mailbox<Content: MailboxContent>: Sendable {
 
     /// Changes the content and wakes whoever waits. Does nothing after ``finish()``.
     func update(_ body: (inout Content) -> Void) {
-        let waiters = self.state.withLock { state -> [UInt64: CheckedContinuation<Void, Never>] in
+        let waiters = self.state.withLock { state -> [UInt64: TrackedContinuation<Void>] in
             guard !state.isFinished else { return [:] }
             body(&state.content)
             guard !state.content.isEmpty, !state.waiters.isEmpty else { return [:] }
@@ -44,7 +44,7 @@ final class Mailbox<Content: MailboxContent>: Sendable {
 
     /// No more updates. What is there can still be taken.
     func finish() {
-        let waiters = self.state.withLock { state -> [UInt64: CheckedContinuation<Void, Never>] in
+        let waiters = self.state.withLock { state -> [UInt64: TrackedContinuation<Void>] in
             state.isFinished = true
             defer { state.waiters = [:] }
             return state.waiters
@@ -76,7 +76,7 @@ final class Mailbox<Content: MailboxContent>: Sendable {
                 let isDone = self.state.withLock { state in
                     // A cancellation before this line is seen here; one after it finds the waiter in the table.
                     guard !state.isFinished, !Task.isCancelled, state.content.isEmpty else { return true }
-                    state.waiters[id] = continuation
+                    state.waiters[id] = TrackedContinuation(continuation)
                     return false
                 }
                 if isDone {
