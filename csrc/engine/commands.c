@@ -51,6 +51,16 @@ gb_err gb_engine_set(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group,
     return err != GB_OK ? err : admit_set(e, lane, group, key, type, value, ttl_ms);
 }
 
+gb_err gb_engine_set_ordered(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
+                             uint8_t type, gb_slice value, uint32_t ttl_ms)
+{
+    gb_err err = gb_engine_set(e, now, GB_LANE_USER, group, key, type, value, ttl_ms);
+    if (err == GB_OK) {
+        gb_map_wait_last(e->map, GB_LANE_USER, group, key);
+    }
+    return err;
+}
+
 gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice group, gb_slice key)
 {
     engine_at(e, now);

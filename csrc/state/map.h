@@ -153,6 +153,8 @@ gb_err gb_map_wait(gb_map *map, gb_lane lane, gb_slice group, gb_slice key, uint
  * on_change tells its end, though it never told its beginning.
  * Errors: GB_ENOTFOUND (no such key, or its delete waits already), GB_ENOMEM: nothing changed. */
 gb_err gb_map_wait_delete(gb_map *map, gb_lane lane, gb_slice group, gb_slice key);
+/* If a change of this key waits, it gets its version after all others that wait now. */
+void gb_map_wait_last(gb_map *map, gb_lane lane, gb_slice group, gb_slice key);
 /* Give the change that has waited longest its version: it is in its lane from now on. `*lane` is
  * set unless nothing waits.
  * Errors: GB_ENOTFOUND (nothing waits), GB_ENOMEM (it goes on waiting); others (a limit that was

@@ -176,6 +176,21 @@ gb_err gb_map_wait_delete(gb_map *map, gb_lane lane, gb_slice group, gb_slice ke
     return waiting_put(map, lane, &delta, hash, before, is_new, 0);
 }
 
+void gb_map_wait_last(gb_map *map, gb_lane lane, gb_slice group, gb_slice key)
+{
+    gb_waiting_set *set = &map->waiting;
+    gb_record *record = gb_map_waiting_get(map, lane, group, key);
+    if (record == NULL || record->newer == NULL) {
+        return;
+    }
+    *(record->older != NULL ? &record->older->newer : &set->oldest) = record->newer;
+    record->newer->older = record->older;
+    record->older = set->newest;
+    record->newer = NULL;
+    set->newest->newer = record;
+    set->newest = record;
+}
+
 gb_err gb_map_admit(gb_map *map, gb_time_us now, gb_lane *lane)
 {
     gb_record *record = map->waiting.oldest;

@@ -47,6 +47,8 @@ FROZEN(gb_endpoint, 16);
 FROZEN(gb_host_facts, 664);
 FROZEN(gb_source, 24);
 FROZEN(gb_own_address, 324);
+FROZEN(gb_tag, 32);
+FROZEN(gb_member_filter, 32);
 
 /* These structs may grow, but only after the last field of their first release. */
 #define GROWS_AFTER(type, field, size)                                                             \
@@ -71,5 +73,7 @@ ENDS_WITH(gb_network_status, reserved);
 ENDS_WITH(gb_security_options, handshake_timeout_us);
 ENDS_WITH(gb_security_status, plain_links);
 ENDS_WITH(gb_engine_options, reclaim_user);
+ENDS_WITH(gb_call, reserved);
+ENDS_WITH(gb_call_stats, running_count);
 
 #endif

@@ -159,7 +159,10 @@ GB_EXTERN gb_err gb_engine_delete(gb_engine *engine, gb_time_us now, gb_lane lan
                                   gb_slice key);
 /* As gb_engine_set in GB_LANE_USER, but the change gets its version after all earlier ones, even if
  * an earlier change of this key still waits. A reader that sees it therefore sees this node's
- * earlier writes too, unless they were overwritten since. */
+ * earlier writes too, unless they were overwritten since. While flow control holds changes back,
+ * each ordered write of a key moves it to the end of the line. A key that is rewritten this way
+ * faster than the line drains is therefore postponed until the writes pause or the line is empty.
+ */
 GB_EXTERN gb_err gb_engine_set_ordered(gb_engine *engine, gb_time_us now, gb_slice group,
                                        gb_slice key, uint8_t type, gb_slice value, uint32_t ttl_ms);
 /* A detector's answer. Unknown or outdated identities are ignored. */

@@ -7,6 +7,7 @@
 #define GOFERBROKE_MESSAGING_H
 
 #include <goferbroke/engine.h>
+#include <goferbroke/limits.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -27,14 +28,16 @@ extern "C" {
 #define GB_GROUP_TAGS "tag"
 
 #define GB_TAGS_MAX 32
+/* Keys of tags, including deleted ones until the tombstone grace period is over. */
+#define GB_TAG_KEYS_MAX 256
 #define GB_TAG_KEY_SIZE_MAX 64
 #define GB_TAG_VALUE_SIZE_MAX 255
 
 /* Sets a tag of this node. Tags are never paced and are not stored in the data directory. Each
  * member reports a change as GB_EVENT_MEMBER with GB_CHANGE_UPDATED. Key and value are UTF-8
  * without control characters; the key is not empty and has no '=', and the value may be empty.
- * Errors: GB_EINVAL, GB_EKEY_SIZE, GB_EVALUE_SIZE, GB_EKEYS (GB_TAGS_MAX), GB_ECLOSED, GB_ENOMEM.
- */
+ * Errors: GB_EINVAL, GB_EKEY_SIZE, GB_EVALUE_SIZE, GB_EKEYS (GB_TAGS_MAX or GB_TAG_KEYS_MAX),
+ * GB_ECLOSED, GB_ENOMEM. */
 GB_EXTERN gb_err gb_engine_set_tag(gb_engine *engine, gb_time_us now, gb_slice key, gb_slice value);
 /* Errors: GB_ENOTFOUND, GB_ECLOSED, GB_ENOMEM. */
 GB_EXTERN gb_err gb_engine_delete_tag(gb_engine *engine, gb_time_us now, gb_slice key);
@@ -95,7 +98,8 @@ typedef struct gb_call {
     gb_member_filter filter;
     gb_slice group;
     gb_slice key;
-    uint32_t needed; /* the call succeeds as soon as so many members have; 0: all must */
+    uint32_t needed;   /* the call succeeds as soon as so many members have; 0: all must */
+    uint32_t reserved; /* 0 */
 } gb_call;
 
 /* The outcome for one member: `code` of GB_EVENT_ANSWER, and of a request's GB_EVENT_CALL_DONE.

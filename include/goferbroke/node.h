@@ -212,6 +212,15 @@ GB_EXTERN gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info);
 
 /* ---- Calls (see messaging.h) ----------------------------------------------------------------- */
 
+/* The events of calls have bounds of their own in the event queue, so they never displace others.
+ * If the host takes them too slowly:
+ *   - beyond GB_CALL_BYTES_MAX of answers, an answer loses its payload, and GB_OK becomes
+ *     GB_EANSWER_LOST (the GB_EVENT_CALL_DONE of a query still counts that member);
+ *   - beyond event_count_max or GB_CALL_BYTES_MAX of incoming calls, a request or query is answered
+ *     with GB_EOVERLOADED, and a user event is dropped and counted in GB_EVENT_LAGGED.
+ * Open calls end with GB_ECLOSED when the node has left, or was rejected or replaced. gb_node_close
+ * discards them with the event queue. */
+
 /* Starts a call without waiting. `*id` is set before any event of the call is queued, and is their
  * `call`. Exactly one GB_EVENT_CALL_DONE follows, which is never dropped for a full event queue. It
  * also carries the errors of gb_engine_call that only the loop can find. A receipt covers the
@@ -221,7 +230,9 @@ GB_EXTERN gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info);
  * GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info);
 /* These three are as the engine's functions, and have the errors of all commands too. A topic is
- * served when gb_node_serve returns, so it waits for the loop (GB_EBUSY on the loop's thread). */
+ * served when gb_node_serve returns, so it waits for the loop (GB_EBUSY on the loop's thread).
+ * gb_node_answer returns GB_EOVERLOADED if GB_CALL_BYTES_MAX of answers wait for the loop; the
+ * caller then gets GB_EHANDLER. */
 GB_EXTERN gb_err gb_node_cancel(gb_node *node, uint64_t id);
 GB_EXTERN gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served);
 GB_EXTERN gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload);

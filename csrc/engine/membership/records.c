@@ -2,6 +2,8 @@
 /* records.c: reacting to changed records of the cluster map. */
 #include "engine/membership/records.h"
 
+#include <goferbroke/messaging.h>
+
 #include "codec/hello.h"
 #include "engine/core/addresses.h"
 #include "engine/core/base.h"
@@ -78,6 +80,21 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
     }
 }
 
+/* One event covers all tags of a frame, since the host cannot have seen it yet. */
+static void on_tag(gb_engine *e, gb_peer *peer)
+{
+    const gb_event *last = e->output.effect_count > e->output.effect_head
+                               ? e->output.effects[e->output.effect_count - 1].event
+                               : NULL;
+    bool is_reported = last != NULL && last->kind == GB_EVENT_MEMBER &&
+                       (last->change == GB_CHANGE_UPDATED ||
+                        (last->change == GB_CHANGE_JOINED && !peer_is_self(e, peer))) &&
+                       gb_slice_equal(last->name, peer_name(e, peer));
+    if (peer->is_announced && !is_reported) {
+        peer_notify(e, peer, GB_CHANGE_UPDATED);
+    }
+}
+
 static void on_cluster_ids(gb_engine *e, const gb_record *record)
 {
     gb_cluster_ids ids;
@@ -133,5 +150,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     } else if (gb_slice_equal(group, gb_slice_from_str(ENGINE_NAT_GROUP)) &&
                gb_slice_equal(gb_record_key(named), gb_slice_from_str(ENGINE_NAT_KEY))) {
         on_nat_fact(e, peer, after);
+    } else if (gb_slice_equal(group, gb_slice_from_str(GB_GROUP_TAGS))) {
+        on_tag(e, peer);
     }
 }

@@ -370,7 +370,9 @@ static bool is_authorized(gb_engine *e, gb_link *link, const gb_frame *frame, co
     }
     const gb_greeting claim = {
         .link = link->id,
-        .role = link->purpose == PURPOSE_PROBE ? GB_ROLE_PROBE : hello->role,
+        .role = link->purpose == PURPOSE_PROBE  ? GB_ROLE_PROBE
+                : link->purpose == PURPOSE_BULK ? GB_ROLE_BULK
+                                                : hello->role,
         .name = hello->name,
         .token = link->role == GB_ROLE_CLIENT ? gb_hello_token(frame->payload) : (gb_slice){0},
     };

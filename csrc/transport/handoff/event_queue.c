@@ -2,6 +2,8 @@
 /* event_queue.c: events from the loop to the host. */
 #include "transport/handoff/event_queue.h"
 
+#include <goferbroke/messaging.h>
+
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/list.h"
@@ -237,13 +239,35 @@ static bool can_wait(uint32_t kind)
     return kind == GB_EVENT_HEARTBEAT || kind == GB_EVENT_ACTIVITY;
 }
 
+/* NULL: not an event of a call. */
+static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
+{
+    switch (kind) {
+    case GB_EVENT_CALL:
+    case GB_EVENT_CALL_CANCELLED:
+    case GB_EVENT_USER:
+        return &queue->incoming;
+    case GB_EVENT_ANSWER:
+    case GB_EVENT_CALL_DONE:
+        return &queue->outcomes;
+    default:
+        return NULL;
+    }
+}
+
 static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
 {
     queue->is_urgent = queue->is_urgent || !can_wait(queued->event.kind);
     queued->next = queue->staged;
     queue->staged = queued;
-    atomic_fetch_add(&queue->count, 1);
-    atomic_fetch_add(&queue->size, queued->size);
+    gb_call_backlog *backlog = backlog_of(queue, queued->event.kind);
+    if (backlog != NULL) {
+        atomic_fetch_add(&backlog->count, 1);
+        atomic_fetch_add(&backlog->size, queued->event.payload.len);
+    } else {
+        atomic_fetch_add(&queue->count, 1);
+        atomic_fetch_add(&queue->size, queued->size);
+    }
 }
 
 /* A node's few last words: at most some of them in a life, and nobody can read them anew. */
@@ -302,12 +326,40 @@ static void queue_lag(gb_event_queue *queue, uint64_t time_us)
     queue_push(queue, queued);
 }
 
+static bool stage_call(gb_event_queue *queue, gb_call_backlog *backlog, const gb_event *event)
+{
+    /* A cancellation is always taken: there is at most one for each call that was. */
+    bool is_new = event->kind == GB_EVENT_CALL || event->kind == GB_EVENT_USER;
+    bool has_room = atomic_load(&backlog->size) + event->payload.len <= GB_CALL_BYTES_MAX &&
+                    (!is_new || atomic_load(&backlog->count) < queue->count_max);
+    gb_queued_event *queued = has_room ? event_copy(queue, event) : NULL;
+    if (queued == NULL && event->kind == GB_EVENT_CALL) {
+        return false;
+    }
+    if (queued == NULL && !is_new) {
+        gb_event bare = *event;
+        bare.payload = gb_slice_make(NULL, 0);
+        bare.code = event->code == GB_OK && event->payload.len > 0 ? GB_EANSWER_LOST : event->code;
+        queued = event_copy(queue, &bare);
+    }
+    if (queued == NULL) {
+        queue_lag(queue, event->time_us);
+    } else {
+        queue_push(queue, queued);
+    }
+    return true;
+}
+
 bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
 {
     bool is_exempt = is_last_word(event->kind) || event->kind == GB_EVENT_CLIENT_CLOSED;
     if (queue->spare == NULL) {
         const gb_event blank = {.kind = GB_EVENT_LAGGED};
         queue->spare = event_copy(queue, &blank);
+    }
+    gb_call_backlog *backlog = backlog_of(queue, event->kind);
+    if (backlog != NULL) {
+        return stage_call(queue, backlog, event);
     }
     if (is_of_client(event->kind)) {
         if (!is_exempt && queue_is_over(queue, 2)) {
@@ -393,8 +445,14 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     gb_queued_event *queued = queue->taken;
     queue->taken = queued->next;
     queued->next = NULL;
-    atomic_fetch_sub(&queue->count, 1);
-    atomic_fetch_sub(&queue->size, queued->size);
+    gb_call_backlog *backlog = backlog_of(queue, queued->event.kind);
+    if (backlog != NULL) {
+        atomic_fetch_sub(&backlog->count, 1);
+        atomic_fetch_sub(&backlog->size, queued->event.payload.len);
+    } else {
+        atomic_fetch_sub(&queue->count, 1);
+        atomic_fetch_sub(&queue->size, queued->size);
+    }
     if (queued->event.kind == GB_EVENT_LAGGED) {
         /* One that the engine told carries a count of its own; ours carry 0. */
         if (queued->event.count == 0) {

@@ -29,6 +29,12 @@ void gb_event_pool_put(gb_event_pool *pool, const gb_allocator *allocator, const
 /* Frees what is kept. */
 void gb_event_pool_clear(gb_event_pool *pool, const gb_allocator *allocator);
 
+/* Events of calls that wait, and the bytes of their payloads. */
+typedef struct gb_call_backlog {
+    _Atomic uint32_t count;
+    _Atomic size_t size;
+} gb_call_backlog;
+
 typedef struct gb_event_queue {
     const gb_allocator *allocator;
     gb_event_pool *pool;
@@ -47,7 +53,10 @@ typedef struct gb_event_queue {
     _Atomic(gb_queued_event *) published; /* newest first */
     _Atomic uint32_t count;
     _Atomic size_t size;
-    _Atomic uint64_t lag; /* dropped since the GB_EVENT_LAGGED that waits; 0: none waits */
+    /* Calls are not in `count` and `size`, so that they cannot displace a detector's events. */
+    gb_call_backlog incoming; /* calls of others */
+    gb_call_backlog outcomes; /* of own calls; GB_CALLS_MAX and the members bound their count */
+    _Atomic uint64_t lag;     /* dropped since the GB_EVENT_LAGGED that waits; 0: none waits */
     _Atomic bool is_signalled;
     /* consumer */
     gb_queued_event *taken; /* oldest first */
@@ -65,7 +74,8 @@ void gb_event_queue_deinit(gb_event_queue *queue);
 
 /* Producer: copy `event` (its records are referenced). Never fails: what finds no room or memory is
  * counted as lag, except for a node's few last words and what clients depend on.
- * false: a client's event found no room even so; the caller should close that client. */
+ * false: a client's event found no room even so; the caller should close that client. Or a
+ * GB_EVENT_CALL found none, and the caller should answer it. node.h has the bounds for calls. */
 bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event);
 /* Producer: let the consumer see what was staged. That somebody was heard wakes nobody: a detector
  * judges when it hears GB_EVENT_TICK, and has the rest before it then. */

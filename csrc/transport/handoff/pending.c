@@ -92,14 +92,17 @@ void gb_pending_deinit(gb_pending *pending)
 /* ---- Any thread ----------------------------------------------------------------------------- */
 
 static gb_err pending_insert(gb_pending *pending, const pending_key *key, uint64_t hash,
-                             gb_record *record, bool is_new)
+                             gb_record *record, bool is_new, bool is_ordered)
 {
     gb_pending_change *change = gb_alloc(pending->allocator, sizeof *change);
     if (change == NULL) {
         return GB_ENOMEM;
     }
-    *change =
-        (gb_pending_change){.record = record, .hash = hash, .lane = key->lane, .is_new = is_new};
+    *change = (gb_pending_change){.record = record,
+                                  .hash = hash,
+                                  .lane = key->lane,
+                                  .is_new = is_new,
+                                  .is_ordered = is_ordered};
     gb_list_node_init(&change->node);
     gb_err err = gb_hash_map_insert(&pending->open->table, hash, change);
     if (err != GB_OK) {
@@ -138,6 +141,7 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
             return GB_EFULL;
         }
         pending_replace(pending, waiting, record);
+        waiting->is_ordered = waiting->is_ordered || map->is_ordered;
         return GB_OK;
     }
     gb_pending_change *taken = gb_hash_map_find(&pending->applying->table, hash, key);
@@ -158,7 +162,7 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {
         return GB_EFULL;
     }
-    return pending_insert(pending, key, hash, record, is_new);
+    return pending_insert(pending, key, hash, record, is_new, map->is_ordered);
 }
 
 gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,

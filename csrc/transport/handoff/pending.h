@@ -20,7 +20,8 @@ typedef struct gb_pending_change {
     gb_record *record;
     uint64_t hash;
     gb_lane lane;
-    bool is_new; /* counted as one key more */
+    bool is_new;     /* counted as one key more */
+    bool is_ordered; /* it, or a change that it replaced, was an ordered write */
 } gb_pending_change;
 
 typedef struct gb_pending_set {
@@ -59,6 +60,7 @@ typedef struct gb_pending_map {
     gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key);
     void *user;
     uint32_t key_count_max;
+    bool is_ordered; /* the change that is put is an ordered write */
 } gb_pending_map;
 
 /* Any thread. Takes `record` on success: a set, or a tombstone for a delete.

@@ -11,7 +11,7 @@
 /* ---- Posting
  * ------------------------------------------------------------------------------------- */
 
-static gb_command *command_make(gb_node *node, gb_command_kind kind, size_t bytes_size)
+gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size)
 {
     gb_command *command = gb_alloc(node->allocator, sizeof *command + bytes_size);
     if (command != NULL) {
@@ -21,8 +21,7 @@ static gb_command *command_make(gb_node *node, gb_command_kind kind, size_t byte
     return command;
 }
 
-/* Takes `command`, also on failure. */
-static gb_err command_post(gb_node *node, gb_command *command)
+gb_err gb_command_post(gb_node *node, gb_command *command)
 {
     gb_err err = GB_OK;
     (void)pthread_mutex_lock(&node->command_mutex);
@@ -43,7 +42,7 @@ static gb_err command_post(gb_node *node, gb_command *command)
     return GB_OK;
 }
 
-static gb_slice copy_into(uint8_t **at, gb_slice bytes)
+gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
 {
     gb_slice copy = gb_slice_make(*at, bytes.len);
     if (bytes.len > 0) {
@@ -53,13 +52,40 @@ static gb_slice copy_into(uint8_t **at, gb_slice bytes)
     return copy;
 }
 
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value)
+{
+    gb_loop *loop = node->loop;
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    if (pthread_equal(pthread_self(), loop->thread)) {
+        return GB_EBUSY;
+    }
+    gb_command *command = gb_command_make(node, kind, 0);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_awaited awaited = {.key = key, .value = value};
+    command->as.awaited = &awaited;
+    gb_err err = gb_command_post(node, command);
+    if (err != GB_OK) {
+        return err;
+    }
+    (void)pthread_mutex_lock(&loop->mutex);
+    while (!awaited.is_done) {
+        (void)pthread_cond_wait(&loop->changed, &loop->mutex);
+    }
+    (void)pthread_mutex_unlock(&loop->mutex);
+    return awaited.result;
+}
+
 static gb_err post_simple(gb_node *node, gb_command_kind kind)
 {
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
-    gb_command *command = command_make(node, kind, 0);
-    return command == NULL ? GB_ENOMEM : command_post(node, command);
+    gb_command *command = gb_command_make(node, kind, 0);
+    return command == NULL ? GB_ENOMEM : gb_command_post(node, command);
 }
 
 gb_err gb_node_join(gb_node *node)
@@ -103,13 +129,13 @@ gb_err gb_node_forget(gb_node *node, gb_slice name)
     if (check.err != GB_OK) {
         return check.err;
     }
-    gb_command *command = command_make(node, GB_COMMAND_FORGET, name.len);
+    gb_command *command = gb_command_make(node, GB_COMMAND_FORGET, name.len);
     if (command == NULL) {
         return GB_ENOMEM;
     }
     uint8_t *at = (uint8_t *)command->bytes;
-    command->as.name = copy_into(&at, name);
-    return command_post(node, command);
+    command->as.name = gb_command_copy(&at, name);
+    return gb_command_post(node, command);
 }
 
 gb_err gb_node_act(gb_node *node, const gb_action *action)
@@ -117,15 +143,16 @@ gb_err gb_node_act(gb_node *node, const gb_action *action)
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
-    gb_command *command = command_make(node, GB_COMMAND_ACT, action->name.len + action->helper.len);
+    gb_command *command =
+        gb_command_make(node, GB_COMMAND_ACT, action->name.len + action->helper.len);
     if (command == NULL) {
         return GB_ENOMEM;
     }
     uint8_t *at = (uint8_t *)command->bytes;
     command->as.act = *action;
-    command->as.act.name = copy_into(&at, action->name);
-    command->as.act.helper = copy_into(&at, action->helper);
-    return command_post(node, command);
+    command->as.act.name = gb_command_copy(&at, action->name);
+    command->as.act.helper = gb_command_copy(&at, action->helper);
+    return gb_command_post(node, command);
 }
 
 gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
@@ -133,13 +160,13 @@ gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
-    gb_command *command = command_make(node, GB_COMMAND_CONFIGURE, 0);
+    gb_command *command = gb_command_make(node, GB_COMMAND_CONFIGURE, 0);
     if (command == NULL) {
         return GB_ENOMEM;
     }
     command->as.settings = *settings;
     gb_node_set_limits(node, settings);
-    return command_post(node, command);
+    return gb_command_post(node, command);
 }
 
 /* Appends the seeds that gb_node_check_seeds left out because they are the node's own address. */
@@ -177,13 +204,13 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
     for (uint32_t i = 0; i < list->count; i++) {
         size += list->addresses[i].host.len;
     }
-    gb_command *command = err == GB_OK ? command_make(node, GB_COMMAND_SET_SEEDS, size) : NULL;
+    gb_command *command = err == GB_OK ? gb_command_make(node, GB_COMMAND_SET_SEEDS, size) : NULL;
     if (command != NULL) {
         gb_address *copies = (gb_address *)(void *)command->bytes;
         uint8_t *at = (uint8_t *)(copies + list->count);
         for (uint32_t i = 0; i < list->count; i++) {
             copies[i] = list->addresses[i];
-            copies[i].host = copy_into(&at, list->addresses[i].host);
+            copies[i].host = gb_command_copy(&at, list->addresses[i].host);
         }
         command->as.seeds.seeds = copies;
         command->as.seeds.count = dialled_count;
@@ -193,7 +220,7 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
     if (err != GB_OK) {
         return err;
     }
-    return command == NULL ? GB_ENOMEM : command_post(node, command);
+    return command == NULL ? GB_ENOMEM : gb_command_post(node, command);
 }
 
 /* ---- Clients
@@ -229,7 +256,7 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
     if (payload.len > GB_FRAME_PAYLOAD_MAX) {
         return GB_ETOOBIG;
     }
-    gb_command *command = command_make(node, GB_COMMAND_CLIENT_SEND, payload.len);
+    gb_command *command = gb_command_make(node, GB_COMMAND_CLIENT_SEND, payload.len);
     if (command == NULL) {
         return GB_ENOMEM;
     }
@@ -246,8 +273,8 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
     command->as.send.link = link;
     command->as.send.frame_type = frame_type;
     command->as.send.request_id = request_id;
-    command->as.send.payload = copy_into(&at, payload);
-    return command_post(node, command);
+    command->as.send.payload = gb_command_copy(&at, payload);
+    return gb_command_post(node, command);
 }
 
 /* ---- Own deltas
@@ -284,7 +311,7 @@ static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_sl
     return key.len > GB_KEY_SIZE_MAX ? GB_EKEY_SIZE : GB_OK;
 }
 
-static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta)
+static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_ordered)
 {
     gb_record *record;
     gb_err err = gb_record_open(node->allocator, delta, &record);
@@ -295,6 +322,7 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta)
         .place = own_place,
         .user = node,
         .key_count_max = atomic_load(&node->key_count_max),
+        .is_ordered = is_ordered,
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
@@ -305,8 +333,8 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta)
     return GB_OK;
 }
 
-gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                   gb_slice value, uint64_t ttl_ms)
+static gb_err own_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                      gb_slice value, uint64_t ttl_ms, bool is_ordered)
 {
     gb_err err = own_check(node, lane, group, key);
     if (err != GB_OK) {
@@ -327,7 +355,19 @@ gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, ui
     }
     const gb_delta delta = {
         .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
-    return own_put(node, lane, &delta);
+    return own_put(node, lane, &delta, is_ordered);
+}
+
+gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                   gb_slice value, uint64_t ttl_ms)
+{
+    return own_set(node, lane, group, key, type, value, ttl_ms, false);
+}
+
+gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                           gb_slice value, uint64_t ttl_ms)
+{
+    return own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, true);
 }
 
 gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
@@ -337,7 +377,17 @@ gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
         return err;
     }
     const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    return own_put(node, lane, &delta);
+    return own_put(node, lane, &delta, false);
+}
+
+gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value)
+{
+    return gb_command_await(node, GB_COMMAND_SET_TAG, key, value);
+}
+
+gb_err gb_node_delete_tag(gb_node *node, gb_slice key)
+{
+    return gb_command_await(node, GB_COMMAND_DELETE_TAG, key, gb_slice_make(NULL, 0));
 }
 
 /* ---- Tests
@@ -345,10 +395,10 @@ gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
 
 gb_err gb_node_test_drop_link(gb_node *node, uint32_t position)
 {
-    gb_command *command = command_make(node, GB_COMMAND_DROP_LINK, 0);
+    gb_command *command = gb_command_make(node, GB_COMMAND_DROP_LINK, 0);
     if (command == NULL) {
         return GB_ENOMEM;
     }
     command->as.position = position;
-    return command_post(node, command);
+    return gb_command_post(node, command);
 }

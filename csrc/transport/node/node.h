@@ -4,6 +4,7 @@
  *   open.c        from options to a running node, and its end (threads of the host)
  *   loop_open.c   opens the loop that nodes run on
  *   commands.c    what threads of the host post
+ *   calls.c       requests, queries, user events and receipts
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, own changes, flushing the engine
  *   conn_owner.c  passes connection events to the engine
@@ -46,8 +47,24 @@ typedef enum gb_command_kind {
     GB_COMMAND_CONFIGURE,
     GB_COMMAND_SET_SEEDS,
     GB_COMMAND_CLIENT_SEND,
+    GB_COMMAND_CALL, /* `bytes` begins with its gb_call */
+    GB_COMMAND_CANCEL,
+    GB_COMMAND_ANSWER,
+    GB_COMMAND_SERVE,
+    GB_COMMAND_STOP_SERVING,
+    GB_COMMAND_SET_TAG,
+    GB_COMMAND_DELETE_TAG,
     GB_COMMAND_DROP_LINK, /* test_hooks.h */
 } gb_command_kind;
+
+/* A command whose thread waits for the result. It lies on that thread's stack. */
+typedef struct gb_awaited {
+    gb_slice key; /* of a tag, or a topic */
+    gb_slice value;
+    /* under loop->mutex */
+    bool is_done;
+    gb_err result;
+} gb_awaited;
 
 typedef struct gb_command {
     struct gb_command *next;
@@ -68,6 +85,18 @@ typedef struct gb_command {
             uint8_t frame_type;
             gb_slice payload;
         } send;
+        struct {
+            uint64_t id;
+            uint64_t mark; /* of a receipt: gb_pending_mark when the loop took it */
+            gb_time_us held_at;
+        } call;
+        struct {
+            uint64_t id;
+            gb_err code;
+            size_t reserved; /* counted in `answer_bytes` */
+            gb_slice payload;
+        } answer;
+        gb_awaited *awaited;
         uint32_t position;
     } as;
     uint64_t bytes[]; /* what slices point into */
@@ -105,6 +134,15 @@ typedef struct gb_sync_state {
     gb_err round_dropped; /* `dropped` when the current round began to write */
     gb_err ever_dropped;  /* the same for the node's whole run; closing reports it */
 } gb_sync_state;
+
+typedef struct gb_node_calls {
+    _Atomic uint64_t last_id;
+    _Atomic uint32_t open_count; /* calls whose GB_EVENT_CALL_DONE the host has yet to take */
+    _Atomic size_t call_bytes;   /* payloads that wait for the loop */
+    _Atomic size_t answer_bytes;
+    /* the loop's thread */
+    gb_command_list receipts; /* they wait for earlier writes to reach the engine */
+} gb_node_calls;
 
 typedef struct gb_node_security {
     gb_reloader *reloader;
@@ -173,6 +211,7 @@ struct gb_node {
     gb_network_status network_status; /* also under `stats_mutex` */
     gb_client_slot *clients;          /* client_count_max of them */
     gb_sync_state sync;
+    gb_node_calls calls;
     gb_node_security security;
 
     /* ---- under loop->mutex ---- */
@@ -220,6 +259,23 @@ void gb_node_notify(gb_node *node, const gb_event *event);
 void gb_node_count_keys(gb_node *node);
 /* Replace the published picture of the members. */
 void gb_node_publish_members(gb_node *node, gb_time_us now);
+
+/* commands.c. A zeroed command with room for `bytes_size` bytes; NULL: no memory. */
+gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size);
+/* Copies `bytes` to `*at`, and advances that. */
+gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
+/* Takes `command`, also on failure. Errors: GB_EFULL. */
+gb_err gb_command_post(gb_node *node, gb_command *command);
+/* Posts a command that uses gb_awaited, and returns its result.
+ * Further errors: GB_ECLOSED, GB_EBUSY (the loop's thread), GB_EFULL, GB_ENOMEM. */
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value);
+
+/* calls.c. Loop thread. Only the first takes its command. */
+void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
+void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
+/* Starts the receipts whose earlier writes have reached the engine. */
+void gb_node_start_receipts(gb_node *node, gb_time_us now);
 
 /* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
  * referenced for the caller. NULL: none. */

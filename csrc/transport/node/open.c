@@ -104,6 +104,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     gb_node_init_conns(node);
     gb_command_list_init(&node->commands);
     gb_command_list_init(&node->taken);
+    gb_command_list_init(&node->calls.receipts);
     gb_epoch_init(&node->epoch, node->allocator);
 
     uint32_t event_count_max =
@@ -164,6 +165,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_pending_deinit(&node->pending);
     free_commands(node, &node->commands);
     free_commands(node, &node->taken);
+    free_commands(node, &node->calls.receipts);
     for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
         free_commands(node, &node->clients[i].waiting);
     }

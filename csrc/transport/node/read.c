@@ -276,7 +276,11 @@ void gb_node_event_again(gb_node *node)
 
 gb_err gb_node_event_next(gb_node *node, const gb_event **out)
 {
-    return gb_event_queue_next(&node->events, out);
+    gb_err err = gb_event_queue_next(&node->events, out);
+    if (err == GB_OK && (*out)->kind == GB_EVENT_CALL_DONE) {
+        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    }
+    return err;
 }
 
 void gb_event_release(gb_node *node, const gb_event *event)

@@ -152,6 +152,24 @@ static void report_own_seeds(gb_node *node, const gb_command *command, gb_time_u
     }
 }
 
+static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now)
+{
+    gb_awaited *awaited = command->as.awaited;
+    gb_err result;
+    if (command->kind == GB_COMMAND_SET_TAG) {
+        result = gb_engine_set_tag(node->engine, now, awaited->key, awaited->value);
+    } else if (command->kind == GB_COMMAND_DELETE_TAG) {
+        result = gb_engine_delete_tag(node->engine, now, awaited->key);
+    } else {
+        result = gb_engine_serve(node->engine, awaited->key, command->kind == GB_COMMAND_SERVE);
+    }
+    (void)pthread_mutex_lock(&node->loop->mutex);
+    awaited->result = result;
+    awaited->is_done = true;
+    (void)pthread_cond_broadcast(&node->loop->changed);
+    (void)pthread_mutex_unlock(&node->loop->mutex);
+}
+
 static void run_command(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
@@ -191,6 +209,21 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_CLIENT_SEND:
         client_answer(node, command, now);
         return;
+    case GB_COMMAND_CALL:
+        gb_node_run_call(node, command, now);
+        return;
+    case GB_COMMAND_CANCEL:
+        gb_node_run_cancel(node, command->as.call.id, now);
+        break;
+    case GB_COMMAND_ANSWER:
+        gb_node_run_answer(node, command, now);
+        break;
+    case GB_COMMAND_SERVE:
+    case GB_COMMAND_STOP_SERVING:
+    case GB_COMMAND_SET_TAG:
+    case GB_COMMAND_DELETE_TAG:
+        run_awaited(node, command, now);
+        break;
     case GB_COMMAND_DROP_LINK:
         drop_link(node, command->as.position);
         break;
@@ -240,6 +273,9 @@ static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_ti
     gb_err err;
     if (gb_record_is_tombstone(record)) {
         err = gb_engine_delete(node->engine, now, change->lane, group, key);
+    } else if (change->is_ordered) {
+        err = gb_engine_set_ordered(node->engine, now, group, key, record->type,
+                                    gb_record_value(record), gb_record_ttl_ms(record));
     } else {
         err = gb_engine_set(node->engine, now, change->lane, group, key, record->type,
                             gb_record_value(record), gb_record_ttl_ms(record));
@@ -436,6 +472,14 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
 
 void gb_node_notify(gb_node *node, const gb_event *event)
 {
+    if (event->kind == GB_EVENT_CALL) {
+        if (!gb_event_queue_stage(&node->events, event)) {
+            (void)gb_engine_answer(node->engine, gb_now(), event->call, GB_EOVERLOADED,
+                                   gb_slice_make(NULL, 0));
+            gb_node_mark_dirty(node);
+        }
+        return;
+    }
     uint64_t close_link = 0;
     node_queue_event(node, event, &close_link);
     /* The event is lent until the engine's next call, which this may lead to. */
@@ -566,6 +610,7 @@ void gb_node_flush(gb_loop_task *task)
         return;
     }
     gb_time_us now = gb_now();
+    gb_node_start_receipts(node, now);
     for (int round = 0; round < FLUSH_ROUNDS_MAX; round++) {
         clients_retry(node, now);
         gb_engine_flush(node->engine, now);
