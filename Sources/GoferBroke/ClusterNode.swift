@@ -12,6 +12,8 @@ public protocol ClusterNode: Sendable {
     var cluster: String { get }
     /// Everybody known, self included, in the order of the names' bytes.
     var members: [Member] { get }
+    /// Carries the node's requests, queries, user events and receipts. The default is nil, which makes them throw `notSupported`.
+    var messenger: Messenger? { get }
     /// Sets an own value given as bytes of a wire type. As ``GossipNode/set(group:key:type:bytes:expiresAfter:)``.
     func set(
         group: DeltaLabel,

@@ -24,6 +24,23 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
     public var reason: String
     /// The system's error number behind it (negative, as libuv gives it), where there is one.
     public var systemCode: Int32?
+    private var detail: Detail?
+
+    /// Indirect, so that every other error stays small.
+    private indirect enum Detail: Sendable, Hashable {
+        case receipt(Receipt)
+    }
+
+    /// For `notVisible`, which members confirmed the value and which did not. Nil for other errors.
+    public var receipt: Receipt? {
+        guard case .receipt(let receipt)? = self.detail else { return nil }
+        return receipt
+    }
+
+    package init(notVisible receipt: Receipt, on visibility: Visibility, operation: String) {
+        self.init(code: .notVisible, operation: operation, reason: receipt.shortfall(of: visibility))
+        self.detail = .receipt(receipt)
+    }
 
     /// Makes an error.
     public init(code: Code, operation: String, reason: String, systemCode: Int32? = nil) {
@@ -122,4 +139,22 @@ extension GoferBrokeError.Code {
     public static let configuration = Self("configuration")
     /// A value could not be encoded.
     public static let encoding = Self("encoding")
+    /// The member died, left or restarted before it answered.
+    public static let memberDied = Self("member-died")
+    /// The member has no handler for this request or query.
+    public static let noHandler = Self("no-handler")
+    /// The handler threw an error, or its input or output was not of the key's type. The reason has the message.
+    public static let handlerFailed = Self("handler-failed")
+    /// This node or the member has too many calls or bytes in flight. The handler has not run.
+    public static let overloaded = Self("overloaded")
+    /// The member runs a release that has no requests, queries, user events or receipts.
+    public static let peerTooOld = Self("peer-too-old")
+    /// The handler may have run, but its answer was lost.
+    public static let answerLost = Self("answer-lost")
+    /// A value was written, but the required members did not confirm it. See ``GoferBrokeError/receipt``.
+    public static let notVisible = Self("not-visible")
+    /// This kind of ``ClusterNode`` does not offer the operation.
+    public static let notSupported = Self("not-supported")
+    /// A call ended without all the members that it needed. Applications get a ``Receipt`` or a ``QueryAnswer`` instead.
+    package static let incomplete = Self("incomplete")
 }

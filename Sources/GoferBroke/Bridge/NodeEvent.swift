@@ -43,6 +43,7 @@ package enum NodeEvent: Sendable {
     case securityReloaded(GoferBrokeError?)
     /// Links to the member opened and then stopped carrying data, `count` times in a row.
     case linkStalled(member: String, count: Int)
+    case call(CallEvent)
 }
 
 /// Deltas of which the core tells, in its terms: some more than asked for.
@@ -149,6 +150,9 @@ extension NodeEvent {
             self = .securityReloaded(event.code == GB_OK.rawValue ? nil : error)
         case GB_EVENT_LINK_STALLED:
             self = .linkStalled(member: name, count: Int(clamping: event.count))
+        case GB_EVENT_CALL...GB_EVENT_CALL_DONE:
+            guard let call = CallEvent(event, name: name) else { return nil }
+            self = .call(call)
         case GB_EVENT_CLIENT_REQUEST:
             var request = ClientRequest(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
             request.isReadOnly = event.flags & GB_CLIENT_IS_READ_ONLY != 0

@@ -80,6 +80,8 @@ public final class GossipNode: Service {
     public let clientSocketPath: String?
     /// What only this node uses, as it was given.
     public let nodeConfiguration: NodeConfiguration
+    /// Carries the node's requests, queries, user events and receipts. Never nil.
+    public let messenger: Messenger?
 
     /// Writes to the application's logger and to the readers of ``logEntries(level:)``.
     package let logger: Logger
@@ -93,6 +95,7 @@ public final class GossipNode: Service {
     /// Whether only this machine can reach the node's ports.
     let listensOnLoopback: Bool
     let handle: NodeHandle
+    let callBackend: NodeCallBackend
     let hub = Hub()
     let detector: DetectorBox
     let metrics: NodeMetrics
@@ -126,6 +129,9 @@ public final class GossipNode: Service {
         let handle = try NodeHandle(loop: loop, options: options)
         // Nothing below throws: an open node is always activated and closed.
         self.handle = handle
+        let callBackend = NodeCallBackend(handle)
+        self.callBackend = callBackend
+        self.messenger = Messenger(node: handle.name, backend: callBackend)
         self.name = handle.name
         self.cluster = handle.cluster
         self.port = handle.port
@@ -175,6 +181,7 @@ public final class GossipNode: Service {
     deinit {
         let (isOver, isStarted, tasks, span) = self.state.withLock { ($0.end != nil, $0.isStarted, $0.tasks, $0.joinSpan) }
         guard !isOver else { return }
+        self.messenger?.stop()
         for task in tasks {
             task.cancel()
         }
@@ -327,6 +334,7 @@ public final class GossipNode: Service {
             return (state.tasks, state.joinSpan)
         }
         guard let tasks else { return }
+        self.messenger?.stop()
         span?.end(Self.error(of: end, operation: "join the cluster"))
         for task in tasks {
             task.cancel()

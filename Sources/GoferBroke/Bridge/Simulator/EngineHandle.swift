@@ -89,7 +89,7 @@ package struct KnownRecord: Sendable {
 
 /// Owns a `gb_engine`: the protocol as a pure machine. One caller at a time; times are monotonic microseconds of the node's clock.
 package final class EngineHandle {
-    private let engine: OpaquePointer
+    let engine: OpaquePointer
 
     /// - Throws: ``GoferBrokeError``, with the engine's sentence.
     package init(_ options: EngineOptions, now: UInt64) throws(GoferBrokeError) {

@@ -12,6 +12,7 @@ extension GossipNode: NodeEventSink {
     }
 
     func handle(_ event: NodeEvent) {
+        if case .call(let call) = event { return self.callBackend.deliver(call, to: self.messenger) }
         self.observe(event)
         self.carryOut { $0.handle(event, reading: self.handle, now: self.detector.time) }
         switch event {
@@ -63,7 +64,7 @@ extension GossipNode: NodeEventSink {
         case .linkStalled(let member, let count):
             self.observeProblem(.linkStalls, subject: member, detail: "member \(member), stalls in a row: \(count)")
         case .member: self.networkState.withLock { $0.membersCheckedFor = nil }
-        case .delta, .fact: break
+        case .delta, .fact, .call: break
         }
     }
 

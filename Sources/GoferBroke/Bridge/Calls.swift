@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests, queries, user events and receipts (messaging.h) as Swift values.
+
+internal import CGoferBroke
+
+/// A call to start. messaging.h says which kind uses which field.
+package struct Call: Sendable {
+    package enum Kind: Sendable, Hashable {
+        case request, query, event, receipt, sync
+    }
+
+    /// The most calls of other members that a node handles at once, and the most payload bytes that they hold.
+    package static let countMax = Int(GB_CALLS_MAX)
+    package static let byteCountMax = 64 << 20
+    package static let contextSizeMax = Int(GB_CALL_CONTEXT_SIZE_MAX)
+    package static let timeoutMax = Duration.seconds(86_400)
+    /// The topic that stands for every topic.
+    package static let anyTopic = "*"
+
+    package var kind: Kind
+    package var timeout: Duration
+    package var topic: String
+    package var payload: [UInt8]
+    package var member: String
+    package var filter: MemberFilter
+    package var group: DeltaLabel
+    package var key: DeltaLabel
+    /// The call succeeds as soon as so many members have. 0: all must.
+    package var needed: Int
+    package var isBulk: Bool
+    package var context: [UInt8] = []
+
+    package init(
+        _ kind: Kind,
+        timeout: Duration,
+        topic: String = "",
+        payload: [UInt8] = [],
+        member: String = "",
+        filter: MemberFilter = .live,
+        group: DeltaLabel = "",
+        key: DeltaLabel = "",
+        needed: Int = 0,
+        isBulk: Bool = false
+    ) {
+        self.kind = kind
+        self.timeout = timeout
+        self.topic = topic
+        self.payload = payload
+        self.member = member
+        self.filter = filter
+        self.group = group
+        self.key = key
+        self.needed = needed
+        self.isBulk = isBulk
+    }
+
+    /// What the call attempts, for errors.
+    package var operation: String {
+        switch self.kind {
+        case .request: return "request \(self.topic) from \(self.member)"
+        case .query: return "query \(self.topic)"
+        case .event: return "broadcast \(self.topic)"
+        case .receipt: return "confirm \(self.group):\(self.key)"
+        case .sync: return "wait until the node is synced"
+        }
+    }
+
+    /// Throws what can be found wrong without a node.
+    package func check() throws(GoferBrokeError) {
+        var info = gb_err_info()
+        let err = self.withC { gb_call_check($0, &info) }
+        try GoferBrokeError.check(err, info, self.operation)
+    }
+
+    /// Lends the call in its C form.
+    func withC(_ body: (UnsafePointer<gb_call>) -> gb_err) -> gb_err {
+        let pool = CStringPool()
+        var c = gb_call()
+        c.size = MemoryLayout<gb_call>.stride
+        c.kind = UInt8(self.kind.c)
+        c.flags = self.isBulk ? UInt32(GB_CALL_IS_BULK) : 0
+        c.timeout_us = self.timeout > .zero ? max(1, self.timeout.clampedMicroseconds) : 0
+        c.topic = pool.slice(self.topic.slice)
+        c.context = pool.slice(self.context)
+        c.to = pool.slice(self.member.slice)
+        c.filter = pool.filter(self.filter)
+        c.group = pool.slice(self.group.bytes)
+        c.key = pool.slice(self.key.bytes)
+        c.needed = UInt32(clamping: self.needed)
+        return self.payload.withUnsafeBufferPointer { payload in
+            c.payload = gb_slice(payload)
+            return withExtendedLifetime(pool) { body(&c) }
+        }
+    }
+}
+
+extension Call.Kind {
+    fileprivate var c: Int {
+        switch self {
+        case .request: return GB_CALL_REQUEST
+        case .query: return GB_CALL_QUERY
+        case .event: return GB_CALL_EVENT
+        case .receipt: return GB_CALL_RECEIPT
+        case .sync: return GB_CALL_SYNC
+        }
+    }
+}
+
+extension CStringPool {
+    fileprivate func slice(_ bytes: [UInt8]) -> gb_slice {
+        gb_slice(base: self.copy(bytes), len: bytes.count)
+    }
+
+    fileprivate func filter(_ filter: MemberFilter) -> gb_member_filter {
+        var c = gb_member_filter()
+        // An empty set selects no member, but C reads it as "any". A bit that belongs to no status selects no member there.
+        guard filter.statuses?.isEmpty != true, filter.names?.isEmpty != true else {
+            c.statuses = 1 << 31
+            return c
+        }
+        for status in filter.statuses ?? [] {
+            c.statuses |= 1 << UInt32(status.rawValue)
+        }
+        // Sorted, so that a simulation does not depend on the order of a set.
+        let names = (filter.names ?? []).sorted().map { self.slice($0.slice) }
+        let tags = filter.tags.map { gb_tag(key: self.slice($0.key.slice), value: self.slice($0.value.slice)) }
+        (c.names, c.name_count) = (self.copy(names), UInt32(clamping: names.count))
+        (c.tags, c.tag_count) = (self.copy(tags), UInt32(clamping: tags.count))
+        return c
+    }
+}
+
+/// A handler's answer to a request or query.
+package enum CallReply: Sendable, Hashable {
+    case value([UInt8])
+    case failed(message: String)
+    case noHandler
+    case overloaded
+
+    /// Lends the code and the payload.
+    func withC(_ body: (gb_err, gb_slice) -> gb_err) -> gb_err {
+        switch self {
+        case .value(let bytes): return bytes.withUnsafeBufferPointer { body(GB_OK, gb_slice($0)) }
+        case .failed(let message): return message.slice.withUnsafeBufferPointer { body(GB_EHANDLER, gb_slice($0)) }
+        case .noHandler: return body(GB_ENO_HANDLER, gb_slice())
+        case .overloaded: return body(GB_EOVERLOADED, gb_slice())
+        }
+    }
+}
+
+/// A request, query or user event that has arrived.
+package struct IncomingCall: Sendable {
+    /// The number to answer with; 0 for a user event.
+    package var id: UInt64
+    package var sender: CallSender
+    package var payload: [UInt8]
+    package var context: [UInt8]
+
+    fileprivate init(_ event: gb_event, name: String) {
+        self.id = event.call
+        self.sender = CallSender(
+            name: name,
+            generation: event.generation,
+            topic: event.text.text,
+            isQuery: event.flags & UInt32(GB_CALL_IS_QUERY) != 0,
+            number: event.count
+        )
+        self.payload = event.payload.bytes
+        self.context = event.context.bytes
+    }
+}
+
+/// The outcome of an own call for one member, or for the call as a whole.
+package struct CallOutcome: Sendable {
+    package var id: UInt64
+    /// Empty for the end of a call that is not a request.
+    package var member: String
+    package var generation: UInt64
+    /// The answer, or an error whose operation is empty.
+    package var result: Result<[UInt8], GoferBrokeError>
+
+    fileprivate init(_ event: gb_event, name: String) {
+        self.id = event.call
+        self.member = name
+        self.generation = event.generation
+        if event.code == GB_OK.rawValue {
+            self.result = .success(event.payload.bytes)
+        } else {
+            let hasMessage = event.code == GB_EHANDLER.rawValue && event.payload.len > 0
+            let reason = hasMessage ? "the handler failed: \(event.payload.text)" : ""
+            self.result = .failure(GoferBrokeError(code: event.code, operation: "", reason: reason))
+        }
+    }
+}
+
+/// What the core reports about calls.
+package enum CallEvent: Sendable {
+    /// A request or query to answer.
+    case request(IncomingCall)
+    /// The caller of a ``request(_:)`` cancelled it, or its time is over.
+    case cancelled(id: UInt64)
+    case user(IncomingCall)
+    /// One member's outcome of an own query, user event or receipt.
+    case answer(CallOutcome)
+    /// An own call has ended. For a request, this carries the answer.
+    case done(CallOutcome, successCount: Int)
+
+    /// Nil for an event of another kind.
+    init?(_ event: gb_event, name: String) {
+        switch Int(event.kind) {
+        case GB_EVENT_CALL: self = .request(IncomingCall(event, name: name))
+        case GB_EVENT_CALL_CANCELLED: self = .cancelled(id: event.call)
+        case GB_EVENT_USER: self = .user(IncomingCall(event, name: name))
+        case GB_EVENT_ANSWER: self = .answer(CallOutcome(event, name: name))
+        case GB_EVENT_CALL_DONE: self = .done(CallOutcome(event, name: name), successCount: Int(clamping: event.count))
+        default: return nil
+        }
+    }
+}
+
+extension NodeHandle {
+    /// Starts a call and returns its id. Its events may reach the event thread before this returns.
+    func call(_ call: Call) throws(GoferBrokeError) -> UInt64 {
+        var id: UInt64 = 0
+        var info = gb_err_info()
+        guard let err = self.withCore({ node in call.withC { gb_node_call(node, $0, &id, &info) } }) else { throw .closed(call.operation) }
+        try GoferBrokeError.check(err, info, call.operation)
+        return id
+    }
+
+    /// If the core cannot take the command, the call ends with its timeout or with the node.
+    func cancel(_ id: UInt64) {
+        _ = self.withCore { gb_node_cancel($0, id) }
+    }
+
+    /// Waits for the loop.
+    func serve(_ topic: String, isServed: Bool) throws(GoferBrokeError) {
+        let err = self.withCore { node in topic.slice.withUnsafeBufferPointer { gb_node_serve(node, gb_slice($0), isServed) } }
+        guard let err else { throw .closed("serve \(topic)") }
+        try GoferBrokeError.check(err, "serve \(topic)")
+    }
+
+    /// The core reports an answer that is too large to the caller. After any other failure, the caller's timeout ends the call.
+    func answer(_ id: UInt64, with reply: CallReply) {
+        _ = self.withCore { node in reply.withC { gb_node_answer(node, id, $0, $1) } }
+    }
+}

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests, queries, user events and receipts on any node. Every timeout must be positive and at most 24 hours.
+
+extension ClusterNode {
+    /// Nil: this node does not support requests, queries, user events or receipts.
+    public var messenger: Messenger? { nil }
+
+    // MARK: Requests and queries
+
+    /// Answers the requests and queries with this key's name, until the service is cancelled or the node stops.
+    ///
+    /// Each call runs the handler at most once, in a task of its own with the caller's trace context. The task is cancelled when the
+    /// caller cancels, the timeout passes or this node stops. The name `*` serves every name that has no handler of its own.
+    ///
+    /// If the handler throws a ``GoferBrokeError`` with the code `noHandler` or `overloaded`, the caller gets that code. For any other
+    /// error, and for a payload that is not an `Input`, the caller gets `handlerFailed` with the first 1,024 bytes of the description.
+    ///
+    /// - Throws: ``GoferBrokeError``: `invalidName`, `busy` if the name has a handler, `queueFull` beyond 256 names, `closed`.
+    @discardableResult
+    public func serve<Input: DeltaValue, Output: DeltaValue>(
+        _ key: RequestKey<Input, Output>,
+        handler: @escaping @Sendable (Input, CallSender) async throws -> Output
+    ) throws(GoferBrokeError) -> RequestService {
+        try self.requireMessenger("serve \(key)").serve(key.name) { payload, sender in
+            guard let input = Input(deltaBytes: payload) else {
+                let reason = "the payload of \(payload.count) bytes is not a valid \(Input.self); use the same key types on both nodes"
+                throw GoferBrokeError(code: .wrongType, operation: "", reason: reason)
+            }
+            return try await handler(input, sender).deltaBytes()
+        }
+    }
+
+    /// Asks one member, which may be this node, and waits for its answer. The handler runs at most once.
+    ///
+    /// Input and output may each be as large as a value. A `bulk` request uses a connection of its own, so that a large transfer does
+    /// not delay gossip. Cancelling the task cancels the handler. The timeout is at most 24 hours.
+    ///
+    /// - Throws: ``GoferBrokeError``. The handler has not run after `unknownNode`, `peerTooOld`, `noHandler`, `overloaded`,
+    ///   `valueSize`, `invalidName` and `invalidArgument`. It may have run after `handlerFailed`, `memberDied`, `timedOut`,
+    ///   `answerLost`, `cancelled` and `closed`.
+    public func request<Input: DeltaValue, Output: DeltaValue>(
+        _ key: RequestKey<Input, Output>,
+        _ input: Input,
+        to member: String,
+        timeout: Duration = .seconds(10),
+        bulk: Bool = false
+    ) async throws(GoferBrokeError) -> Output {
+        let call = Call(.request, timeout: timeout, topic: key.name, payload: try input.deltaBytes(), member: member, isBulk: bulk)
+        let answer = try await self.open(call).result()
+        return try Output.decodeAnswer(answer, operation: call.operation).get()
+    }
+
+    /// Asks every member that the filter selects, including this node. The query starts at once, and ends as soon as every member
+    /// has answered or failed, or when the timeout (at most 24 hours) passes.
+    ///
+    ///     for try await answer in try node.query(.load, "", to: .tag("role", "api")) {
+    ///         print(answer.member, answer.result)
+    ///     }
+    ///
+    /// - Throws: ``GoferBrokeError``: `invalidName`, `invalidArgument`, `valueSize`, `overloaded`, `closed`, `cancelled`.
+    public func query<Input: DeltaValue, Output: DeltaValue>(
+        _ key: RequestKey<Input, Output>,
+        _ input: Input,
+        to filter: MemberFilter = .live,
+        timeout: Duration = .seconds(10)
+    ) throws(GoferBrokeError) -> QueryAnswers<Output> {
+        let call = Call(.query, timeout: timeout, topic: key.name, payload: try input.deltaBytes(), filter: filter)
+        return QueryAnswers(call: try self.open(call))
+    }
+
+    // MARK: User events
+
+    /// Sends an event to every member that the filter selects, including this node, and waits until each has confirmed or failed.
+    ///
+    /// The event is not stored, and reaches each member at most once. A member confirms it whether or not an application there reads it.
+    /// Members that did not confirm within the timeout (at most 24 hours) are in the receipt; they are not an error.
+    ///
+    /// - Throws: As ``query(_:_:to:timeout:)``.
+    @discardableResult
+    public func broadcast<Payload: DeltaValue>(
+        _ key: EventKey<Payload>,
+        _ payload: Payload,
+        to filter: MemberFilter = .live,
+        timeout: Duration = .seconds(10)
+    ) async throws(GoferBrokeError) -> Receipt {
+        let call = Call(.event, timeout: timeout, topic: key.name, payload: try payload.deltaBytes(), filter: filter)
+        return try await self.open(call).receipt()
+    }
+
+    /// The user events with this key's name that arrive from now on. The name `*` selects all user events.
+    public func userEvents<Payload: DeltaValue>(_ key: EventKey<Payload>) -> UserEvents<Payload> {
+        UserEvents(subscription: self.messenger?.subscribe(key.name))
+    }
+
+    // MARK: Receipts
+
+    /// Sets an own value and waits until other members have it, or a later value of the same key.
+    ///
+    /// A failure to confirm does not undo the write: the value keeps spreading. The timeout is at most 24 hours.
+    ///
+    /// - Throws: ``GoferBrokeError``: `notVisible`, whose reason and ``GoferBrokeError/receipt`` name the members that did not confirm;
+    ///   and as ``set(_:to:expiresAfter:)`` and ``receipt(group:key:visibleOn:timeout:)``.
+    @discardableResult
+    public func set<Value: DeltaValue>(
+        _ key: DeltaKey<Value>,
+        to value: Value,
+        expiresAfter time: Duration? = nil,
+        visibleOn visibility: Visibility,
+        timeout: Duration = .seconds(10)
+    ) async throws(GoferBrokeError) -> Receipt {
+        // A wrong argument must fail before anything is written.
+        let call = try Call(receiptFor: key.group, key.key, visibility, timeout: timeout)
+        try call.check()
+        _ = try self.requireMessenger(call.operation)
+        try await self.set(key, to: value, expiresAfter: time)
+        let receipt = try await self.open(call).receipt()
+        guard receipt.isComplete else { throw GoferBrokeError(notVisible: receipt, on: visibility, operation: "set \(key)") }
+        return receipt
+    }
+
+    /// Waits until other members have this node's latest write or deletion of a key, or a later one.
+    ///
+    /// Members that did not confirm within the timeout (at most 24 hours) are in the receipt; they are not an error.
+    ///
+    /// - Throws: ``GoferBrokeError``: `notFound` if this node has not written the key, `invalidArgument`, `overloaded`, `closed`,
+    ///   `cancelled`.
+    public func receipt(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        visibleOn visibility: Visibility = .all,
+        timeout: Duration = .seconds(10)
+    ) async throws(GoferBrokeError) -> Receipt {
+        try await self.open(Call(receiptFor: group, key, visibility, timeout: timeout)).receipt()
+    }
+
+    /// Waits until this node has joined and holds everything that its linked members held then. Once that is so, it returns at once.
+    ///
+    /// - Throws: ``GoferBrokeError``: `timedOut`, `invalidArgument` for a timeout above 24 hours, `overloaded`, `closed`, `cancelled`.
+    public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+        _ = try await self.open(Call(.sync, timeout: timeout)).result()
+    }
+
+    // MARK: Starting a call
+
+    private func open(_ call: Call) throws(GoferBrokeError) -> OpenCall {
+        guard !Task.isCancelled else {
+            throw GoferBrokeError(code: .cancelled, operation: call.operation, reason: "the task was cancelled")
+        }
+        return try self.requireMessenger(call.operation).start(call)
+    }
+
+    private func requireMessenger(_ operation: @autoclosure () -> String) throws(GoferBrokeError) -> Messenger {
+        if let messenger = self.messenger { return messenger }
+        let reason = "\(Self.self) does not support calls; use a GossipNode or a SimulatedNode, or forward its `messenger`"
+        throw GoferBrokeError(code: .notSupported, operation: operation(), reason: reason)
+    }
+}
+
+extension Call {
+    fileprivate init(receiptFor group: DeltaLabel, _ key: DeltaLabel, _ visibility: Visibility, timeout: Duration) throws(GoferBrokeError) {
+        // The core reads a count of 0 as "all", so a receipt that needs no member asks none.
+        let filter = visibility.count == 0 ? MemberFilter(names: []) : visibility.filter
+        self.init(.receipt, timeout: timeout, filter: filter, group: group, key: key, needed: visibility.count ?? 0)
+        guard self.needed >= 0 else {
+            let reason = "the number of members must not be negative, but is \(self.needed)"
+            throw GoferBrokeError(code: .invalidArgument, operation: self.operation, reason: reason)
+        }
+    }
+}

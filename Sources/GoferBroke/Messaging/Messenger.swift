@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+// The bookkeeping of calls, for real and simulated nodes alike.
+//
+// Locks: nothing is called under `state`. `serving` is held while the backend changes a topic, and `state` is taken inside it.
+
+/// Keeps a node's open calls, request handlers and subscribers of user events.
+///
+/// It has no public members. A ``ClusterNode`` that wraps another node returns that node's ``ClusterNode/messenger``.
+public final class Messenger: Sendable {
+    typealias Handler = @Sendable ([UInt8], CallSender) async throws -> [UInt8]
+
+    private struct Served: Sendable {
+        let id: UInt64
+        let handler: Handler
+    }
+
+    private struct Running: Sendable {
+        let byteCount: Int
+        var task: Task<Void, Never>?
+    }
+
+    private struct Subscriber: Sendable {
+        let id: UInt64
+        let topic: String
+        let queue: Mailbox<UserEventBuffer>
+    }
+
+    private struct State: Sendable {
+        var open: [UInt64: Mailbox<OutcomeBuffer>] = [:]
+        var served: [String: Served] = [:]
+        /// A cancelled handler stays here until it returns, so that handlers that ignore cancellation cannot pile up.
+        var running: [UInt64: Running] = [:]
+        var runningByteCount = 0
+        var subscribers: [Subscriber] = []
+        var lastID: UInt64 = 0
+        var isStopped = false
+    }
+
+    private static let messageSizeMax = 1_024
+
+    private let node: String
+    private let backend: any CallBackend
+    private let state = Mutex(State())
+    private let serving = Mutex(())
+
+    /// Makes the messenger of one process of the node with this name.
+    package init(node: String, backend: any CallBackend) {
+        self.node = node
+        self.backend = backend
+    }
+
+    // MARK: From the backend
+
+    /// Takes an event of the core. It resumes waiting tasks directly and never runs a handler itself.
+    package func handle(_ event: CallEvent) {
+        switch event {
+        case .request(let call):
+            self.run(call)
+        case .cancelled(let id):
+            self.state.withLock { $0.running[id]?.task }?.cancel()
+        case .user(let call):
+            let subscribers = self.state.withLock { $0.subscribers }
+            for subscriber in subscribers where subscriber.topic == call.sender.topic || subscriber.topic == Call.anyTopic {
+                subscriber.queue.update { $0.append(call) }
+            }
+        case .answer(let outcome):
+            let queue = self.state.withLock { $0.open[outcome.id] }
+            queue?.update { $0.append(.answer(member: outcome.member, outcome.result)) }
+        case .done(let outcome, _):
+            let queue = self.state.withLock { $0.open.removeValue(forKey: outcome.id) }
+            queue?.update { $0.append(.end(outcome.result)) }
+            queue?.finish()
+        }
+    }
+
+    /// Fails open and later calls with `closed`, cancels and releases the handlers, and ends the sequences of user events.
+    package func stop() {
+        let last = self.state.withLock { state -> State in
+            defer { state = State(isStopped: true) }
+            return state
+        }
+        // In a fixed order, so that a simulation can be repeated.
+        for id in last.open.keys.sorted() {
+            last.open[id]?.update { $0.append(.end(.failure(.closed("")))) }
+            last.open[id]?.finish()
+        }
+        for id in last.running.keys.sorted() {
+            last.running[id]?.task?.cancel()
+        }
+        for subscriber in last.subscribers {
+            subscriber.queue.finish()
+        }
+    }
+
+    // MARK: Own calls
+
+    /// Starts a call. Releasing the result cancels it.
+    func start(_ call: Call) throws(GoferBrokeError) -> OpenCall {
+        var call = call
+        let span = CallSpan(sending: &call, node: self.node)
+        let queue = Mailbox(OutcomeBuffer())
+        var openID: UInt64?
+        do throws(GoferBrokeError) {
+            try self.backend.start(call) { id in
+                let isOpen = self.state.withLock { state -> Bool in
+                    guard !state.isStopped else { return false }
+                    state.open[id] = queue
+                    return true
+                }
+                openID = isOpen ? id : nil
+            }
+            guard let openID else { throw GoferBrokeError.closed(call.operation) }
+            return OpenCall(call, id: openID, queue: queue, span: span, messenger: self)
+        } catch {
+            span?.end(error)
+            throw error
+        }
+    }
+
+    /// Does nothing if the call has ended.
+    func cancel(_ id: UInt64) {
+        guard let queue = self.state.withLock({ $0.open.removeValue(forKey: id) }) else { return }
+        queue.finish()
+        self.backend.cancel(id)
+    }
+
+    // MARK: Handlers
+
+    func serve(_ topic: String, handler: @escaping Handler) throws(GoferBrokeError) -> RequestService {
+        let id = try self.serving.withLock { _ throws(GoferBrokeError) -> UInt64 in
+            // The handler is in the table before the core can report a call for it.
+            let id = try self.state.withLock { state throws(GoferBrokeError) -> UInt64 in
+                guard !state.isStopped else { throw GoferBrokeError.closed("serve \(topic)") }
+                guard state.served[topic] == nil else {
+                    let reason = "this name already has a handler; cancel its service first"
+                    throw GoferBrokeError(code: .busy, operation: "serve \(topic)", reason: reason)
+                }
+                state.lastID += 1
+                state.served[topic] = Served(id: state.lastID, handler: handler)
+                return state.lastID
+            }
+            do throws(GoferBrokeError) {
+                try self.backend.serve(topic, isServed: true)
+            } catch {
+                self.state.withLock { $0.served[topic] = nil }
+                throw error
+            }
+            return id
+        }
+        return RequestService(name: topic) { [weak self] in self?.stopServing(topic, id: id) }
+    }
+
+    private func stopServing(_ topic: String, id: UInt64) {
+        // The handler is released outside the locks, because what it captured may call the node from a deinit.
+        _ = self.serving.withLock { _ -> Served? in
+            let removed = self.state.withLock { state -> Served? in
+                state.served[topic]?.id == id ? state.served.removeValue(forKey: topic) : nil
+            }
+            // If this fails, the core still reports such calls, and `run` refuses them.
+            if removed != nil { try? self.backend.serve(topic, isServed: false) }
+            return removed
+        }
+    }
+
+    private func run(_ call: IncomingCall) {
+        let (served, hasRoom) = self.state.withLock { state -> (Served?, Bool) in
+            guard let served = state.served[call.sender.topic] ?? state.served[Call.anyTopic] else { return (nil, false) }
+            guard state.running.count < Call.countMax, state.runningByteCount + call.payload.count <= Call.byteCountMax else {
+                return (served, false)
+            }
+            state.running[call.id] = Running(byteCount: call.payload.count)
+            state.runningByteCount += call.payload.count
+            return (served, true)
+        }
+        guard let served else { return self.backend.answer(call.id, with: .noHandler) }
+        guard hasRoom else { return self.backend.answer(call.id, with: .overloaded) }
+        let task = self.backend.spawn {
+            let reply = await self.reply(to: call, by: served.handler)
+            self.backend.answer(call.id, with: reply)
+            self.state.withLock { state in
+                let byteCount = state.running.removeValue(forKey: call.id)?.byteCount ?? 0
+                state.runningByteCount -= byteCount
+            }
+        }
+        let isStopped = self.state.withLock { state -> Bool in
+            state.running[call.id]?.task = task
+            return state.isStopped
+        }
+        if isStopped { task.cancel() }
+    }
+
+    private func reply(to call: IncomingCall, by handler: Handler) async -> CallReply {
+        do {
+            return .value(try await CallSpan.handling(call, node: self.node) { try await handler(call.payload, call.sender) })
+        } catch let error as GoferBrokeError where error.code == .noHandler {
+            return .noHandler
+        } catch let error as GoferBrokeError where error.code == .overloaded {
+            return .overloaded
+        } catch {
+            return .failed(message: String(decoding: "\(error)".utf8.prefix(Self.messageSizeMax), as: UTF8.self))
+        }
+    }
+
+    // MARK: User events
+
+    /// Releasing the result ends the subscription.
+    func subscribe(_ topic: String) -> UserEventSubscription {
+        let queue = Mailbox(UserEventBuffer())
+        let id = self.state.withLock { state -> UInt64? in
+            guard !state.isStopped else { return nil }
+            state.lastID += 1
+            state.subscribers.append(Subscriber(id: state.lastID, topic: topic, queue: queue))
+            return state.lastID
+        }
+        if id == nil { queue.finish() }
+        return UserEventSubscription(queue: queue) { [weak self] in
+            self?.state.withLock { state in state.subscribers.removeAll { $0.id == id } }
+        }
+    }
+}
+
+/// A subscription to user events, which ends when it is released.
+final class UserEventSubscription: Sendable {
+    let queue: Mailbox<UserEventBuffer>
+    private let end: @Sendable () -> Void
+
+    init(queue: Mailbox<UserEventBuffer>, end: @escaping @Sendable () -> Void) {
+        self.queue = queue
+        self.end = end
+    }
+
+    deinit {
+        self.end()
+    }
+}

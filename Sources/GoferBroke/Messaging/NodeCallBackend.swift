@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// Connects a Messenger to a real node.
+
+/// The backend of a ``GossipNode``'s messenger.
+struct NodeCallBackend: CallBackend {
+    private let handle: NodeHandle
+    /// Held from the start of a call until the messenger knows its id, because the core may answer in between.
+    private let starting = Mutex(())
+
+    init(_ handle: NodeHandle) {
+        self.handle = handle
+    }
+
+    /// Passes an event to the messenger, on the event thread.
+    func deliver(_ event: CallEvent, to messenger: Messenger?) {
+        switch event {
+        case .answer, .done: self.starting.withLock { _ in }
+        case .request, .cancelled, .user: break
+        }
+        messenger?.handle(event)
+    }
+
+    func start(_ call: Call, opened: (UInt64) -> Void) throws(GoferBrokeError) {
+        try self.starting.withLock { _ throws(GoferBrokeError) in opened(try self.handle.call(call)) }
+    }
+
+    func cancel(_ id: UInt64) {
+        self.handle.cancel(id)
+    }
+
+    func serve(_ topic: String, isServed: Bool) throws(GoferBrokeError) {
+        try self.handle.serve(topic, isServed: isServed)
+    }
+
+    func answer(_ id: UInt64, with reply: CallReply) {
+        self.handle.answer(id, with: reply)
+    }
+
+    func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        Task.detached { await body() }
+    }
+}

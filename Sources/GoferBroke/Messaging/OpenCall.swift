@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// The caller's side of one call.
+
+/// An own call whose outcomes can be read. Releasing it cancels the call.
+final class OpenCall: Sendable {
+    private let call: Call
+    private let id: UInt64
+    private let queue: Mailbox<OutcomeBuffer>
+    private let messenger: Messenger
+    /// Nil while tracing is off. It holds nil once the span has ended.
+    private let span: Mutex<CallSpan?>?
+
+    init(_ call: Call, id: UInt64, queue: Mailbox<OutcomeBuffer>, span: CallSpan?, messenger: Messenger) {
+        var call = call
+        call.payload = []
+        self.call = call
+        self.id = id
+        self.queue = queue
+        self.messenger = messenger
+        self.span = span.map { Mutex<CallSpan?>($0) }
+    }
+
+    deinit {
+        self.messenger.cancel(self.id)
+        self.endSpan(nil)
+    }
+
+    var operation: String { self.call.operation }
+
+    /// Waits for the next outcome. If the task is cancelled, this cancels the call and returns an end with `cancelled`.
+    func next() async -> OutcomeBuffer.Step {
+        let step = await self.queue.next()
+        switch step {
+        case .answer(let member, let result)?:
+            return .answer(member: member, result.mapError { self.named($0, "\(self.operation) to \(member)") })
+        case .end(.success(let bytes))?:
+            self.endSpan(nil)
+            return .end(.success(bytes))
+        case .end(.failure(let error))?:
+            let error = self.named(error, self.operation)
+            self.endSpan(error)
+            return .end(.failure(error))
+        case nil:
+            self.messenger.cancel(self.id)
+            let error = GoferBrokeError(code: .cancelled, operation: self.operation, reason: "the task was cancelled")
+            self.endSpan(error)
+            return .end(.failure(error))
+        }
+    }
+
+    /// Waits for the end of a request or of a wait for the first sync.
+    func result() async throws(GoferBrokeError) -> [UInt8] {
+        while true {
+            if case .end(let result) = await self.next() { return try result.get() }
+        }
+    }
+
+    /// Waits for the end of a user event or a receipt.
+    func receipt() async throws(GoferBrokeError) -> Receipt {
+        var confirmed: [String] = []
+        var tooOld: [String] = []
+        var missing: [String: GoferBrokeError.Code] = [:]
+        while true {
+            switch await self.next() {
+            case .answer(let member, .success): confirmed.append(member)
+            case .answer(let member, .failure(let error)):
+                if error.code == .peerTooOld {
+                    tooOld.append(member)
+                } else {
+                    missing[member] = error.code
+                }
+            case .end(let result):
+                var isComplete = true
+                if case .failure(let error) = result {
+                    guard error.code == .incomplete else { throw error }
+                    isComplete = false
+                }
+                return Receipt(confirmed: confirmed.sorted(), tooOld: tooOld.sorted(), missing: missing, isComplete: isComplete)
+            }
+        }
+    }
+
+    private func named(_ error: GoferBrokeError, _ operation: String) -> GoferBrokeError {
+        var error = error
+        error.operation = operation
+        return error
+    }
+
+    private func endSpan(_ error: GoferBrokeError?) {
+        self.span?.withLock { $0.take() }?.end(error)
+    }
+}
