@@ -86,6 +86,6 @@ need_ruff() {
 demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
 # of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
-# an independent TLS peer, a name server, and a tool that empties the tables of a NAT router.
+# an independent TLS peer, a name server, a tool that empties the tables of a NAT router, and Serf, whose scripts must run unchanged.
 test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
-    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack)
+    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf)

@@ -94,6 +94,8 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var fallbackCertificateFile = ""
     /// `Internal.KeyFilePath`, which is used if `tls.keyFile` is empty.
     public var fallbackKeyFile = ""
+    /// The key `Handlers` and its limits.
+    package var scripts = Scripts()
 
     /// Creates a configuration with every default.
     public init() {}
@@ -168,7 +170,7 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Every key of the document with the property it fills.
     public static let settings: [Setting<NodeConfiguration>] =
-        general + securitySettings + internals + fallbackSecuritySettings + withoutMeaning
+        general + scriptSettings + securitySettings + internals + fallbackSecuritySettings + withoutMeaning
 
     private static let general: [Setting<NodeConfiguration>] = [
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),

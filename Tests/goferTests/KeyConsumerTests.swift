@@ -59,6 +59,8 @@ struct KeyConsumerTests {
         var state = GossipNode.State(leaveTimeout: .zero, seeds: [])
         return String(state.beginsCluster(isSeed: node.isSeed))
     }
+    /// What ``ScriptHandlers`` reads. Tests/integration/test_handlers.py shows the effect of each key.
+    private static let scripts: Consumer = { _, node in String(describing: node.scripts) }
     private static let log: Consumer = { _, node in
         "\(LogSink.Destination(node.logOutput)) from \(LogSink(node).level)"
     }
@@ -135,6 +137,11 @@ struct KeyConsumerTests {
         "node DataDirectory": options,
         "node LogLevel": log,
         "node LeaveTimeout": engine,
+        "node Handlers": scripts,
+        "node HandlerTimeout": scripts,
+        "node MaxHandlerOutputSize": scripts,
+        "node MaxHandlerQueries": scripts,
+        "node MaxHandlerQueueLength": scripts,
         "node Internal.LogOutput": log,
         "node Internal.DisableStartupMessage": startMessages,
         "node Internal.DisableInternalGossipSystemUpdate": facts,

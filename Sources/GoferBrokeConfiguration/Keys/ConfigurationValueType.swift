@@ -126,6 +126,7 @@ extension ConfigurationKey {
 
     /// Reads a value of this key from text.
     func value(of text: String) throws(ValueProblem) -> SettingValue {
+        if takesHandlers { return try handlers(in: text) }
         guard takesSeedSources else { return try type.value(of: text, defaultPort: defaultPort) }
         let (addresses, sources) = try seeds(in: text)
         return try checked(addresses, sources)

@@ -170,6 +170,8 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
             case .scalar(let scalar): return try key.value(of: scalar.text)
             case .array(let elements) where key.path == "ClientSocketUsers" && elements.allSatisfy({ $0.text != nil }):
                 return try key.value(of: elements.compactMap(\.text).joined(separator: ","))
+            case .array(let elements) where key.takesHandlers && elements.allSatisfy({ $0.text != nil }):
+                return try handlers(elements, key: key)
             case .array, .block:
                 guard case .array(let elements) = value.content, case .endpoints = key.type else {
                     throw ValueProblem(code: .wrongType, expected: key.type.expectation, found: value.shown)
@@ -189,6 +191,17 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
             error.found += " from $\(name)"
         }
         return error
+    }
+
+    private func handlers(_ elements: [ConfigurationValue], key: ConfigurationKey) throws(ValueProblem) -> SettingValue {
+        for (index, element) in elements.enumerated() {
+            do {
+                _ = try ScriptHandler(element.text ?? "")
+            } catch {
+                throw ValueProblem(placed: place(error, of: element, key: "\(key.path).\(index)"))
+            }
+        }
+        return try key.value(of: ScriptHandler.joined(elements.compactMap(\.text)))
     }
 
     private func list(_ elements: [ConfigurationValue], key: ConfigurationKey) throws(ValueProblem) -> SettingValue {

@@ -117,7 +117,7 @@ package enum Quantity {
     }
 
     /// The shortest exact text, in the largest unit that divides the duration. Finer than 1 us is not expressible.
-    static func text(_ duration: Duration) -> String {
+    package static func text(_ duration: Duration) -> String {
         let microseconds = Quantity.microseconds(duration)
         guard microseconds != 0 else { return "0s" }
         let unit = durationUnits.first { microseconds % $0.microseconds == 0 }

@@ -146,6 +146,10 @@ extension GoferBrokeSnapshot: FileConfigSnapshot {
     public func value(forKey key: AbsoluteConfigKey, type: ConfigType) throws -> LookupResult {
         let path = key.components.joined(separator: ".")
         guard let value = values[path] else { return LookupResult(encodedKey: path, value: nil) }
+        if path == "handlers", type == .string, case .array(let elements) = value.content {
+            let text = ScriptHandler.joined(elements.compactMap(\.text))
+            return LookupResult(encodedKey: path, value: ConfigValue(.string(text), isSecret: false))
+        }
         guard let content = content(of: value, as: type) else {
             throw ConfigurationError(.wrongType, at: value.position, key: path, expected: "a value of type \(type)", found: value.shown)
         }

@@ -9,12 +9,12 @@ enum NodeArguments {
     static let options = [
         "name", "id", "cluster", "cluster-network", "node-ip", "node-port", "advertise", "config", "cluster-config", "seed", "client-port",
         "client-socket", "data-directory", "log-level", "mode", "node-addr", "cluster-ip", "cluster-port", "tls-mode", "cluster-key-file",
-        "tls-ca", "tls-cert", "tls-key", "tls-key-password-file", "tls-crl", "tls-identity", "client-token-file",
+        "tls-ca", "tls-cert", "tls-key", "tls-key-password-file", "tls-crl", "tls-identity", "client-token-file", "handler",
     ]
     /// The options of `gofer node` that take no value.
     static let switches = ["no-relay", "show-config", "json", "help"]
-    /// The Go program's flags that have another name here.
-    private static let renamed = ["routes": "seed", "nodeconfig": "config"]
+    /// The flags of the Go program and of Serf that have another name here.
+    private static let renamed = ["routes": "seed", "nodeconfig": "config", "eventhandler": "handler"]
 
     /// The arguments with each option of `gofer node` in its documented spelling. Other commands are returned unchanged.
     ///

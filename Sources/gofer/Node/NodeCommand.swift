@@ -119,6 +119,15 @@ struct NodeCommand: AsyncParsableCommand {
         completion: .list(ConfigurationLogLevel.allCases.map(\.rawValue))
     )
     var logLevel: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "A shell command to run for events. The filter is member-join, member-leave, member-failed, member-update, member-reap, "
+                + "user[:NAME], query[:NAME] or change[:GROUP]. Can be repeated. See docs/HANDLERS.md.",
+            valueName: "[filter=]command"
+        )
+    )
+    var handler: [String] = []
     @Flag(name: .long, help: "Neither relay links for members behind NAT nor use relayed links.") var noRelay = false
     @Flag(name: .long, help: "Print every setting and its source, then exit without starting a node.")
     var showConfig = false
@@ -146,6 +155,7 @@ struct NodeCommand: AsyncParsableCommand {
                 advertise: self.advertise
             )
             flags.isRelayOff = self.noRelay
+            flags.handlers = self.handler
             flags.security = self.security.given
             try self.go.apply(to: &flags)
             return flags
@@ -189,7 +199,9 @@ struct NodeCommand: AsyncParsableCommand {
             logger: quiet
         )
         do {
-            try await ServiceGroup(configuration: group).run()
+            try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
+                try await ServiceGroup(configuration: group).run()
+            }
         } catch let error as GoferBrokeError {
             throw CommandFailure(NodeCommand.explained(error, settings))
         }

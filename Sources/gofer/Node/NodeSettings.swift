@@ -23,6 +23,7 @@ struct NodeFlags: Sendable, Equatable {
     var advertise: [String] = []
     var isSeed: String?
     var isRelayOff = false
+    var handlers: [String] = []
     /// The values of ``NodeSecurityOptions``, by flag.
     var security: [String: String] = [:]
 
@@ -41,6 +42,7 @@ struct NodeFlags: Sendable, Equatable {
             ("--client-socket", "ClientSocket", self.clientSocket),
             ("--data-directory", "DataDirectory", self.dataDirectory),
             ("--log-level", "LogLevel", self.logLevel),
+            ("--handler", "Handlers", self.handlers.isEmpty ? nil : ScriptHandler.joined(self.handlers)),
         ]
     }
 

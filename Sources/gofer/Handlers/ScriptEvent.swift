@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a script learns about one event: its variables and its standard input.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+/// The reason for one run of a script.
+struct ScriptEvent: Sendable {
+    /// The value of `GOFER_EVENT`.
+    let kind: String
+    /// The variables that Serf also has, without a prefix.
+    private(set) var serfVariables: [String: String] = [:]
+    /// The variables that exist only with the prefix `GOFER_`, without that prefix.
+    private(set) var ownVariables: [String: String] = [:]
+    /// The script's standard input.
+    private(set) var input: [UInt8] = []
+
+    init(_ event: ScriptHandler.MemberEvent, member: Member) {
+        self.kind = event.rawValue
+        self.input = Array(Self.line(for: member).utf8)
+    }
+
+    init(userEvent name: String, payload: [UInt8], from sender: CallSender) {
+        self.kind = "user"
+        self.serfVariables = ["USER_EVENT": name, "USER_LTIME": "\(sender.number)"]
+        self.ownVariables = ["SENDER": sender.name]
+        self.attach(payload)
+    }
+
+    init(query payload: [UInt8], from sender: CallSender) {
+        self.kind = "query"
+        self.serfVariables = ["QUERY_NAME": sender.topic, "QUERY_LTIME": "\(sender.number)"]
+        self.ownVariables = ["SENDER": sender.name]
+        self.attach(payload)
+    }
+
+    init(_ change: DeltaChange) {
+        self.kind = "change"
+        self.ownVariables = [
+            "SENDER": change.participant, "CHANGE_GROUP": Self.text(change.group), "CHANGE_KEY": Self.text(change.key),
+            "CHANGE_ACTION": change.delta == nil ? "delete" : "set", "CHANGE_TYPE": change.delta?.type.description ?? "",
+        ]
+        self.attach(change.delta.map(Self.payload) ?? [])
+    }
+
+    /// Adds the members of a later event of the same kind, and returns whether that was possible.
+    mutating func merge(_ later: ScriptEvent) -> Bool {
+        guard later.kind == self.kind, ScriptHandler.MemberEvent(rawValue: self.kind) != nil else { return false }
+        self.input += later.input
+        return true
+    }
+
+    /// A member in Serf's format: name, host, role and tags, separated by tabs.
+    private static func line(for member: Member) -> String {
+        let tags = member.tags.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
+        return [member.name, member.address?.host ?? "", member.tags["role"] ?? "", tags].map(self.escaped).joined(separator: "\t") + "\n"
+    }
+
+    /// The text on one line. A NUL byte would end an environment variable, and a tab or line feed would add a field or a member.
+    static func escaped(_ text: String) -> String {
+        let escapes: [Unicode.Scalar: String] = ["\0": "\\0", "\t": "\\t", "\n": "\\n", "\r": "\\r"]
+        return text.unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
+    }
+
+    /// As in Serf, the input ends with a line feed unless it is empty, so that `read` succeeds.
+    private mutating func attach(_ payload: [UInt8]) {
+        self.ownVariables["PAYLOAD_SIZE"] = "\(payload.count)"
+        self.input = payload.isEmpty || payload.last == UInt8(ascii: "\n") ? payload : payload + [UInt8(ascii: "\n")]
+    }
+
+    private static func text(_ label: DeltaLabel) -> String {
+        if let text = label.string, label.bytes.allSatisfy({ $0 >= 0x20 }) { return text }
+        return "0x" + label.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    /// Numbers and booleans become text, because a shell cannot read their binary form.
+    private static func payload(of delta: Delta) -> [UInt8] {
+        guard delta.type != .string else { return delta.bytes }
+        switch ClientValue(type: delta.type, bytes: delta.bytes) {
+        case .base64(let bytes): return bytes
+        case .text(let text): return Array(text.utf8)
+        case .signed(let value): return Array("\(value)".utf8)
+        case .unsigned(let value): return Array("\(value)".utf8)
+        case .number(let value): return Array("\(value)".utf8)
+        case .bool(let value): return Array("\(value)".utf8)
+        }
+    }
+}
