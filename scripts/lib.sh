@@ -64,6 +64,11 @@ need_packages() {
     done
     [ ${#missing[@]} -gt 0 ] || return 0
     say "installing system packages with apt-get: ${missing[*]}"
+    # Debian would start an unauthenticated Serf agent on all addresses. The tests need only the program.
+    if [[ " ${missing[*]} " == *" serf "* ]] && [ -d /run/systemd/system ]; then
+        say "masking serf.service, so that the package starts no agent"
+        as_root systemctl mask serf.service >>"$log" 2>&1 || die "systemctl mask serf.service failed, see $log"
+    fi
     if ! compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null; then
         as_root apt-get update -q </dev/null >>"$log" 2>&1 || die "apt-get update failed, see $log"
     fi
