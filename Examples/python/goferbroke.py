@@ -105,7 +105,7 @@ class Event(Structure):
         ("accuser_generation", c_uint64), ("duration_us", c_uint64), ("count", c_uint64), ("tau_micro", c_uint64),
         ("rho_micro", c_uint64), ("code", c_int32),
         ("text", Slice), ("host", Slice), ("port", c_uint16), ("link", c_uint64), ("request_id", c_uint32),
-        ("payload", Slice), ("record", c_void_p), ("before", c_void_p),
+        ("payload", Slice), ("record", c_void_p), ("before", c_void_p), ("call", c_uint64), ("context", Slice),
     ]
 
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/calls.h"
 #include "goferbroke/message.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -15,7 +16,8 @@
 enum {
     WALK_NODE_RECORD = 200,
     WALK_ACCUSATION = 201,
-    WALK_VALUE = 202, /* the first byte is the type */
+    WALK_VALUE = 202,        /* the first byte is the type */
+    WALK_CALL_MESSAGE = 203, /* the joined fragments of MESSAGE frames */
 };
 
 /* Read every byte of a slice, so that a slice outside of the payload is seen by AddressSanitizer.
@@ -265,6 +267,26 @@ static inline gb_err walk_accusation(gb_slice payload, gb_out *out)
 /* Decode `payload` as that of a frame of `type`. If it is accepted, append what encoding gives to
  * `out`: a frame, or a bare value for the WALK_… types. Types without a decoder are refused with
  * GB_ETYPE_UNKNOWN. */
+/* The head is written again and compared here. The tail is never encoded anew. */
+static inline gb_err walk_call_message(gb_slice payload)
+{
+    gb_call_message message;
+    gb_err err = gb_call_message_decode(payload, &message);
+    if (err != GB_OK) {
+        return err;
+    }
+    size_t size = gb_call_head_size(&message);
+    GB_ASSERT(size + message.tail.len == payload.len);
+    uint8_t *head = walk_array(size, 1);
+    gb_writer writer;
+    gb_writer_init(&writer, head, size);
+    gb_call_head_write(&writer, &message);
+    GB_ASSERT(memcmp(head, payload.base, size) == 0);
+    free(head);
+    walk_touch(message.tail);
+    return GB_OK;
+}
+
 static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
 {
     switch (type) {
@@ -313,6 +335,8 @@ static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
         return walk_node_record(payload, out);
     case WALK_ACCUSATION:
         return walk_accusation(payload, out);
+    case WALK_CALL_MESSAGE:
+        return walk_call_message(payload);
     case WALK_VALUE:
         return payload.len == 0 ? GB_ETYPE
                                 : gb_value_check(payload.base[0],
@@ -347,7 +371,7 @@ static inline gb_err walk_check(uint8_t type, gb_slice payload)
     gb_err err = walk_payload(type, payload, &first);
     if (err != GB_OK) {
         GB_ASSERT(first.len == 0);
-    } else if (type != WALK_VALUE) {
+    } else if (type != WALK_VALUE && type != WALK_CALL_MESSAGE) {
         gb_slice content = walk_content(type, &first);
         if (walk_is_extensible(type)) {
             gb_out second;

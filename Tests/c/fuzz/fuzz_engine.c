@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <goferbroke/messaging.h>
 #include <goferbroke/traversal.h>
 
+#include "codec/calls.h"
 #include "codec/traversal.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
@@ -27,6 +29,8 @@ typedef struct fuzz_state {
     uint32_t link_count;
     uint32_t link_at; /* the one that is spoken on */
     gb_out out;
+    uint64_t call_id;  /* of the latest own call */
+    uint64_t asked_id; /* of the latest GB_EVENT_CALL */
 } fuzz_state;
 
 /* Numbers out of an argument, 0 where it ends. */
@@ -79,6 +83,8 @@ static void drain(fuzz_state *s)
             gb_engine_recycle(s->engine, &effect.buffer);
         } else if (effect.kind == GB_EFFECT_DIAL || effect.kind == GB_EFFECT_PUNCH) {
             keep_link(s, effect.link);
+        } else if (effect.kind == GB_EFFECT_NOTIFY && effect.event->kind == GB_EVENT_CALL) {
+            s->asked_id = effect.event->call;
         }
     }
 }
@@ -133,17 +139,18 @@ static gb_load take_load(fuzz_bytes *b)
 
 static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
 {
-    gb_hello hello = {.protocol_min = 1,
-                      .protocol_max = 1,
-                      .role = (uint8_t)(GB_ROLE_MEMBER + take_u8(b) % 2),
-                      .cluster = gb_slice_from_str("test"),
-                      .name = take_name(b),
-                      .flags = take_u8(b) & (GB_HELLO_HAS_DETECTOR | GB_HELLO_IS_ESTABLISHED),
-                      .generation = take_number(b) | 1,
-                      .instance = 2 + take_u8(b) % 3u,
-                      .map_hash = take_u8(b)};
+    /* Statements, because the order in which initializers are evaluated is unspecified. */
+    gb_hello hello = {.protocol_min = 1, .protocol_max = 1, .cluster = gb_slice_from_str("test")};
+    hello.role = (uint8_t)(GB_ROLE_MEMBER + take_u8(b) % 2);
+    hello.name = take_name(b);
+    hello.flags = take_u8(b) & (GB_HELLO_HAS_DETECTOR | GB_HELLO_IS_ESTABLISHED);
+    hello.generation = take_number(b) | 1;
+    hello.instance = 2 + take_u8(b) % 3u;
+    hello.map_hash = take_u8(b);
     uint8_t more = take_u8(b);
-    hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL) & ~(uint64_t)(more >> 6);
+    hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
+    hello.features =
+        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS) & ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -170,7 +177,7 @@ static void make_value(fuzz_bytes *b, gb_out *value)
 {
     uint8_t kind = take_u8(b) % 3;
     if (kind == 0) {
-        gb_node_record record = {.flags = take_u8(b) & 3,
+        gb_node_record record = {.flags = take_u8(b) & 7,
                                  .instance = take_u8(b),
                                  .incarnation = take_number(b),
                                  .address_count = take_u8(b) % 2};
@@ -200,8 +207,8 @@ static void make_deltas(fuzz_state *s, fuzz_bytes *b)
     gb_out value;
     gb_out_init(&value, gb_allocator_default());
     for (uint32_t i = 0; i < count; i++) {
-        static const char *const groups[] = {"node", "accuse", "g"};
-        gb_slice group = gb_slice_from_str(groups[take_u8(b) % 3]);
+        static const char *const groups[] = {"node", "accuse", "g", GB_GROUP_TAGS};
+        gb_slice group = gb_slice_from_str(groups[take_u8(b) % 4]);
         bool is_self = take_u8(b) % 2 == 0;
         gb_slice key = is_self ? gb_slice_from_str("self") : take_name(b);
         uint8_t step = take_u8(b);
@@ -426,9 +433,96 @@ static void make_traversal(fuzz_state *s, fuzz_bytes *b)
     }
 }
 
+/* ---- Calls ----------------------------------------------------------------------------------- */
+
+static gb_slice written(const uint8_t *base, size_t size, const gb_writer *writer)
+{
+    return gb_slice_make(base, size - gb_writer_remaining(writer));
+}
+
+static void put_route_node(gb_writer *writer, fuzz_bytes *b, gb_slice children)
+{
+    gb_route_node node = {.name = take_name(b), .children = children};
+    node.generation = take_number(b) ^ 5; /* 0 gives the engine's own */
+    node.target = take_u8(b) % 5u - 1;
+    gb_route_head_write(writer, &node);
+    gb_writer_bytes(writer, children);
+}
+
+static void make_message(fuzz_state *s, fuzz_bytes *b)
+{
+    gb_call_message m = {.type = (uint8_t)(1 + take_u8(b) % 4)};
+    m.instance = 1 + take_u8(b) % 4u; /* 1 is the engine's own */
+    m.number = take_number(b) | 1;
+    m.attempt = 1 + take_u8(b) % 3u;
+    m.kind = (uint8_t)(1 + take_u8(b) % 4);
+    m.is_last = m.kind % 2 == 0;
+    m.timeout_us = take_u8(b) * UINT64_C(50000);
+    m.caller = m.relay = take_name(b);
+    m.context = m.child = take_name(b);
+    m.generation = take_number(b) | 1;
+    m.topic = gb_slice_from_str("g");
+    m.version = take_number(b);
+
+    uint8_t list[128];
+    uint8_t route[192];
+    uint8_t head[320];
+    gb_writer writer;
+    gb_writer_init(&writer, list, sizeof list);
+    for (uint32_t count = take_u8(b) % 4u; count > 0; count--) {
+        if (m.type == GB_MESSAGE_CALL) {
+            put_route_node(&writer, b, gb_slice_make(NULL, 0));
+        } else if (m.type == GB_MESSAGE_ANSWERS) {
+            uint8_t choice = take_u8(b);
+            const gb_answer_entry entry = {choice % 4u, choice < 128 ? GB_OK : GB_EDIED, m.caller};
+            gb_answer_entry_write(&writer, &entry);
+        }
+    }
+    m.tail = written(list, sizeof list, &writer);
+    gb_writer_init(&writer, route, sizeof route);
+    put_route_node(&writer, b, m.tail);
+    m.route = written(route, sizeof route, &writer);
+    gb_writer_init(&writer, head, sizeof head);
+    gb_call_head_write(&writer, &m);
+    (void)gb_message_fragment_encode(&s->out, take_u8(b) == 0xff,
+                                     written(head, sizeof head, &writer), m.tail);
+}
+
+static void use_calls(fuzz_state *s, fuzz_bytes *b)
+{
+    uint8_t choice = take_u8(b) % 9;
+    gb_slice name = take_name(b);
+    if (choice == 0) {
+        (void)gb_engine_answer(s->engine, s->now, s->asked_id - take_u8(b) % 2u, GB_OK, name);
+    } else if (choice == 6) {
+        gb_engine_cancel(s->engine, s->now, s->call_id - take_u8(b) % 2u);
+    } else if (choice == 7) {
+        (void)gb_engine_set_tag(s->engine, s->now, name, take_name(b));
+    } else if (choice == 8) {
+        (void)gb_engine_set_ordered(s->engine, s->now, gb_slice_from_str("g"), name, GB_VALUE_BYTES,
+                                    name, 0);
+    } else {
+        gb_call call = {
+            .size = sizeof call, .kind = choice, .to = name, .key = name, .payload = name};
+        call.topic = call.group = gb_slice_from_str("g");
+        call.flags = take_u8(b) & GB_CALL_IS_BULK;
+        call.timeout_us = 1 + take_u8(b) * UINT64_C(50000);
+        call.needed = take_u8(b) % 3u;
+        s->call_id++;
+        (void)gb_engine_call(s->engine, s->now, s->call_id, &call);
+    }
+}
+
 static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
 {
-    switch (what % 23) {
+    switch (what % 26) {
+    case 23:
+    case 24:
+        make_message(s, b);
+        break;
+    case 25:
+        use_calls(s, b);
+        break;
     case 21:
     case 22:
         make_traversal(s, b);
@@ -499,6 +593,18 @@ static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
     hand_over(s);
 }
 
+/* The peer sends its node record, so that it is a member and calls are sent to it. */
+static void introduce_peer(fuzz_state *s)
+{
+    static const uint8_t index[] = {0, 1, 1, 1};
+    static const uint8_t deltas[] = {
+        1, GB_LANE_MEMBERSHIP, GB_DELTAS_END, 0, 1, 0, 0, 0, 0, 0, GB_NODE_RECORD_TAKES_CALLS, 2, 0,
+        1};
+    make_index(s, &(fuzz_bytes){index, sizeof index});
+    make_deltas(s, &(fuzz_bytes){deltas, sizeof deltas});
+    hand_over(s);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2) {
@@ -523,11 +629,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     GB_ASSERT(gb_engine_open(&options, s.now, &s.engine, NULL) == GB_OK);
     gb_out_init(&s.out, gb_allocator_default());
     gb_engine_enable_traversal(s.engine, (data[0] & 8) == 0);
+    GB_ASSERT(gb_engine_serve(s.engine, gb_slice_from_str("g"), true) == GB_OK);
     gb_engine_join(s.engine, s.now);
     fuzz_bytes hello = {data, 0};
     accept_link(&s, &hello);
     make_hello(&s, GB_FRAME_HELLO, &(fuzz_bytes){(const uint8_t *)"\0\1\0\1", 4});
     hand_over(&s);
+    GB_ASSERT(gb_map_find(s.engine->map, gb_slice_from_str("evil")) != NULL); /* it was welcomed */
+    if ((data[0] & 128) != 0) {
+        introduce_peer(&s);
+    }
 
     fuzz_bytes rest = {data + 1, size - 1};
     while (rest.left > 0) {
@@ -537,7 +648,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest.at += argument.left;
         rest.left -= argument.left;
         if (what < 64) {
-            raw_frame(&s, what % 25, &argument);
+            raw_frame(&s, what % (GB_FRAME_MESSAGE + 1), &argument);
         } else {
             command(&s, what, &argument);
         }

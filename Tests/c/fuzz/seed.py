@@ -10,7 +10,7 @@ import sys
 
 HEADER_SIZE = 16
 # As in codec_walk.h.
-WALK_NODE_RECORD, WALK_ACCUSATION, WALK_VALUE = 200, 201, 202
+WALK_NODE_RECORD, WALK_ACCUSATION, WALK_VALUE, WALK_CALL_MESSAGE = 200, 201, 202, 203
 
 
 def vectors(path):
@@ -40,6 +40,10 @@ def main():
         (messages / name).write_bytes(bytes([kind]) + value)
     for kind, size in enumerate([3, 3, 8, 1, 8, 2, 4, 1, 2, 4, 8, 8, 1]):
         (messages / f"value_{kind}").write_bytes(bytes([WALK_VALUE, kind]) + bytes(size))
+    # A call, answers, a broken route and a cancellation, as in test_calls.c.
+    bodies = [b"\2\x64\1a\3\1t\1x\0\x0a\1b\4\0\5\1c\5\1\0hi", b"\1\3\1\2no", b"\1b\1c", b""]
+    for kind, body in enumerate(bodies, 1):
+        (messages / f"call_{kind}").write_bytes(bytes([WALK_CALL_MESSAGE, kind]) + bytes(7) + b"\7\2\1" + body)
 
 
 main()

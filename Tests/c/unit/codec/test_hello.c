@@ -123,7 +123,7 @@ GB_TEST(hello, what_breaks_a_rule_is_malformed)
     } wrong[] = {
         {0, 0},              /* protocol 0 */
         {0, 3},              /* the least over the greatest */
-        {3, 0},     {3, 4},  /* no such role */
+        {3, 0},     {3, 5},  /* no such role */
         {6, 0x80},           /* a cluster that is no UTF-8 */
         {6, '\n'},           /* or breaks a line */
         {8, 0},              /* a name with a control character */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_queue.c: events from the loop to the host. */
+#include <goferbroke/messaging.h>
+
 #include "support/gb_test.h"
 #include "transport/handoff/event_queue.h"
 
@@ -281,5 +283,40 @@ GB_TEST(queue, two_threads_agree_on_every_event)
     }
     (void)pthread_join(thread, NULL);
     expect_uint(seen, SENT);
+    gb_event_queue_deinit(&queue);
+}
+
+GB_TEST(queue, events_of_calls_have_bounds_of_their_own)
+{
+    static uint8_t bytes[GB_VALUE_SIZE_MAX];
+    const uint32_t fitting = GB_CALL_BYTES_MAX / sizeof bytes;
+    gb_event_queue queue;
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 1, 100000, NULL));
+    const gb_event answer = {.kind = GB_EVENT_ANSWER, .payload = {bytes, sizeof bytes}};
+    for (uint32_t i = 0; i <= fitting; i++) {
+        expect_true(gb_event_queue_stage(&queue, &answer));
+    }
+    stage(&queue, GB_EVENT_USER, 1);
+    stage(&queue, GB_EVENT_TICK, 2); /* the calls have not taken its room */
+    expect_false(gb_event_queue_stage(&queue, &(gb_event){.kind = GB_EVENT_CALL}));
+    stage(&queue, GB_EVENT_USER, 3);
+    stage(&queue, GB_EVENT_CALL_CANCELLED, 4);
+    stage(&queue, GB_EVENT_CALL_DONE, 5);
+    gb_event_queue_publish(&queue);
+
+    for (uint32_t i = 0; i <= fitting; i++) {
+        const gb_event *event;
+        expect_ok(gb_event_queue_next(&queue, &event));
+        expect_err(event->code, i < fitting ? GB_OK : GB_EANSWER_LOST);
+        expect_uint(event->payload.len, i < fitting ? sizeof bytes : 0);
+        gb_queued_event_release(t->allocator, event);
+    }
+    expect_next(t, &queue, GB_EVENT_USER, 1);
+    expect_next(t, &queue, GB_EVENT_TICK, 2);
+    expect_next(t, &queue, GB_EVENT_LAGGED, 1);
+    expect_next(t, &queue, GB_EVENT_CALL_CANCELLED, 4);
+    expect_next(t, &queue, GB_EVENT_CALL_DONE, 5);
+    expect_empty(t, &queue);
+    expect_true(gb_event_queue_stage(&queue, &(gb_event){.kind = GB_EVENT_CALL}));
     gb_event_queue_deinit(&queue);
 }
