@@ -24,6 +24,18 @@ public protocol ClusterNode: Sendable {
     ) async throws(GoferBrokeError)
     /// Deletes an own value, for everybody. Throws `notFound` where there is none.
     func delete(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError)
+    /// Sets an own value that no member sees before this node's earlier writes. As ``setOrdered(_:to:expiresAfter:)``, for bytes.
+    func setOrdered(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration?
+    ) async throws(GoferBrokeError)
+    /// Sets a tag of this node. As ``GossipNode/setTag(_:to:)``.
+    func setTag(_ key: String, to value: String) async throws(GoferBrokeError)
+    /// Deletes a tag of this node. Throws `notFound` if there is none.
+    func deleteTag(_ key: String) async throws(GoferBrokeError)
     /// A participant's delta as it is, whatever its type; nil if there is none. Without `participant`: self's.
     func delta(group: DeltaLabel, key: DeltaLabel, from participant: String?, lane: DeltaLane) -> Delta?
     /// All deltas of a participant's lane, in no particular order; nil if the participant is not known.

@@ -48,6 +48,10 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var name = "node"
     /// The second part of the node's name; empty for none.
     public var id = ""
+    /// The node's tags, such as `role=api`, which are set before it joins. At most 32.
+    ///
+    /// A key has 1 to 64 bytes and no `=`, and a value at most 255 bytes. Neither has control characters or spaces at its ends.
+    public var tags: [String: String] = [:]
     /// The address the node listens on.
     public var host = "localhost"
     /// The port the node listens on; 0 lets the system choose.
@@ -175,6 +179,7 @@ public struct NodeConfiguration: KeyedConfiguration {
     private static let general: [Setting<NodeConfiguration>] = [
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),
         .name("Id", \.id, bytes: 0...255, .restart, "If set, the node is named Name-Id, which can have at most 255 bytes"),
+        .tags("Tags", "Up to 32 labels as `KEY=VALUE,KEY=VALUE`, or as a block in a file"),
         .host("Host", \.host, .restart, "Address that the node listens on"),
         .port("Port", \.port, .restart, "Gossip port; 0 picks a free port"),
         .choice("NetworkType", \.networkType, .restart, "This node's network type; UNDEFINED uses the cluster's type"),

@@ -213,7 +213,7 @@ private struct TestFolder: ~Copyable {
         case .float(let range): return "\(range.upperBound)"
         case .duration: return entry.key.path == "Cluster.SystemFactsInterval" ? "90s" : "59s"
         case .size(let range): return range.upperBound == 1 << 30 ? "1GiB" : "\(range.lowerBound + 6)"
-        case .name, .host: return "other"
+        case .name, .host: return entry.key.path == "Tags" ? "role=api" : "other"
         case .port: return "4242"
         case .choice(let words): return words.last ?? ""
         case .endpoints: return "a:1,[::1]:2"

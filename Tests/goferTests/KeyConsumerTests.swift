@@ -129,6 +129,7 @@ struct KeyConsumerTests {
         "node NetworkType": network,
         "node IsSeed": founding,
         "node Seeds": seeds,
+        "node Tags": options,
         "node AdvertiseAddresses": options,
         "node NATTraversal": options,
         "node Relay": options,
@@ -176,7 +177,7 @@ struct KeyConsumerTests {
         case .integer(let range), .size(let range): return "\(range.lowerBound + 1)"
         case .float(let range): return "\(range.upperBound)"
         case .duration(let range, _): return "\(Quantity.microseconds(range.upperBound))us"
-        case .name: return "/other"
+        case .name: return key.path == "Tags" ? "role=api" : "/other"
         case .host: return "127.0.0.2"
         case .port: return "9"
         case .choice(let words): return words.last ?? ""

@@ -119,6 +119,8 @@ enum {
 #define GB_MEMBER_IS_BEHIND_NAT 0x20u /* it has learned that members cannot dial it */
 #define GB_MEMBER_IS_PUNCHED 0x40u    /* this node's link to it was made by hole punching */
 #define GB_MEMBER_IS_RELAYED 0x80u    /* this node's link to it goes through another member */
+/* If this is clear, the member has no tags, and a reader need not list its membership lane. */
+#define GB_MEMBER_MAY_HAVE_TAGS 0x100u
 
 /* Why a link ended. */
 enum {

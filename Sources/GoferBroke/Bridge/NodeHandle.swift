@@ -27,6 +27,7 @@ struct NodeOptions: Sendable {
     var engine = EngineSettings()
     var security = SecurityOptions()
     var network = NetworkOptions()
+    var tags: [String: String] = [:]
     /// The options from the fallback keys, if `security` replaces them because their files cannot be used.
     var unusableSecurity: (options: SecurityOptions, reason: String)?
 }
@@ -185,6 +186,12 @@ final class NodeHandle: @unchecked Sendable {
             withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
             throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
         }
+        do {
+            try Self.setTags(options.tags, of: node)
+        } catch {
+            withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
+            throw error
+        }
         self.node = node
         self.loop = loop
         self.name = gb_node_name(node).text
@@ -218,7 +225,10 @@ final class NodeHandle: @unchecked Sendable {
         for _ in 0..<Self.eventsPerTurn {
             var event: UnsafePointer<gb_event>?
             guard gb_node_event_next(self.node, &event) == GB_OK, let event else { return false }
-            let copy = NodeEvent(event.pointee, watcher: sink)
+            var copy = NodeEvent(event.pointee, watcher: sink)
+            if Int(event.pointee.kind) == GB_EVENT_MEMBER {
+                copy?.addTags(flags: event.pointee.flags) { Self.tags(of: $0, in: self.node) }
+            }
             if Int(event.pointee.kind) == GB_EVENT_LEFT {
                 let isDelivered = event.pointee.flags & GB_LEFT_UNDELIVERED == 0
                 self.state.withLock { $0.isLeaveDelivered = isDelivered }

@@ -9,7 +9,7 @@ extension GossipNode {
     public var members: [Member] {
         let reports = Dictionary(self.detector.reports().map { (NodeName($0.name), $0) }) { first, _ in first }
         let links = self.handle.statistics().linksOpen
-        return self.handle.members()
+        return self.handle.membersWithTags()
             .map { $0.completed(by: reports[NodeName($0.name)], ownLinks: links) }
             .sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
@@ -35,8 +35,9 @@ extension GossipNode {
 
     /// A member by name; nil if nobody has it.
     public func member(named name: String) -> Member? {
-        let member = self.handle.members().first { NodeName($0.name) == NodeName(name) }
-        return member?.completed(by: self.detector.report(of: name), ownLinks: self.handle.statistics().linksOpen)
+        guard var member = self.handle.members().first(where: { NodeName($0.name) == NodeName(name) }) else { return nil }
+        member.tags = self.handle.tags(of: member)
+        return member.completed(by: self.detector.report(of: name), ownLinks: self.handle.statistics().linksOpen)
     }
 
     /// How suspicious a member's silence is now; 0 for self, for those without a link to this node, and for unknown names.

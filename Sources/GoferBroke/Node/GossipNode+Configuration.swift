@@ -110,6 +110,7 @@ extension GossipNode {
                 name: self.node.nodeName,
                 listen: Endpoint(host: self.node.host, port: self.node.port)
             )
+            options.tags = self.node.tags
             options.advertised = self.node.advertiseAddresses
             options.network = NetworkOptions(node: self.node, cluster: cluster)
             options.seeds = try GossipNode.checked(self.effectiveSeeds)

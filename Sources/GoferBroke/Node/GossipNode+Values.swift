@@ -65,7 +65,7 @@ extension GossipNode {
     }
 
     /// Repeats a change with growing pauses while the core's queue is full: the caller's task waits, nobody else.
-    private func whenNotFull(
+    func whenNotFull(
         _ operation: @autoclosure () -> String,
         _ body: () throws(GoferBrokeError) -> Void
     ) async throws(GoferBrokeError) {

@@ -110,6 +110,8 @@ public final class GossipNode: Service {
     /// Held from a decision until the core has it, so that of two the later one is the one that stays: what the node publishes of the
     /// configuration, its settings, and what the detector answers.
     let applying = Mutex(())
+    /// Held while `update` compares and sets a value. No other lock is taken inside it.
+    let updating = Mutex(())
     let ended = Mailbox(Once<End>())
     let joined = Mailbox(Once<Result<Void, GoferBrokeError>>())
     let settled = Mailbox(Once<Void>())

@@ -55,6 +55,7 @@ final class Hub: Sendable {
         var nextID: UInt64 = 0
         var events: [UInt64: Mailbox<EventBuffer>] = [:]
         var members: [UInt64: Mailbox<HandlerInbox>] = [:]
+        var liveViews: [UInt64: Mailbox<Bell>] = [:]
         var changes: [ChangeConsumer] = [] {
             didSet {
                 self.filters = Array(Set(self.changes.map(\.filter)))
@@ -133,6 +134,13 @@ final class Hub: Sendable {
         return (id, mailbox)
     }
 
+    /// As ``subscribeToNews(of:)``, but the bell also rings at each event, because a member may have changed.
+    func subscribeLiveView(_ filter: ChangeFilter) -> (id: UInt64, mailbox: Mailbox<Bell>) {
+        let (id, mailbox) = self.subscribeToNews(of: filter)
+        self.state.withLock { $0.liveViews[id] = mailbox }
+        return (id, mailbox)
+    }
+
     /// A mailbox for a handler, until ``unsubscribe(_:)``.
     func subscribeHandler(_ filter: ChangeFilter) -> (id: UInt64, mailbox: Mailbox<HandlerInbox>) {
         let mailbox = Mailbox(HandlerInbox())
@@ -174,6 +182,7 @@ final class Hub: Sendable {
         self.state.withLock { state in
             state.events[id] = nil
             state.members[id] = nil
+            state.liveViews[id] = nil
             state.changes.removeAll { $0.id == id }
         }
     }
@@ -181,9 +190,12 @@ final class Hub: Sendable {
     // MARK: Telling
 
     func tell(_ event: GossipEvent) {
-        let mailboxes = self.state.withLock { Array($0.events.values) }
+        let (mailboxes, liveViews) = self.state.withLock { (Array($0.events.values), $0.liveViews) }
         for mailbox in mailboxes {
             mailbox.update { $0.append(event) }
+        }
+        for liveView in liveViews.values {
+            liveView.update { $0.ring() }
         }
     }
 

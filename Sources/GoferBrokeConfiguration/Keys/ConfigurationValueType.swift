@@ -92,6 +92,7 @@ enum SettingValue: Sendable, Hashable {
     case endpoints([Endpoint])
     /// A list with at least one source.
     case seeds([Endpoint], [SeedSource])
+    case tags([String: String])
 }
 
 /// Why a text is not a value of a type. The caller adds the place and the key.
@@ -127,6 +128,7 @@ extension ConfigurationKey {
     /// Reads a value of this key from text.
     func value(of text: String) throws(ValueProblem) -> SettingValue {
         if takesHandlers { return try handlers(in: text) }
+        if isTags { return .tags(try TagList(parsing: text).tags) }
         guard takesSeedSources else { return try type.value(of: text, defaultPort: defaultPort) }
         let (addresses, sources) = try seeds(in: text)
         return try checked(addresses, sources)
@@ -274,6 +276,7 @@ extension ConfigurationValueType {
         case .float(let value): return "\(value)"
         case .duration(let value): return Quantity.text(value)
         case .text(let value): return value
+        case .tags(let tags): return TagList.text(of: tags)
         case .endpoints(let endpoints): return endpoints.map(\.description).joined(separator: ",")
         case .seeds(let endpoints, let sources): return (endpoints.map(\.description) + sources.map(\.listText)).joined(separator: ",")
         }
@@ -293,6 +296,8 @@ extension ConfigurationValueType {
             // A path needs its own quotes, because a comma would end it.
             let items = endpoints.map(\.description) + sources.map { $0.isCommand ? $0.description : $0.listText }
             return "[ " + items.map(\.quotedForDocument).joined(separator: ", ") + " ]"
+        case .tags(let tags):
+            return tags.isEmpty ? "[]" : "[ " + TagList.items(of: tags).map(\.quotedForDocument).joined(separator: ", ") + " ]"
         default: return text(of: value)
         }
     }

@@ -226,6 +226,14 @@ extension Setting where Root: KeyedConfiguration {
         }
     }
 
+    static func tags(_ path: String, _ meaning: String) -> Setting where Root == NodeConfiguration {
+        Setting(path, .name(0...TagList.textSizeMax), .live, meaning) {
+            .tags($0.tags)
+        } write: { root, value in
+            if case .tags(let tags) = value { root.tags = tags }
+        }
+    }
+
     /// A key of the older vocabulary that has no counterpart here; the text says why.
     static func ignored(_ path: String, _ reason: String) -> Setting {
         Setting(path, .ignored, .restart, reason) { _ in

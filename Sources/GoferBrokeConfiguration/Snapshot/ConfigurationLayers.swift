@@ -78,7 +78,7 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         for (provider, source) in zip(providers, sources) {
             if let text = try? provider.value(forKey: absolute, type: .string).value?.content, case .string(let text) = text {
                 // As if it were not given: the next layer counts, not the default. In a file an empty list is a list.
-                if text.isEmpty, key.type.emptyMeansDefault || (key.type.isList && source(key) != file) { continue }
+                if text.isEmpty, key.type.emptyMeansDefault || ((key.type.isList || key.isTags) && source(key) != file) { continue }
                 return (text, source(key))
             }
         }

@@ -71,6 +71,10 @@ public struct GoferBrokeSnapshot: Sendable {
         for (path, value) in given {
             add(value, path: ConfigurationKey.readerPath(path))
         }
+        // A reader gets the tags as one text, whichever form the file uses.
+        if let value = given["Tags"], let list = try? TagList(reading: value) {
+            values["tags"] = ConfigurationValue(.scalar(.init(text: TagList.text(of: list.tags), origin: .quoted)), at: value.position)
+        }
         for key in ConfigurationKeys.keys(of: kind) {
             let plain = ConfigurationKey.readerPath(key.path)
             if let original = key.aliasOf, let value = values[plain] {

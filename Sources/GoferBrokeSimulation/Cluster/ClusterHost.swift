@@ -210,6 +210,7 @@ final class ClusterHost {
     // MARK: What engines tell
 
     private func onCommand(_ command: NodeCommand, at place: NodePlace) {
+        place.liveViews.raise()
         switch command {
         case .emit(let event): self.note(event, at: place)
         case .configurationEvent(let event): self.note(GossipEvent(event), at: place)

@@ -48,14 +48,17 @@ public final class SimulatedCluster: Sendable {
     ///   - name: 1 to 255 bytes without control characters; also its host's name.
     ///   - seeds: Whom to join through; nil: the first three that were added before. None begins a cluster of its own.
     ///   - isBehindNAT: Whether nobody can dial it.
+    ///   - tags: The tags that it has at each start, as `NodeConfiguration.tags`.
     ///   - handlers: What runs on it. The expression is evaluated anew at each start of the process: `[Counter()]` begins with nothing
     ///     after a restart, as in a real process, while of `[counter]` the object lives on.
-    /// - Throws: ``GoferBrokeError``: `nameInUse` where the cluster has one of that name, running or not; `invalidName`.
+    /// - Throws: ``GoferBrokeError``: `nameInUse` where the cluster has one of that name, running or not; `invalidName`; `configuration`
+    ///   for a tag that is not valid.
     @discardableResult
     public func add(
         _ name: String,
         seeds: [SimulatedNode]? = nil,
         isBehindNAT: Bool = false,
+        tags: [String: String] = [:],
         handlers: @autoclosure @escaping @Sendable () -> [any GossipHandler] = []
     ) throws(GoferBrokeError) -> SimulatedNode {
         guard (1...255).contains(name.utf8.count), !name.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
@@ -63,6 +66,7 @@ public final class SimulatedCluster: Sendable {
             let reason = "a name must have 1 to 255 bytes and no control characters"
             throw GoferBrokeError(code: .invalidName, operation: "add a node", reason: reason)
         }
+        try Self.check(tags, of: name)
         let slots = seeds.map { $0.map { self.slot($0) } }
         // Application code: called while the lock is not held.
         let first = handlers()
@@ -70,6 +74,7 @@ public final class SimulatedCluster: Sendable {
             guard host.simulation.place(named: name) == nil else { return nil }
             let place = host.simulation.addPlace(name)
             place.isBehindNAT = isBehindNAT
+            place.configuredTags = tags
             host.nodes.append(ClusterHost.HostedNode(makeHandlers: handlers))
             host.start(place, .init(seeds: slots ?? host.usualSeeds(for: place.slot)), first)
             return place.slot

@@ -200,7 +200,7 @@ extension ClusterHost {
     }
 
     /// A node whose own code could run now.
-    fileprivate func awake(_ slot: Int32, _ operation: @autoclosure () -> String) throws(GoferBrokeError) -> NodePlace {
+    func awake(_ slot: Int32, _ operation: @autoclosure () -> String) throws(GoferBrokeError) -> NodePlace {
         let place = self.simulation.places[Int(slot)]
         guard place.isRunning else {
             throw GoferBrokeError(code: .closed, operation: operation(), reason: "\(place.name) is not running")

@@ -102,6 +102,9 @@ final class NodePlace {
     /// Lives that its process has forgotten, and when by its own clock.
     var forgotten: [String: Grave] = [:]
     var dirtyLinks: [(link: UInt64, size: Int)] = []
+    /// The tags that each process begins with.
+    var configuredTags: [String: String] = [:]
+    var liveViews = LiveViews()
     var notices: [NodeEvent] = []
     /// Key groups whose user deltas somebody wants to hear of.
     var watchedGroups: Set<DeltaLabel> = [] {

@@ -149,6 +149,9 @@ extension Simulation {
                     now: local
                 )
             }
+            for (key, value) in place.configuredTags.sorted(by: { $0.key < $1.key }) {
+                try engine.setTag(key, to: value, now: local)
+            }
             if self.options.usesTraversal {
                 engine.enableTraversal(mayRelay: place.mayRelay)
             }
@@ -208,6 +211,7 @@ extension Simulation {
         }
         place.links = [:]
         place.engine = nil
+        place.liveViews.finish()
         place.timerAt = .max
         place.isFrozen = false
         place.lastUnwellAt = self.now

@@ -61,6 +61,8 @@ struct NodeCommand: AsyncParsableCommand {
 
     @Option(name: .long, help: "The node's name, which must be unique in the cluster (default: node).") var name: String?
     @Option(name: .long, help: "A suffix for the name: the node is named NAME-ID.") var id: String?
+    @Option(name: .long, help: ArgumentHelp("A tag of this node, such as role=api. Can be repeated.", valueName: "key=value"))
+    var tag: [String] = []
     @Option(name: .long, help: "The cluster's name, which must be the same on all nodes.") var cluster: String?
     @Option(
         name: .long,
@@ -154,6 +156,7 @@ struct NodeCommand: AsyncParsableCommand {
                 clusterConfigFile: self.clusterConfig,
                 advertise: self.advertise
             )
+            flags.tags = self.tag
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
             flags.security = self.security.given
@@ -362,17 +365,17 @@ struct ReloadService: Service {
             self.logger.error("security settings not reloaded; the previous ones stay in force", metadata: ["error": "\(error.reason)"])
             new.node.configuration = new.node.configuration.withSecurity(of: current.node.configuration)
         }
-        self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new)
+        self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new, over: current)
         return new
     }
 
-    private func apply(_ reload: SettingsReload, _ new: NodeSettings) {
+    private func apply(_ reload: SettingsReload, _ new: NodeSettings, over old: NodeSettings) {
         for warning in new.warnings {
             self.logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         let applied = reload.applied.filter { difference in
             do {
-                try self.apply(difference.key, new)
+                try self.apply(difference.key, new, over: old)
                 return true
             } catch {
                 self.logger.error("configuration key not changed", metadata: ["key": "\(difference.key.path)", "error": "\(error)"])
@@ -388,11 +391,12 @@ struct ReloadService: Service {
         self.logger.info("configuration reloaded", metadata: ["differences": "\(count)"])
     }
 
-    private func apply(_ key: ConfigurationKey, _ new: NodeSettings) throws(GoferBrokeError) {
+    private func apply(_ key: ConfigurationKey, _ new: NodeSettings, over old: NodeSettings) throws(GoferBrokeError) {
         switch LiveKey(rawValue: key.path) {
         case .seeds, .seedServers:
             try self.node.setSeeds(new.seeds)
             try self.node.setSeedSources(new.node.configuration.seedSources)
+        case .tags: try self.node.changeTags(from: old.node.configuration.tags, to: new.node.configuration.tags)
         case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
         case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
         case nil where key.isSecurity: break

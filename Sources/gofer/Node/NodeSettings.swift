@@ -24,6 +24,7 @@ struct NodeFlags: Sendable, Equatable {
     var isSeed: String?
     var isRelayOff = false
     var handlers: [String] = []
+    var tags: [String] = []
     /// The values of ``NodeSecurityOptions``, by flag.
     var security: [String: String] = [:]
 
@@ -32,6 +33,7 @@ struct NodeFlags: Sendable, Equatable {
         [
             ("--name", "Name", self.name),
             ("--id", "Id", self.id),
+            ("--tag", "Tags", self.tags.isEmpty ? nil : TagList.joined(self.tags)),
             ("--node-ip", "Host", self.nodeIP),
             ("--node-port", "Port", self.nodePort),
             ("--seed", "Seeds", self.seeds.isEmpty ? nil : SeedSource.joined(self.seeds)),
@@ -155,6 +157,7 @@ struct NodeSettings: Sendable {
 enum LiveKey: String, CaseIterable {
     case seeds = "Seeds"
     case seedServers = "SeedServers"
+    case tags = "Tags"
     case logLevel = "LogLevel"
     case leaveTimeout = "LeaveTimeout"
 }

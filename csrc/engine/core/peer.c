@@ -69,6 +69,7 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
     out->flags = nat_flags(peer) | (has_detector ? GB_MEMBER_HAS_DETECTOR : 0) |
                  (peer->is_diallable ? GB_MEMBER_IS_DIALLABLE : 0) |
                  (is_self ? GB_MEMBER_IS_SELF : 0) | (peer->link != NULL ? GB_MEMBER_IS_LINKED : 0);
+    out->flags |= peer->may_have_tags ? GB_MEMBER_MAY_HAVE_TAGS : 0;
     gb_node_record memory;
     const gb_address *addresses = e->addresses;
     uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);

@@ -36,9 +36,10 @@ typedef struct gb_peer {
     gb_time_us departed_at; /* dead or left since; GB_NO_TIME: neither. Of one that we know by name
                                alone, or that others have forgotten: since when they hold it so.
                                Differences to it count, since it may lie before our clock began */
-    gb_list_node accuser_node; /* in engine->members.accusers while accuse_count > 0 */
-    uint64_t accused_most;     /* no accusation that is counted names a greater incarnation */
-    uint32_t accuse_count;     /* accusations in its membership lane, not taken back */
+    gb_list_node accuser_node;  /* in engine->members.accusers while accuse_count > 0 */
+    uint64_t accused_most;      /* no accusation that is counted names a greater incarnation */
+    uint32_t accuse_count : 31; /* accusations in its membership lane, not taken back */
+    bool may_have_tags : 1;     /* a tag of it was seen */
     uint16_t slot;
     uint16_t accuser_count;     /* standing accusations against this life */
     uint16_t verdict_count;     /* those of them with GB_ACCUSE_VERDICT */

@@ -83,6 +83,7 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
 /* One event covers all tags of a frame, since the host cannot have seen it yet. */
 static void on_tag(gb_engine *e, gb_peer *peer)
 {
+    peer->may_have_tags = true;
     const gb_event *last = e->output.effect_count > e->output.effect_head
                                ? e->output.effects[e->output.effect_count - 1].event
                                : NULL;
@@ -90,7 +91,8 @@ static void on_tag(gb_engine *e, gb_peer *peer)
                        (last->change == GB_CHANGE_UPDATED ||
                         (last->change == GB_CHANGE_JOINED && !peer_is_self(e, peer))) &&
                        gb_slice_equal(last->name, peer_name(e, peer));
-    if (peer->is_announced && !is_reported) {
+    /* A restarted member is reported when its record comes, which has its new address. */
+    if (peer->is_announced && !is_reported && (peer->has_record || peer_is_self(e, peer))) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
     }
 }

@@ -284,7 +284,10 @@ package final class EngineHandle {
             case GB_EFFECT_CLOSE:
                 driver.engineCloses(effect.link)
             default:
-                if let event = effect.event, let copy = NodeEvent(event.pointee, watcher: driver) {
+                if let event = effect.event, var copy = NodeEvent(event.pointee, watcher: driver) {
+                    if Int(event.pointee.kind) == GB_EVENT_MEMBER {
+                        copy.addTags(flags: event.pointee.flags, self.tags)
+                    }
                     driver.engineNotifies(copy)
                 }
             }
@@ -306,7 +309,7 @@ package final class EngineHandle {
         var member = gb_member()
         var position: UInt32 = 0
         while gb_engine_member_at(self.engine, position, &member) {
-            members.append(Member(member))
+            members.append(self.memberWithTags(member))
             position += 1
         }
         return members
@@ -316,7 +319,7 @@ package final class EngineHandle {
         var member = gb_member()
         var name = name
         let isKnown = name.withUTF8 { gb_engine_member(self.engine, gb_slice(base: $0.baseAddress, len: $0.count), &member) }
-        return isKnown ? Member(member) : nil
+        return isKnown ? self.memberWithTags(member) : nil
     }
 
     /// Grows with each change of the map.
@@ -445,7 +448,7 @@ package final class EngineHandle {
         return isExpired == true
     }
 
-    private func generation(of participant: String) -> UInt64? {
+    func generation(of participant: String) -> UInt64? {
         var known: UInt64 = 0
         var name = participant
         let err = name.withUTF8 { gb_engine_generation(self.engine, gb_slice(base: $0.baseAddress, len: $0.count), &known) }

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// Ordered writes and atomic updates.
+
+/// What `update` and `liveValues` need from a node beyond ``ClusterNode``.
+package protocol DataNode: ClusterNode {
+    /// Sets an own value if its bytes are still `expected` (nil: there is none). Two such calls never interleave.
+    ///
+    /// - Returns: Whether the value was set.
+    func set(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration?,
+        ifStill expected: [UInt8]?
+    ) async throws(GoferBrokeError) -> Bool
+
+    /// The source of a live view. It does not keep a real node running.
+    func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource
+}
+
+extension ClusterNode {
+    /// The default for other conforming types. It throws `invalidArgument`.
+    public func setTag(_ key: String, to value: String) async throws(GoferBrokeError) {
+        throw self.lacks("setTag")
+    }
+
+    /// The default for other conforming types. It throws `invalidArgument`.
+    public func deleteTag(_ key: String) async throws(GoferBrokeError) {
+        throw self.lacks("deleteTag")
+    }
+
+    /// The default for other conforming types. It throws `invalidArgument`.
+    public func setOrdered(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration?
+    ) async throws(GoferBrokeError) {
+        throw self.lacks("setOrdered")
+    }
+
+    /// Sets an own value that no member sees before this node's earlier writes.
+    ///
+    /// Under flow control a plain `set` can overtake earlier writes of other keys. Use this for a value that points to other values:
+    ///
+    /// ```swift
+    /// try await node.set(.page(7), to: page)
+    /// try await node.setOrdered(.lastPage, to: 7)
+    /// ```
+    ///
+    /// A reader that sees this value also sees every write of this node that returned before this call began, unless that key was
+    /// written again since. The call does not wait for other members.
+    ///
+    /// While flow control holds changes back, each ordered write moves its key to the end of the queue. A key that is rewritten faster
+    /// than the queue drains is therefore postponed until the writes pause.
+    ///
+    /// - Throws: As ``set(_:to:expiresAfter:)``.
+    public func setOrdered<Value: DeltaValue>(
+        _ key: DeltaKey<Value>,
+        to value: Value,
+        expiresAfter time: Duration? = nil
+    ) async throws(GoferBrokeError) {
+        let bytes = try value.deltaBytes()
+        try await self.setOrdered(group: key.group, key: key.key, type: Value.deltaValueType, bytes: bytes, expiresAfter: time)
+    }
+
+    /// Replaces an own value with one computed from it, atomically among the tasks that call `update` on this node.
+    ///
+    /// ```swift
+    /// try await node.update(.requestCount) { ($0 ?? 0) + 1 }
+    /// ```
+    ///
+    /// `transform` gets the current value, or nil if there is none. It runs outside any lock, and runs again if the value changed
+    /// meanwhile, so it should have no side effects. A plain `set` or `delete` of the same key at the same moment can be overwritten,
+    /// so use `update` for every write of such a key. Other members' values of the key play no part.
+    ///
+    /// - Parameters:
+    ///   - key: The key.
+    ///   - time: How long the new value lasts; nil means until it is deleted. The old value's time to live is not kept.
+    ///   - transform: Computes the new value.
+    /// - Returns: The value that was set.
+    /// - Throws: As ``set(_:to:expiresAfter:)``; `wrongType` if the current value is not a `Value`; `invalidArgument` on a node that
+    ///   is neither a ``GossipNode`` nor a simulated node.
+    @discardableResult
+    public func update<Value: DeltaValue>(
+        _ key: DeltaKey<Value>,
+        expiresAfter time: Duration? = nil,
+        _ transform: @Sendable (Value?) -> Value
+    ) async throws(GoferBrokeError) -> Value {
+        guard let node = self as? any DataNode else { throw self.lacks("update") }
+        while true {
+            let delta = self.delta(group: key.group, key: key.key, from: nil, lane: key.lane)
+            let old = delta?.value(as: Value.self)
+            if let delta, old == nil {
+                let reason = "the current \(delta.type) value is not a valid \(Value.self); set or delete it first"
+                throw GoferBrokeError(code: .wrongType, operation: "update \(key)", reason: reason)
+            }
+            let new = transform(old)
+            let (type, bytes) = (Value.deltaValueType, try new.deltaBytes())
+            if try await node.set(group: key.group, key: key.key, type: type, bytes: bytes, expiresAfter: time, ifStill: delta?.bytes) {
+                return new
+            }
+            guard !Task.isCancelled else {
+                throw GoferBrokeError(code: .cancelled, operation: "update \(key)", reason: "the task was cancelled")
+            }
+        }
+    }
+
+    private func lacks(_ function: String) -> GoferBrokeError {
+        GoferBrokeError(code: .invalidArgument, operation: function, reason: "\(Self.self) does not implement it")
+    }
+}

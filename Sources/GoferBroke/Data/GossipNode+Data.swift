@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tags, ordered writes, updates and live views on a real node.
+
+internal import GoferBrokeConfiguration
+
+extension GossipNode {
+    /// Sets a tag of this node. When this returns, ``members`` shows it, and it is on its way to the others.
+    ///
+    /// Each member reports the change as ``GossipEvent/memberUpdated(_:)``. Tags are never paced. They are not stored in the data
+    /// directory: a restarted node has those of its configuration.
+    ///
+    /// - Parameters:
+    ///   - key: 1 to 64 bytes, without `=` and control characters.
+    ///   - value: At most 255 bytes, without control characters.
+    /// - Throws: ``GoferBrokeError``: `invalidArgument`, `keySize`, `valueSize`, `tooManyKeys` for a 33rd tag, `closed`, `cancelled`.
+    public func setTag(_ key: String, to value: String) async throws(GoferBrokeError) {
+        try await self.whenNotFull("set a tag") { () throws(GoferBrokeError) in try self.handle.setTag(key, to: value) }
+    }
+
+    /// Deletes a tag of this node, for every member.
+    ///
+    /// - Throws: ``GoferBrokeError``: `notFound`, `closed`, `cancelled`.
+    public func deleteTag(_ key: String) async throws(GoferBrokeError) {
+        try await self.whenNotFull("delete a tag") { () throws(GoferBrokeError) in try self.handle.deleteTag(key) }
+    }
+
+    /// Applies a change of the configured tags. Tags that were set at run time under other keys stay.
+    package func changeTags(from old: [String: String], to new: [String: String]) throws(GoferBrokeError) {
+        for key in old.keys where new[key] == nil {
+            do {
+                try self.handle.deleteTag(key)
+            } catch {
+                guard error.code == .notFound else { throw error }
+            }
+        }
+        for (key, value) in new where old[key] != value {
+            try self.handle.setTag(key, to: value)
+        }
+    }
+
+    /// As ``ClusterNode/setOrdered(_:to:expiresAfter:)``, for bytes of a wire type.
+    ///
+    /// - Throws: As ``set(group:key:type:bytes:expiresAfter:)``.
+    public func setOrdered(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration? = nil
+    ) async throws(GoferBrokeError) {
+        let limits = self.inForce.withLock { $0.limits }
+        let timeToLive = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
+        try await self.whenNotFull("set \(group):\(key)") { () throws(GoferBrokeError) in
+            try self.handle.setOrdered(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
+        }
+    }
+}
+
+extension GossipNode: DataNode {
+    package func set(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration?,
+        ifStill expected: [UInt8]?
+    ) async throws(GoferBrokeError) -> Bool {
+        let limits = self.inForce.withLock { $0.limits }
+        let timeToLive = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
+        var isSet = false
+        try await self.whenNotFull("update \(group):\(key)") { () throws(GoferBrokeError) in
+            isSet = try self.updating.withLock { _ throws(GoferBrokeError) -> Bool in
+                guard self.handle.delta(lane: .user, group: group, key: key, from: self.name)?.bytes == expected else { return false }
+                try self.handle.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
+                return true
+            }
+        }
+        return isSet
+    }
+
+    package func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource {
+        let changes = ChangeFilter(group: group, key: key)
+        return { [hub = self.hub, weakNode = WeakNode(self)] in
+            let (id, mailbox) = hub.subscribeLiveView(changes)
+            let subscription = Subscription(id, of: hub)
+            return LiveFeed(signal: LiveSignal(mailbox)) {
+                defer { withExtendedLifetime(subscription) {} }
+                guard let node = weakNode.node, let members = await node.membersAsOfNow() else { return nil }
+                let deltas = node.deltas(of: members.filter(filter.matches).map(\.name), matching: changes)
+                return node.hasStopped ? nil : deltas
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tags, ordered writes, updates and live views on a simulated node.
+
+public import GoferBroke
+internal import GoferBrokeConfiguration
+
+extension SimulatedNode {
+    /// Sets a tag of this node, as `GossipNode` does. After a restart the node has the tags that it was added with.
+    ///
+    /// - Throws: ``GoferBrokeError`` as `GossipNode` does, and `busy` while the process is frozen.
+    public func setTag(_ key: String, to value: String) async throws(GoferBrokeError) {
+        try self.write("set a tag") { engine, _, now throws(GoferBrokeError) in try engine.setTag(key, to: value, now: now) }
+    }
+
+    /// Deletes a tag of this node, for every member.
+    ///
+    /// - Throws: ``GoferBrokeError``: `notFound`, `closed`, and `busy` while the process is frozen.
+    public func deleteTag(_ key: String) async throws(GoferBrokeError) {
+        try self.write("delete a tag") { engine, _, now throws(GoferBrokeError) in try engine.deleteTag(key, now: now) }
+    }
+
+    /// As `setOrdered(_:to:expiresAfter:)`, for bytes of a wire type.
+    ///
+    /// - Throws: As ``set(group:key:type:bytes:expiresAfter:)``.
+    public func setOrdered(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration? = nil
+    ) async throws(GoferBrokeError) {
+        try self.write("set \(group):\(key)") { engine, limits, now throws(GoferBrokeError) in
+            let millis = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
+            try engine.setOrdered(group: group, key: key, type: type, bytes: bytes, timeToLive: millis, now: now)
+        }
+    }
+
+    /// Runs `body` with the node's engine, limits and clock, and then carries out the engine's effects.
+    @discardableResult
+    private func write<Result: Sendable>(
+        _ operation: String,
+        _ body: @Sendable (EngineHandle, SizeLimits, UInt64) throws(GoferBrokeError) -> Result
+    ) throws(GoferBrokeError) -> Result {
+        try self.core.withHost { host throws(GoferBrokeError) -> Result in
+            let place = try host.awake(self.slot, operation)
+            guard let engine = place.engine else {
+                throw GoferBrokeError(code: .closed, operation: operation, reason: "\(place.name) is not running")
+            }
+            let result = try body(engine, SizeLimits(place.configuration.configuration), place.clock(host.simulation.now))
+            host.simulation.settle(place)
+            return result
+        }
+    }
+}
+
+extension SimulatedNode: DataNode {
+    package func set(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        type: DeltaValueType,
+        bytes: [UInt8],
+        expiresAfter time: Duration?,
+        ifStill expected: [UInt8]?
+    ) async throws(GoferBrokeError) -> Bool {
+        try self.write("update \(group):\(key)") { engine, limits, now throws(GoferBrokeError) -> Bool in
+            let millis = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
+            guard engine.delta(lane: .user, group: group, key: key, from: self.name)?.bytes == expected else { return false }
+            try engine.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: millis, now: now)
+            return true
+        }
+    }
+
+    package func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource {
+        {
+            let signal = LiveSignal()
+            let life = self.core.withHost { host -> UInt32 in
+                let place = host.simulation.places[Int(self.slot)]
+                if place.isRunning {
+                    place.liveViews.add(signal)
+                    place.watchedGroups.insert(group)
+                }
+                return place.life
+            }
+            return LiveFeed(signal: signal) {
+                self.core.withHost { host -> [Delta]? in
+                    let place = host.simulation.places[Int(self.slot)]
+                    guard place.life == life, let reader = host.simulation.reader(at: place) else { return nil }
+                    let members = host.members(of: self.slot).filter(filter.matches)
+                    let deltas = members.compactMap { reader.delta(lane: .user, group: group, key: key, from: $0.name) }
+                    place.logic.noteListed(deltas)
+                    return deltas
+                }
+            }
+        }
+    }
+}
+
+extension SimulatedCluster {
+    /// Refuses the tags that a real node's configuration would.
+    static func check(_ tags: [String: String], of name: String) throws(GoferBrokeError) {
+        guard !tags.isEmpty else { return }
+        var configuration = NodeConfiguration()
+        configuration.tags = tags
+        do {
+            try configuration.validate()
+        } catch {
+            throw GoferBrokeError(code: .configuration, operation: "add \(name)", reason: error.description)
+        }
+    }
+}
+
+/// The live views of one simulated process. A view is dropped once its iterator is gone.
+struct LiveViews {
+    private struct View {
+        weak var signal: LiveSignal?
+    }
+
+    private var views: [View] = []
+
+    mutating func add(_ signal: LiveSignal) {
+        self.views.removeAll { $0.signal == nil }
+        self.views.append(View(signal: signal))
+    }
+
+    func raise() {
+        for view in self.views {
+            view.signal?.raise()
+        }
+    }
+
+    mutating func finish() {
+        for view in self.views {
+            view.signal?.finish()
+        }
+        self.views = []
+    }
+}
