@@ -59,6 +59,33 @@ import Testing
         }
     }
 
+    /// Notes its calls, and turns its timer off after the third tick.
+    final class Ticker: GossipHandler {
+        let keyGroup: DeltaLabel = "limits"
+        let lines = Mutex<[String]>([])
+
+        var tickInterval: Duration? { self.lines.withLock { $0.count(where: { $0 == "tick" }) } < 3 ? .milliseconds(1) : nil }
+
+        func started(on node: any ClusterNode) async throws { self.lines.withLock { $0.append("started") } }
+        func changed(_ change: DeltaChange, on node: any ClusterNode) async throws { self.lines.withLock { $0.append("changed") } }
+
+        func tick(on node: any ClusterNode) async throws {
+            self.lines.withLock { $0.append("tick") }
+            throw Recorder.Refused()
+        }
+    }
+
+    @Test func aHandlerOnALoneNodeIsStartedAndTicks() async throws {
+        try await withCluster(of: 1) { cluster in
+            let ticker = Ticker()
+            cluster.nodes[0].add(ticker)
+            try await eventually("three ticks") { ticker.tickInterval == nil }
+            try await cluster.nodes[0].set(.limit, to: 1)
+            try await eventually("the change") { ticker.lines.withLock { $0.contains("changed") } }
+            #expect(ticker.lines.withLock { $0 } == ["started", "tick", "tick", "tick", "changed"])
+        }
+    }
+
     @Test func aHandlerThatThrowsGoesOn() async throws {
         try await withCluster(of: 1) { cluster in
             let node = cluster.nodes[0]

@@ -8,6 +8,7 @@ extension GossipNode {
     public func add(_ handler: some GossipHandler) {
         let filter = ChangeFilter(group: handler.keyGroup)
         let (id, inbox) = self.hub.subscribeHandler(filter)
+        inbox.update { $0.putFirst(.started) }
         let subscription = Subscription(id, of: self.hub)
         let runner = HandlerRunner(handler: handler, filter: filter, inbox: inbox, logger: self.logger)
         self.keep(
@@ -28,6 +29,8 @@ private struct HandlerRunner: Sendable {
 
     /// Until the node has stopped. The node is held during a call alone.
     func run(_ weakNode: WeakNode) async {
+        var timer: Task<Void, any Error>?
+        defer { timer?.cancel() }
         while let step = await self.inbox.next() {
             guard let node = weakNode.node else { return }
             do {
@@ -38,6 +41,12 @@ private struct HandlerRunner: Sendable {
                     "handler threw an error; continuing with the next event",
                     metadata: ["group": "\(self.handler.keyGroup)", "handler": "\(type(of: self.handler))", "error": "\(error)"]
                 )
+            }
+            if case .call(let call) = step, let time = self.handler.timeToTick(after: call) {
+                timer = Task { [inbox = self.inbox] in
+                    try await Task.sleep(for: time)
+                    inbox.update { $0.putFirst(.tick) }
+                }
             }
         }
     }

@@ -20,11 +20,18 @@ package struct HandlerInbox: MailboxContent {
     private var areMembersDue = true
     /// Who was offered while all members are read, and is known better from that; nil: they are not read.
     private var offeredMeanwhile: Set<NodeName>?
+    /// ``HandlerCall/started`` or ``HandlerCall/tick``, when one is due.
+    private var timed: HandlerCall?
 
     package init() {}
 
     package var isEmpty: Bool {
-        !self.areMembersDue && self.order.isEmpty && self.changes.isEmpty
+        self.timed == nil && !self.areMembersDue && self.order.isEmpty && self.changes.isEmpty
+    }
+
+    /// Makes ``HandlerCall/started`` or ``HandlerCall/tick`` the next call.
+    package mutating func putFirst(_ call: HandlerCall) {
+        self.timed = call
     }
 
     package mutating func offer(_ news: DeltaNews) {
@@ -80,6 +87,7 @@ package struct HandlerInbox: MailboxContent {
 
     /// Members first: whose values they are is then known.
     package mutating func take() -> Step? {
+        if let call = self.timed.take() { return .call(call) }
         if self.areMembersDue {
             self.areMembersDue = false
             self.offeredMeanwhile = []
@@ -99,6 +107,8 @@ package struct HandlerInbox: MailboxContent {
 
 /// One call of a handler.
 package enum HandlerCall: Sendable {
+    case started
+    case tick
     case changed(DeltaChange)
     case joined(Member)
     case left(Member)
@@ -114,9 +124,19 @@ package enum HandlerCall: Sendable {
 }
 
 extension GossipHandler {
+    /// How long after the end of `call` the next tick is due; nil if `call` does not start the timer.
+    package func timeToTick(after call: HandlerCall) -> Duration? {
+        switch call {
+        case .started, .tick: self.tickInterval.map { min(max($0, .milliseconds(1)), .seconds(3_153_600_000)) }
+        case .changed, .joined, .left, .died: nil
+        }
+    }
+
     /// Makes one call.
     package func take(_ call: HandlerCall, on node: any ClusterNode) async throws {
         switch call {
+        case .started: try await self.started(on: node)
+        case .tick: try await self.tick(on: node)
         case .changed(let change): try await self.changed(change, on: node)
         case .joined(let member): try await self.joined(member, on: node)
         case .left(let member): try await self.left(member, on: node)

@@ -10,6 +10,12 @@ package protocol WaitObserver: Sendable {
 package enum Waits {
     /// Nil outside a simulation.
     @TaskLocal package static var observer: (any WaitObserver)?
+
+    /// A signal that is given once. `wait` returns after `give` was called, or when its task is cancelled.
+    package static func signal() -> (wait: @Sendable () async -> Void, give: @Sendable () -> Void) {
+        let bell = Mailbox(Bell())
+        return ({ _ = await bell.next() }, { bell.finish() })
+    }
 }
 
 /// A continuation that reports to the ``WaitObserver`` of the task that waits.

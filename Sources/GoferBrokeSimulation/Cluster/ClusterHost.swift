@@ -8,6 +8,7 @@ internal import DequeModule
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
+internal import HeapModule
 
 /// The newest of a row of things; how many older ones were dropped for them.
 struct NewestFew<Element> {
@@ -30,11 +31,25 @@ struct NewestFew<Element> {
 
 /// A call that has to be made.
 struct PendingCall: Sendable {
-    let slot: Int32
-    /// The life of the node that it belongs to: it is void in a later one.
-    let life: UInt32
+    /// The call is void once this process has ended.
+    let process: SimulatedProcess
+    /// The handler's position among those of its node.
+    let index: Int
     let handler: any GossipHandler
     let call: HandlerCall
+}
+
+/// Something that may run application code, and so must be done while the host's lock is not held.
+typealias ClusterWork = @Sendable (ClusterCore) -> Void
+
+/// An action at a simulated time. Timers of the same time fire in the order in which they were set.
+private struct HostTimer: Comparable {
+    let time: UInt64
+    let number: UInt64
+    let fire: (ClusterHost) -> Void
+
+    static func < (left: Self, right: Self) -> Bool { (left.time, left.number) < (right.time, right.number) }
+    static func == (left: Self, right: Self) -> Bool { left.number == right.number }
 }
 
 final class ClusterHost {
@@ -42,10 +57,18 @@ final class ClusterHost {
         let handler: any GossipHandler
         let group: DeltaLabel
         var inbox = HandlerInbox()
+        /// Whether a call has been handed out and has not returned.
+        var isCalled = false
+
+        var isReady: Bool { !self.isCalled && !self.inbox.isEmpty }
     }
 
     struct HostedNode {
         var handlers: [HostedHandler] = []
+        /// That of the present process, made on first use.
+        var messenger: Messenger?
+        /// What waits until the process can run, apart from the calls of its handlers.
+        var work: [ClusterWork] = []
         var makeHandlers: @Sendable () -> [any GossipHandler]
         var events = NewestFew<SimulatedNode.Event>(capacity: SimulatedNode.eventCountMax)
         /// How the last life ended, where the node did not end it itself.
@@ -56,20 +79,31 @@ final class ClusterHost {
         case reached
         /// There is more to do: the caller may let others run first.
         case paused
-        case calls([PendingCall])
+        /// Application code must run before time can pass.
+        case runnable
+        case work(ClusterWork)
         case violated(Violation)
     }
 
     let simulation: Simulation
+    let scheduler: ApplicationScheduler
     var nodes: [HostedNode] = []
+    var lastCallID: UInt64 = 0
     private(set) var lines: NewestFew<String>
     /// Nodes whose handlers may have something to do.
     private var pending: Set<Int32> = []
     /// What arises from a round of calls is taken a microsecond later: so handlers that answer each other don't stop time.
     private var callsNotBefore: UInt64 = 0
+    /// What is left of the present round.
+    private var round = Deque<ClusterWork>()
+    /// Cleans up after processes that have ended.
+    var endings = Deque<ClusterWork>()
+    private var timers = Heap<HostTimer>()
+    private var timerCount: UInt64 = 0
     private var isRunning = false
 
-    init(_ options: SimulatedCluster.Options) {
+    init(_ options: SimulatedCluster.Options, scheduler: ApplicationScheduler) {
+        self.scheduler = scheduler
         var inner = SimulationOptions(seed: options.seed)
         inner.cluster = options.configuration
         inner.delay = options.delay
@@ -105,18 +139,40 @@ final class ClusterHost {
         var stepsLeft = stepCount
         while true {
             if let violation = self.simulation.violations.first { return .violated(violation) }
-            let calls = self.takeCalls()
-            guard calls.isEmpty else { return .calls(calls) }
+            guard self.scheduler.isSettled else { return .runnable }
+            if self.round.isEmpty {
+                self.planRound()
+            }
+            if let work = self.endings.popFirst() ?? self.round.popFirst() { return .work(work) }
             guard stepsLeft > 0 else { return .paused }
             stepsLeft -= 1
             // Between two rounds of calls nothing else may be due.
-            let isCallDue = !self.pending.isEmpty && self.callsNotBefore > self.simulation.now && self.callsNotBefore <= end
-            if self.simulation.step(until: isCallDue ? self.callsNotBefore : end) { continue }
-            guard isCallDue else { break }
-            self.simulation.now = self.callsNotBefore
+            let isCallDue = !self.pending.isEmpty && self.callsNotBefore > self.simulation.now
+            let due = min(isCallDue ? self.callsNotBefore : .max, self.timers.min?.time ?? .max)
+            if self.simulation.step(until: min(due, end)) { continue }
+            guard due <= end else { break }
+            self.simulation.now = due
+            while self.timers.min?.time == due {
+                self.timers.popMin()?.fire(self)
+            }
         }
         self.simulation.now = max(self.simulation.now, end)
         return .reached
+    }
+
+    /// Calls `fire` after at least one microsecond and at most a hundred years.
+    func setTimer(after duration: Duration, _ fire: @escaping (ClusterHost) -> Void) {
+        let micros = min(max(duration, .microseconds(1)), .seconds(3_153_600_000)).positiveMicros
+        self.timerCount += 1
+        self.timers.insert(HostTimer(time: self.simulation.now + micros, number: self.timerCount, fire: fire))
+    }
+
+    /// Does `work` as soon as the process can run, or never if it ends first. Work without a process is done next.
+    func post(to process: SimulatedProcess?, _ work: @escaping ClusterWork) {
+        guard let process else { return self.round.append(work) }
+        guard self.isCurrent(process) else { return }
+        self.nodes[Int(process.slot)].work.append(work)
+        self.pending.insert(process.slot)
     }
 
     // MARK: Lives
@@ -126,8 +182,17 @@ final class ClusterHost {
         self.nodes[Int(place.slot)].handlers = handlers.map { HostedHandler(handler: $0, group: $0.keyGroup) }
         place.watchedGroups = Set(handlers.map(\.keyGroup))
         self.simulation.start(place, start)
-        if !handlers.isEmpty {
-            self.pending.insert(place.slot)
+        self.offer(at: place) { $0.inbox.putFirst(.started) }
+    }
+
+    /// Records how the process of a node has ended, and plans the end of its application code.
+    func noteEnd(of place: NodePlace, as status: SimulatedNode.Status) {
+        self.nodes[Int(place.slot)].end = status
+        self.nodes[Int(place.slot)].work = []
+        self.endings.append { [process = place.process, messenger = self.nodes[Int(place.slot)].messenger.take()] core in
+            // In this order, so that open calls end with `closed` and not with `cancelled`.
+            messenger?.stop()
+            core.scheduler.abandon(process)
         }
     }
 
@@ -146,10 +211,9 @@ final class ClusterHost {
 
     // MARK: Handlers
 
-    /// One call for each handler that has any, in the order of nodes and, of a node, of handlers.
-    private func takeCalls() -> [PendingCall] {
-        guard !self.pending.isEmpty, self.simulation.now >= self.callsNotBefore else { return [] }
-        var calls: [PendingCall] = []
+    /// For each node in order: its waiting work, then one call for each handler that is ready for one.
+    private func planRound() {
+        guard !self.pending.isEmpty, self.simulation.now >= self.callsNotBefore else { return }
         for slot in self.pending.sorted() {
             let place = self.simulation.places[Int(slot)]
             guard let engine = place.engine else {
@@ -161,19 +225,20 @@ final class ClusterHost {
                 self.simulation.planWork(place)
                 continue
             }
-            for index in self.nodes[Int(slot)].handlers.indices {
+            self.round.append(contentsOf: self.nodes[Int(slot)].work)
+            self.nodes[Int(slot)].work = []
+            for index in self.nodes[Int(slot)].handlers.indices where self.nodes[Int(slot)].handlers[index].isReady {
                 guard let call = self.takeCall(slot, index, place, engine) else { continue }
+                self.nodes[Int(slot)].handlers[index].isCalled = true
                 let handler = self.nodes[Int(slot)].handlers[index].handler
-                calls.append(PendingCall(slot: slot, life: place.life, handler: handler, call: call))
+                let pending = PendingCall(process: place.process, index: index, handler: handler, call: call)
+                self.round.append { $0.make(pending) }
             }
-            if self.nodes[Int(slot)].handlers.allSatisfy(\.inbox.isEmpty) {
-                self.pending.remove(slot)
-            }
+            self.pending.remove(slot)
         }
-        if !calls.isEmpty {
+        if !self.round.isEmpty {
             self.callsNotBefore = self.simulation.now + 1
         }
-        return calls
     }
 
     private func takeCall(_ slot: Int32, _ index: Int, _ place: NodePlace, _ engine: EngineHandle) -> HandlerCall? {
@@ -197,10 +262,32 @@ final class ClusterHost {
         return deltas
     }
 
-    /// Whether the process that a call belongs to is still there.
-    func isCurrent(_ call: PendingCall) -> Bool {
-        let place = self.simulation.places[Int(call.slot)]
-        return place.isRunning && place.life == call.life
+    /// Frees a handler for its next call, and sets its timer if `timeToTick` is not nil.
+    func finish(_ call: PendingCall, timeToTick: Duration?) {
+        let (process, index, slot) = (call.process, call.index, Int(call.process.slot))
+        guard self.isCurrent(process) else { return }
+        self.nodes[slot].handlers[index].isCalled = false
+        if self.nodes[slot].handlers[index].isReady {
+            self.pending.insert(process.slot)
+        }
+        guard let timeToTick else { return }
+        self.setTimer(after: timeToTick) { host in
+            guard host.isCurrent(process) else { return }
+            host.nodes[slot].handlers[index].inbox.putFirst(.tick)
+            host.pending.insert(process.slot)
+        }
+    }
+
+    /// Whether a process is still there.
+    func isCurrent(_ process: SimulatedProcess) -> Bool {
+        let place = self.simulation.places[Int(process.slot)]
+        return place.isRunning && place.life == process.life
+    }
+
+    /// Whether the calling code belongs to an earlier process of this node. Such code must not act as the present one.
+    func hasCallerEnded(at place: NodePlace) -> Bool {
+        guard let activity = Activity.current, activity.scheduler === self.scheduler, let process = activity.process else { return false }
+        return process.slot == place.slot && process.life != place.life
     }
 
     func tell(_ line: String) {
@@ -243,8 +330,11 @@ final class ClusterHost {
 
     private func onEvent(_ event: NodeEvent, at place: NodePlace) {
         switch event {
-        case .stopped(let error): self.nodes[Int(place.slot)].end = .refused(error)
-        case .left: self.nodes[Int(place.slot)].end = .left
+        case .stopped(let error): self.noteEnd(of: place, as: .refused(error))
+        case .left: self.noteEnd(of: place, as: .left)
+        case .call(let event):
+            guard let messenger = self.nodes[Int(place.slot)].messenger else { return }
+            self.post(to: place.process) { _ in messenger.handle(event) }
         default: break
         }
     }
@@ -253,7 +343,7 @@ final class ClusterHost {
         var isPending = false
         for index in self.nodes[Int(place.slot)].handlers.indices {
             body(&self.nodes[Int(place.slot)].handlers[index])
-            isPending = isPending || !self.nodes[Int(place.slot)].handlers[index].inbox.isEmpty
+            isPending = isPending || self.nodes[Int(place.slot)].handlers[index].isReady
         }
         if isPending {
             self.pending.insert(place.slot)
@@ -296,5 +386,12 @@ final class ClusterHost {
         guard let member = known else { return [] }
         let explanation = Explanation(of: name, by: place.detector, at: self.detectorTime(place))
         return isSummary ? explanation.summary(of: member) : explanation.lines(of: member)
+    }
+}
+
+extension NodePlace {
+    /// The present process, or the last one.
+    var process: SimulatedProcess {
+        SimulatedProcess(slot: self.slot, life: self.life)
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What befalls a simulated cluster. Each takes place at once, at the present time of the cluster.
 
+internal import DequeModule
 internal import GoferBroke
 
 extension SimulatedCluster {
@@ -19,8 +20,11 @@ extension SimulatedCluster {
     private func end(_ node: SimulatedNode, _ status: SimulatedNode.Status, _ body: @Sendable (Simulation, NodePlace) -> Void) {
         self.change(node) { host, place in
             guard place.isRunning else { return }
-            host.nodes[Int(place.slot)].end = status
             body(host.simulation, place)
+            host.noteEnd(of: place, as: status)
+        }
+        while let work = self.core.withHost({ $0.endings.popFirst() }) {
+            work(self.core)
         }
     }
 

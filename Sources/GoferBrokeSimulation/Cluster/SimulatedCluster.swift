@@ -8,7 +8,7 @@ public import GoferBrokeMembership
 /// A cluster in a made-up network and time, with your own handlers running inside.
 ///
 /// The nodes are the real thing, engine and failure detector as a process has them; network, hosts and clock are made up. The clock
-/// is manual: time moves inside ``run(for:)`` and ``run(until:within:every:)`` alone, and an hour of it passes in seconds. One seed
+/// is manual: time moves only inside ``run(for:)`` and the other `run` methods, and an hour of it passes in seconds. One seed
 /// decides everything that is random, so the same calls give the same run, to the byte:
 ///
 /// ```swift
@@ -21,9 +21,9 @@ public import GoferBrokeMembership
 /// ```
 ///
 /// Handlers are called at the virtual time at which they have something to do, one after the other, nodes in the order in which
-/// they were added; while one runs, time stands still. So a handler must not wait for time to pass: a `Task.sleep` in it
-/// sleeps real seconds, in which nothing happens in the cluster. For a run that can be repeated, call the cluster and its nodes
-/// from one task and from handlers, and start no tasks in them.
+/// they were added; while one runs, time stands still. Time passes while a handler waits for the cluster: for a request, a query, a
+/// receipt, a user event or ``sleep(for:)``. A `Task.sleep` in it sleeps real seconds, in which nothing happens in the cluster. For
+/// a run that can be repeated, call the cluster and its nodes from one task and from handlers, and start only child tasks in them.
 ///
 /// Every change of every node's map is compared with what the owners really wrote, and every death with who really runs. What breaks a
 /// rule ends the run: it throws the ``Violation``, and from then on each run does.
@@ -38,6 +38,10 @@ public final class SimulatedCluster: Sendable {
     /// A cluster without nodes, on a local network.
     public convenience init(seed: UInt64) {
         self.init(Options(seed: seed))
+    }
+
+    deinit {
+        self.core.close()
     }
 
     // MARK: Nodes
@@ -142,6 +146,54 @@ public final class SimulatedCluster: Sendable {
         }
     }
 
+    /// Lets time pass until `body` returns. Use it to await a request, a query or a receipt from a test:
+    ///
+    /// ```swift
+    /// let size = try await cluster.run { try await a.request(.resize, 640, to: "b") }
+    /// ```
+    ///
+    /// As in a handler, time passes only while `body` waits for the cluster. It may cause faults, and must not run the cluster.
+    ///
+    /// - Parameters:
+    ///   - bound: The most simulated time that may pass.
+    ///   - body: It is cancelled if the run ends first.
+    /// - Returns: What `body` returns.
+    /// - Throws: As ``run(for:)``, what `body` throws, and ``GoferBrokeError`` with code `timedOut` when `bound` has passed.
+    @discardableResult
+    public func run<Value: Sendable>(
+        within bound: Duration = .seconds(3_600),
+        _ body: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        try await self.core.exclusively {
+            let outcome = Mutex<Result<Value, any Error>?>(nil)
+            self.core.scheduler.spawn(in: nil) {
+                let result: Result<Value, any Error>
+                do { result = .success(try await body()) } catch { result = .failure(error) }
+                outcome.withLock { $0 = result }
+            }
+            defer { self.core.scheduler.abandon(nil) }
+            try await self.core.run(until: self.core.time(after: bound)) { outcome.withLock { $0 != nil } }
+            guard let result = outcome.withLock({ $0 }) else {
+                let reason = "the closure still waits after \(bound) of simulated time; check what it waits for, or raise `within`"
+                throw GoferBrokeError(code: .timedOut, operation: "run the simulated cluster", reason: reason)
+            }
+            return try result.get()
+        }
+    }
+
+    /// Waits for simulated time to pass, in a handler, a request handler or the body of ``run(within:_:)``. Use it to model slow work.
+    ///
+    /// - Throws: `CancellationError`; ``GoferBrokeError`` with code `invalidArgument` anywhere else, where no time would pass.
+    public func sleep(for duration: Duration) async throws {
+        let process = try self.core.activity(for: "sleep in the simulated cluster").process
+        let (isDue, wake) = Waits.signal()
+        self.core.withHost { host in
+            host.setTimer(after: duration) { $0.post(to: process) { _ in wake() } }
+        }
+        await isDue()
+        try Task.checkCancellation()
+    }
+
     // MARK: Looking
 
     /// Rules that were broken: at most one, since it ends the run, and false deaths that don't.
@@ -225,11 +277,31 @@ final class ClusterCore: Sendable {
     static let stepCount = 4_096
 
     private let host: Mutex<ClusterHost>
+    let scheduler: ApplicationScheduler
     let clusterName: String
 
     init(_ options: SimulatedCluster.Options) {
         self.clusterName = options.configuration.name
-        self.host = Mutex(ClusterHost(options))
+        let scheduler = ApplicationScheduler()
+        self.scheduler = scheduler
+        self.host = Mutex(ClusterHost(options, scheduler: scheduler))
+    }
+
+    /// Ends the application code that still waits, which would otherwise keep the simulation in memory.
+    func close() {
+        for messenger in self.withHost({ $0.nodes.compactMap(\.messenger) }) {
+            messenger.stop()
+        }
+        self.scheduler.close()
+    }
+
+    /// The caller's activity. Other code must not wait for the cluster, because nothing would run the cluster meanwhile.
+    func activity(for operation: @autoclosure () -> String) throws(GoferBrokeError) -> Activity {
+        guard let activity = Activity.current, activity.scheduler === self.scheduler else {
+            let reason = "this needs simulated time to pass; call it from a handler or inside `cluster.run { ... }`"
+            throw GoferBrokeError(code: .invalidArgument, operation: operation(), reason: reason)
+        }
+        return activity
     }
 
     /// Application code is never called in here: it could come back.
@@ -255,29 +327,45 @@ final class ClusterCore: Sendable {
         return try await body()
     }
 
-    func run(until end: UInt64) async throws {
+    /// Runs until `end`, or until application code has made `isDone` true.
+    func run(until end: UInt64, isDone: () -> Bool = { false }) async throws {
+        var workCount = 0
         while true {
+            try await self.scheduler.settle()
             try Task.checkCancellation()
+            if isDone() {
+                if let violation = self.withHost({ $0.simulation.violations.first }) { throw violation }
+                return
+            }
             switch self.withHost({ $0.advance(until: end, stepCount: Self.stepCount) }) {
             case .reached: return
             case .violated(let violation): throw violation
             case .paused: await Task.yield()
-            case .calls(let calls):
-                for call in calls {
-                    try await self.make(call)
-                }
+            case .runnable: break
+            case .work(let work):
+                work(self)
+                // Handler calls need not suspend this task, and a long run should not keep its thread.
+                workCount += 1
+                if workCount.isMultiple(of: Self.stepCount) { await Task.yield() }
             }
         }
     }
 
-    private func make(_ call: PendingCall) async throws {
-        let name = self.withHost { $0.isCurrent(call) ? $0.simulation.places[Int(call.slot)].name : nil }
+    func make(_ call: PendingCall) {
+        let slot = call.process.slot
+        let name = self.withHost { $0.isCurrent(call.process) ? $0.simulation.places[Int(slot)].name : nil }
         guard let name else { return }
-        do {
-            try await call.handler.take(call.call, on: SimulatedNode(call.slot, name: name, core: self))
-        } catch {
-            if error is CancellationError { try Task.checkCancellation() }
-            self.withHost { $0.tell("the handler of \(call.handler.keyGroup) at \(name) failed: \(error)") }
+        self.scheduler.spawn(in: call.process) {
+            do {
+                try await call.handler.take(call.call, on: SimulatedNode(slot, name: name, core: self))
+            } catch {
+                if !Task.isCancelled {
+                    let line = "the handler of \(call.handler.keyGroup) at \(name) failed: \(error)"
+                    self.withHost { $0.tell(line) }
+                }
+            }
+            let time = call.handler.timeToTick(after: call.call)
+            self.withHost { $0.finish(call, timeToTick: time) }
         }
     }
 }

@@ -202,7 +202,7 @@ extension ClusterHost {
     /// A node whose own code could run now.
     func awake(_ slot: Int32, _ operation: @autoclosure () -> String) throws(GoferBrokeError) -> NodePlace {
         let place = self.simulation.places[Int(slot)]
-        guard place.isRunning else {
+        guard place.isRunning, !self.hasCallerEnded(at: place) else {
             throw GoferBrokeError(code: .closed, operation: operation(), reason: "\(place.name) is not running")
         }
         guard !place.isFrozen else {
