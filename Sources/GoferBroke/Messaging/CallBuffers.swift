@@ -65,7 +65,7 @@ struct UserEventBuffer: MailboxContent {
 
     private var events = Fifo<IncomingCall>()
     private var byteCount = 0
-    private var lostCount = 0
+    var lostCount = 0
 
     var isEmpty: Bool { self.events.count == 0 }
 

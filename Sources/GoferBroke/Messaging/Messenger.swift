@@ -73,6 +73,13 @@ public final class Messenger: Sendable {
         }
     }
 
+    /// The core dropped so many events of any kind, and user events may be among them.
+    func noteDropped(_ count: Int) {
+        for subscriber in self.state.withLock({ $0.subscribers }) {
+            subscriber.queue.update { $0.lostCount += count }
+        }
+    }
+
     /// Fails open and later calls with `closed`, cancels and releases the handlers, and ends the sequences of user events.
     package func stop() {
         let last = self.state.withLock { state -> State in
@@ -176,11 +183,13 @@ public final class Messenger: Sendable {
         guard hasRoom else { return self.backend.answer(call.id, with: .overloaded) }
         let task = self.backend.spawn {
             let reply = await self.reply(to: call, by: served.handler)
-            self.backend.answer(call.id, with: reply)
-            self.state.withLock { state in
-                let byteCount = state.running.removeValue(forKey: call.id)?.byteCount ?? 0
-                state.runningByteCount -= byteCount
+            let isWanted = self.state.withLock { state -> Bool in
+                guard let running = state.running.removeValue(forKey: call.id) else { return false }
+                state.runningByteCount -= running.byteCount
+                return true
             }
+            // After `stop`, the caller should learn that this node is gone, not that its handler was cancelled.
+            if isWanted { self.backend.answer(call.id, with: reply) }
         }
         let isStopped = self.state.withLock { state -> Bool in
             state.running[call.id]?.task = task

@@ -21,7 +21,9 @@ public struct UserEvent<Payload: DeltaValue>: Sendable {
     public let sender: CallSender
     /// The payload.
     public let payload: Payload
-    /// How many events this sequence skipped just before this one, because its buffer was full or their payload was not a `Payload`.
+    /// How many events this sequence has skipped since the previous one, because its buffer was full or their payload was not a `Payload`.
+    ///
+    /// If the node's own event queue overflowed, this includes the dropped events of every kind, so it is then an upper bound.
     public let lostCount: Int
 
     /// The event's name.

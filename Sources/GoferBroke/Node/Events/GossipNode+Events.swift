@@ -45,6 +45,7 @@ extension GossipNode: NodeEventSink {
         case .lagged(let count):
             self.networkState.withLock { $0.membersCheckedFor = nil }
             if count > 0 {
+                self.messenger?.noteDropped(count)
                 self.logger.warning("internal events were dropped; reloading members and values", metadata: ["count": "\(count)"])
             }
         case .load(let load):
