@@ -98,6 +98,11 @@ bool gb_bench_host_join(gb_bench_host *host)
     return gb_node_join(host->node) == GB_OK;
 }
 
+gb_node *gb_bench_host_node(const gb_bench_host *host)
+{
+    return host->node;
+}
+
 static void pause_shortly(void)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_NS};

@@ -73,6 +73,18 @@ class BenchTests(Case):
         apart = self.bench("propagation", "--nodes", "3", "--trials", "20", "--processes")
         self.assertEqual((apart["nodes"], apart["trials"], apart["missing"]), (3, 20, 0))
 
+    def test_request(self):
+        found = self.bench("request", "--trials", "20")
+        self.assertEqual(found["trials"], 20)
+        for name in ("tcp_median_us", "c_median_us", "swift_median_us", "c_ratio", "swift_ratio"):
+            self.assertGreater(found[name], 0, name)
+
+    def test_query(self):
+        found = self.bench("query", "--nodes", "4", "--trials", "5")
+        self.assertEqual((found["nodes"], found["trials"]), (4, 5))
+        for name in ("update_median_ms", "query_median_ms", "ratio"):
+            self.assertGreater(found[name], 0, name)
+
     def test_idle(self):
         found = self.bench("idle", "--nodes", "3", "--seconds", "4", "--keys", "1")
         self.assertEqual(found["links_per_node"], 2)

@@ -85,6 +85,8 @@ gb_bench_host *gb_bench_host_open(const char *name, uint16_t seed_port, gb_bench
 void gb_bench_host_close(gb_bench_host *host);
 uint16_t gb_bench_host_port(const gb_bench_host *host);
 bool gb_bench_host_join(gb_bench_host *host);
+/* Lent until the host is closed. */
+gb_node *gb_bench_host_node(const gb_bench_host *host);
 
 /* Bytes of the value of a probe: a key that says when it was set, and that hosts are told of. */
 #define GB_BENCH_PROBE_SIZE 16
@@ -118,5 +120,23 @@ typedef struct gb_bench_counters {
     uint32_t live_count;    /* members */
 } gb_bench_counters;
 void gb_bench_host_read(gb_bench_host *host, gb_bench_counters *out);
+
+/* ---- Round trips between two processes ------------------------------------------------------- */
+
+/* Bytes of a message, and of its answer. */
+#define GB_BENCH_REQUEST_SIZE 100
+
+/* These two return a socket on loopback for gb_bench_tcp_close, or -1. The second waits up to 30 s.
+ */
+int gb_bench_tcp_listen(uint16_t *port);
+int gb_bench_tcp_accept(int listener);
+void gb_bench_tcp_close(int fd);
+/* Connects, and sends each message back until the connection ends. */
+void gb_bench_tcp_echo(uint16_t port);
+/* Answers each request with its payload, and returns only on an error. */
+void gb_bench_host_echo(gb_bench_host *host);
+/* These two block for one round trip and return its nanoseconds; 0: it failed. */
+uint64_t gb_bench_tcp_round_trip(int fd);
+uint64_t gb_bench_host_request(gb_bench_host *host, const char *name);
 
 #endif

@@ -79,6 +79,16 @@ final class BenchHost: @unchecked Sendable {
         return isHeard ? probe : nil
     }
 
+    /// Blocks for one request to a host that runs ``echo()``. Returns its nanoseconds, or 0 if it failed.
+    func request(to name: String) -> UInt64 {
+        gb_bench_host_request(self.host, name)
+    }
+
+    /// Answers requests, and blocks the calling thread for good.
+    func echo() {
+        gb_bench_host_echo(self.host)
+    }
+
     /// Cuts one of its links, by lot.
     func dropLink() {
         gb_bench_host_drop_link(self.host, .random(in: 0 ... .max))
