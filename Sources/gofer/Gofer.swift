@@ -51,7 +51,8 @@ struct Gofer: AsyncParsableCommand {
             NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
             WatchCommand.self, EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
             JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
-            SimulateCommand.self, BenchCommand.self, VersionCommand.self,
+            TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, SimulateCommand.self, BenchCommand.self,
+            VersionCommand.self,
         ]
     )
 }
@@ -152,14 +153,15 @@ enum CommandLineFixes {
 
     /// Puts what is no option behind `--` where something else begins with a dash, so that `gofer set limits low -5 --type int` needs no care.
     static func withDashedTextApart(_ arguments: [String]) -> [String] {
-        let commands = [["set"], ["get"], ["delete"], ["list"], ["watch"], ["config", "set"]]
+        let commands = [["set"], ["get"], ["delete"], ["list"], ["watch"], ["config", "set"], ["query"], ["request"], ["event"]]
         guard let command = commands.first(where: { arguments.starts(with: $0) }), !arguments.contains("--") else { return arguments }
         var options: [String] = []
         var others: [String] = []
         var awaitsValue = false
         for argument in arguments.dropFirst(command.count) {
             let isOption = awaitsValue || self.isLongOption(argument) || argument == "-h"
-            let takesValue = ["--type", "--ttl", "--node", "--timeout", "--file", "--owner"] + ClientCredentials.flags
+            let takesValue =
+                ["--type", "--ttl", "--node", "--timeout", "--file", "--owner", "--wait", "--tag", "--to"] + ClientCredentials.flags
             awaitsValue = !awaitsValue && takesValue.contains(argument)
             if isOption {
                 options.append(argument)

@@ -30,6 +30,8 @@ private final class FakeNode: ClientBackend {
     private let news = AsyncStream.makeStream(of: Void.self)
     let items = AsyncStream.makeStream(of: ClientItem.self)
 
+    let clientMessaging = ClientMessaging(node: nil)
+
     func clientSecurity() -> SecurityAnswer {
         SecurityAnswer(cluster: "c", selfName: "n", members: [])
     }
@@ -89,11 +91,12 @@ private final class FakeNode: ClientBackend {
         key: DeltaLabel,
         type: DeltaValueType,
         bytes: [UInt8],
-        timeToLive: Duration?
+        timeToLive: Duration?,
+        isOrdered: Bool
     ) async throws(ClientFailure) -> DeltaAnswer {
         // A change of task in between: a get that overtook would see the old value.
         await Task.yield()
-        let delta = Delta(participant: "n", generation: 1, group: group, key: key, version: 1, type: type, bytes: bytes)
+        let delta = Delta(participant: "n", generation: 1, group: group, key: key, version: isOrdered ? 2 : 1, type: type, bytes: bytes)
         self.state.withLock { $0.values["\(group)/\(key)"] = delta }
         return DeltaAnswer(delta)
     }
@@ -206,6 +209,9 @@ struct ClientDoorTests {
         let changes = [
             #"{"verb":"set","group":"g","key":"k","value":"v"}"#, #"{"verb":"delete","group":"g","key":"k"}"#, #"{"verb":"leave"}"#,
             #"{"verb":"config_set","key":"a","value":"b"}"#, #"{"verb":"join","addresses":["a:1"]}"#, #"{"verb":"forget","node":"x"}"#,
+            #"{"verb":"tags_set","tags":{"a":"b"}}"#, #"{"verb":"tags_delete","keys":["a"]}"#, #"{"verb":"query","name":"q"}"#,
+            #"{"verb":"request","node":"n","name":"q"}"#, #"{"verb":"event","name":"e"}"#, #"{"verb":"serve","name":"q"}"#,
+            #"{"verb":"answer","call":1}"#,
         ]
         #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {
@@ -280,6 +286,21 @@ struct ClientDoorTests {
         self.ask(3, #"{"verb":"set","group":"g","key":"k","value":"v","sync":false}"#)
         self.ask(4, #"{"verb":"delete","group":"g","key":"k"}"#)
         #expect(await self.node.sent(4).map { $0.text.contains("the disk is full") } == [true, true, false, false])
+    }
+
+    @Test func orderedReachesTheNode() async {
+        self.ask(1, #"{"verb":"set","group":"g","key":"k","value":"v","ordered":true}"#)
+        self.ask(2, #"{"verb":"set","group":"g","key":"k","value":"v","ordered":false}"#)
+        #expect(await self.node.sent(2).map { $0.text.contains(#""version":2"#) } == [true, false])
+    }
+
+    @Test(arguments: [#""wait":0"#, #""wait":"most""#, #""wait":1.5"#, #""wait":1,"timeout_ms":86400001"#, #""timeout_ms":5"#])
+    func anInvalidWaitChangesNothing(fields: String) async {
+        self.ask(1, #"{"verb":"set","group":"g","key":"k","value":"v",\#(fields)}"#)
+        self.ask(2, #"{"verb":"get","group":"g","key":"k"}"#)
+        let sent = await self.node.sent(2)
+        #expect(sent[0].text.contains(#""code":"bad_request""#))
+        #expect(sent[1].text.contains(#""code":"not_found""#))
     }
 
     @Test func slowClientGetsEverythingLater() async {

@@ -80,15 +80,15 @@ struct ClientJSONTests {
 
     @Test func membersHaveTheirFields() throws {
         var member = Member(name: "b", generation: 2, incarnation: 1, address: Endpoint(host: "::1", port: 9), phi: 0.1234567, links: 1)
-        (member.reachability, member.link) = (.behindNAT, .relayed)
+        (member.reachability, member.link, member.tags) = (.behindNAT, .relayed, ["role": "api"])
         let own = Member(name: "a", generation: 1, links: 1, isSelf: true)
         let text = try self.json(MembersAnswer(cluster: "c", selfName: "a", members: [member, own]))
         #expect(
             text == #"{"cluster":"c","joined":true,"members":["#
                 + #"{"accusers":0,"address":null,"detector":true,"generation":1,"incarnation":0,"link":null,"links":1,"name":"a","#
-                + #""phi":null,"reachability":"private","sole_judge":false,"status":"alive"},"#
+                + #""phi":null,"reachability":"private","sole_judge":false,"status":"alive","tags":{}},"#
                 + #"{"accusers":0,"address":"[::1]:9","detector":true,"generation":2,"incarnation":1,"link":"relayed","links":1,"name":"b","#
-                + #""phi":0.123,"reachability":"nat","sole_judge":false,"status":"alive"}],"self":"a"}"#
+                + #""phi":0.123,"reachability":"nat","sole_judge":false,"status":"alive","tags":{"role":"api"}}],"self":"a"}"#
         )
         #expect(try ClientJSON.decode(MembersAnswer.self, from: Array(text.utf8)).members.map(\.name) == ["a", "b"])
     }

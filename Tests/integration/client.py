@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The client protocol, written from docs/WIRE.md and docs/CLIENT.md alone: many requests over one connection."""
 
+import collections
 import json
 import socket
 import struct
 
 HEADER = struct.Struct(">HBBB3sII")
 MAGIC, VERSION = 0x4742, 1
-HELLO, WELCOME, REQUEST, RESPONSE = 1, 2, 64, 65
+HELLO, WELCOME, REQUEST, RESPONSE, ITEM, CANCEL = 1, 2, 64, 65, 66, 67
 ROLE_CLIENT = 3
 
 
@@ -91,3 +92,29 @@ class Client:
 
     def ask(self, **message):
         return self.answer(self.send(message))
+
+
+class StreamClient(Client):
+    """A client that keeps the frames of its other requests while it waits for one."""
+
+    def __init__(self, path):
+        super().__init__(path)
+        self.kept = collections.defaultdict(collections.deque)
+
+    def take(self, request_id, expected):
+        while not self.kept[request_id]:
+            kind, answered, payload = self.receive()
+            self.kept[answered].append((kind, json.loads(payload)))
+        kind, message = self.kept[request_id].popleft()
+        if kind != expected:
+            raise AssertionError(f"expected frame {expected}, but got {kind}: {message}")
+        return message
+
+    def answer(self, request_id):
+        return self.take(request_id, RESPONSE)
+
+    def item(self, request_id):
+        return self.take(request_id, ITEM)
+
+    def cancel(self, request_id):
+        self.socket.sendall(frame(CANCEL, request_id, b"{}"))

@@ -90,12 +90,29 @@ class MixedClusterTests(Case):
             self.assert_exit(node.ask("delete", "g", "k"), 0)
             released.expect(rf"^delta {node.name} g k deleted$")
 
+    def assert_too_old_and_not_waited_for(self, released, node):
+        """Waiting for the released node would outlast the test's patience."""
+        receipt = {"complete": True, "confirmed": ["n2"], "too_old": ["released"], "missing": {}}
+        self.assert_exit(node.ask("tags", "set", "role=api"), 0)
+        written = node.ask("set", "g", "confirmed", "x", "--ordered", "--wait", "all", "--timeout", "1h", "--json")
+        self.assertEqual((written.code, written.json["receipt"]), (0, receipt), written)
+        self.assert_exit(node.ask("set", "g", "other", "x", "--wait", "2", "--timeout", "1h"), 1, "of the 2 required")
+        event = node.ask("event", "deploy", "--timeout", "1h")
+        self.assert_exit(event, 0)
+        self.assertIn("too old to confirm: released\n", event.output)
+        self.assert_exit(node.ask("query", "uptime", "--timeout", "1h"), 1, "n2 (no handler), released (too old)")
+        self.assertEqual(node.ask("request", "released", "uptime", "--timeout", "1h", "--json").error_json["code"], "peer_too_old")
+        self.assert_exit(node.ask("wait", "--synced"), 0)
+        released.expect(r"^delta n1 g confirmed = x$")
+        self.assertTrue(released.is_running)
+
     def test_a_released_node_joins_current_nodes_and_leaves(self):
         current = self.place.cluster(2)
         self.assert_exit(current[1].ask("set", "g", "early", "before the join"), 0)
         released = self.start_released(current[0])
         released.expect(r"^delta n2 g early = before the join$")
         self.assert_membership_and_values_flow(released, current)
+        self.assert_too_old_and_not_waited_for(released, current[0])
 
         killed = time.monotonic()
         current[1].kill()
@@ -111,6 +128,7 @@ class MixedClusterTests(Case):
         for node in current:
             wait_until(lambda n=node: n.ask("get", "released", "g", "early").output == "before the join\n", f"{node.name} has the value")
         self.assert_membership_and_values_flow(released, current)
+        self.assert_exit(current[0].ask("wait", "--synced"), 0)
 
         self.assertEqual(interrupt(current.pop()), 0)
         released.expect(r"^member n3 left")

@@ -56,6 +56,8 @@ package struct MemberAnswer: Codable, Sendable, Hashable {
     package var reachability: String?
     /// `direct`, `punched` or `relayed`; null without a link.
     package var link: String?
+    /// Its tags. Nodes of release 0.1 do not send the field.
+    package var tags: [String: String]?
 
     /// A member as JSON.
     package init(_ member: Member) {
@@ -71,10 +73,11 @@ package struct MemberAnswer: Codable, Sendable, Hashable {
         self.soleJudge = member.hasSoleJudge
         self.reachability = member.reachability.rawValue
         self.link = member.link?.rawValue
+        self.tags = member.tags
     }
 
     private enum CodingKeys: String, CodingKey {
-        case name, generation, incarnation, status, address, phi, links, accusers, detector, reachability, link
+        case name, generation, incarnation, status, address, phi, links, accusers, detector, reachability, link, tags
         case soleJudge = "sole_judge"
     }
 
@@ -93,6 +96,7 @@ package struct MemberAnswer: Codable, Sendable, Hashable {
         try container.encode(self.soleJudge, forKey: .soleJudge)
         try container.encode(self.reachability, forKey: .reachability)
         try container.encode(self.link, forKey: .link)
+        try container.encodeIfPresent(self.tags, forKey: .tags)
     }
 }
 
@@ -116,6 +120,8 @@ package struct DeltaAnswer: Codable, Sendable, Hashable {
     package var ttlMilliseconds: Int64?
     /// `dead` or `left`, in answers to `get`: the value is what that node had set last; absent while it lives.
     package var ownerStatus: String?
+    /// The members that have the change, in the answer to a `set` with `wait`.
+    package var receipt: ReceiptAnswer?
 
     /// A delta as JSON.
     package init(_ delta: Delta, owner: Member? = nil) {
@@ -131,7 +137,7 @@ package struct DeltaAnswer: Codable, Sendable, Hashable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case node, group, key, type, value, version, generation
+        case node, group, key, type, value, version, generation, receipt
         case ttlMilliseconds = "ttl_ms"
         case ownerStatus = "owner_status"
     }
@@ -147,6 +153,8 @@ package struct KeyAnswer: Codable, Sendable, Hashable {
     package var key: ClientLabel
     /// The life of the node; absent where it is not known.
     package var generation: UInt64?
+    /// The members that have the deletion, in the answer to a `delete` with `wait`.
+    package var receipt: ReceiptAnswer?
 
     /// Makes an answer.
     package init(node: String, group: DeltaLabel, key: DeltaLabel, generation: UInt64? = nil) {
@@ -443,7 +451,7 @@ package struct LeaveAnswer: Codable, Sendable, Hashable {
 
 /// The last answer of a stream.
 package struct EndAnswer: Codable, Sendable, Hashable {
-    /// The reason of a `list` that has sent every value.
+    /// The reason of a `list` or `query` that has sent every element.
     package static let complete = "complete"
 
     /// `cancelled`, `closed` or `complete`.

@@ -4,6 +4,8 @@
 internal import GoferBrokeConfiguration
 
 extension GossipNode: ClientBackend {
+    package var clientMessaging: ClientMessaging { ClientMessaging(node: self) }
+
     package func clientMembers() -> MembersAnswer {
         let isJoined = self.state.withLock { $0.isJoined }
         return MembersAnswer(cluster: self.cluster, selfName: self.name, isJoined: isJoined, members: self.members)
@@ -28,13 +30,18 @@ extension GossipNode: ClientBackend {
         key: DeltaLabel,
         type: DeltaValueType,
         bytes: [UInt8],
-        timeToLive: Duration?
+        timeToLive: Duration?,
+        isOrdered: Bool
     ) async throws(ClientFailure) -> DeltaAnswer {
         // From before the change is made, so that nothing is missed.
         let news = self.hub.subscribeToNews(of: ChangeFilter(group: group, key: key))
         defer { self.hub.unsubscribe(news.id) }
         do {
-            try await self.set(group: group, key: key, type: type, bytes: bytes, expiresAfter: timeToLive)
+            if isOrdered {
+                try await self.setOrdered(group: group, key: key, type: type, bytes: bytes, expiresAfter: timeToLive)
+            } else {
+                try await self.set(group: group, key: key, type: type, bytes: bytes, expiresAfter: timeToLive)
+            }
         } catch {
             throw ClientFailure(error)
         }

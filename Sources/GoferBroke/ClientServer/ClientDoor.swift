@@ -3,7 +3,8 @@
 //
 // Requests of one client are served one after the other, so that a get after a set sees it; streams run beside them. A slow
 // client keeps its own tasks waiting and nobody else: what it does not read waits in the bounded queue of its link, then in the
-// bounded buffer of the node's sequence, which drops and says so. The bounds: 64 requests and 16 streams a client.
+// bounded buffer of the node's sequence, which drops and says so. The bounds: 64 requests, 16 streams and 256 calls a client.
+// A call is a request that waits for other members. It starts after the earlier requests, and runs concurrently with other calls.
 
 /// Serves the clients of a node.
 package final class ClientDoor: Sendable {
@@ -13,6 +14,10 @@ package final class ClientDoor: Sendable {
     package static let requestBytesMax = 16 * 1_024 * 1_024
     /// The most streams of a client.
     package static let streamCountMax = 16
+    /// The most calls of a client that wait for other members.
+    package static let callCountMax = 256
+    /// The most bytes of answers to calls that may wait for a client that reads slowly.
+    package static let unreadBytesMax = 32 * 1_024 * 1_024
 
     /// Where an answer goes. A request that was read is not kept for that.
     private struct Asker {
@@ -29,7 +34,10 @@ package final class ClientDoor: Sendable {
         var waiting: [ClientRequest] = []
         var current: (requestID: UInt32, task: Task<Void, Never>)?
         var isServed = false
+        /// The streams and the calls.
         var streams: [UInt32: Task<Void, Never>] = [:]
+        /// Which of `streams` are calls.
+        var calls: Set<UInt32> = []
 
         func has(_ requestID: UInt32) -> Bool {
             self.current?.requestID == requestID || self.streams[requestID] != nil || self.waiting.contains { $0.requestID == requestID }
@@ -39,9 +47,12 @@ package final class ClientDoor: Sendable {
     private struct State {
         weak var backend: (any ClientBackend)?
         var clients: [UInt64: Client] = [:]
+        /// By link. Not part of `Client`, which is removed before its last answer is sent.
+        var unreadBytes: [UInt64: Int] = [:]
     }
 
     private let state = Mutex(State())
+    private let services = ClientServices()
     /// The door is made with its node.
     private let started = ClientTime.now()
     /// The same moment of a clock that nobody sets.
@@ -157,10 +168,16 @@ package final class ClientDoor: Sendable {
                 let advice = "use a read-write token or certificate"
                 throw ClientFailure(.forbidden, "this client is read-only and cannot use \(message.verb.rawValue); \(advice)")
             }
+            let asker = Asker(request)
             if message.verb.isStream {
-                try self.openStream(message, for: Asker(request))
+                try self.checkRoom(for: asker, isCall: false)
+                try self.start(asker, isCall: false) { await self.stream(message, for: asker) }
+            } else if message.isCall {
+                try self.checkRoom(for: asker, isCall: true)
+                let call = try await ClientDoor.prepareCall(message, on: backend)
+                try self.start(asker, isCall: true) { await self.complete(call, for: asker) }
             } else {
-                let payload = try await self.payload(of: message, from: backend)
+                let payload = try await self.payload(of: message, link: request.link, from: backend)
                 self.free(Asker(request))
                 await self.finish(Asker(request), payload: payload)
                 if message.verb == .leave { await backend.clientLeave() }
@@ -177,12 +194,14 @@ package final class ClientDoor: Sendable {
             guard var client = state.clients[asker.link] else { return }
             if client.current?.requestID == asker.requestID { client.current = nil }
             client.streams[asker.requestID] = nil
+            client.calls.remove(asker.requestID)
             state.clients[asker.link] = client.streams.isEmpty && !client.isServed ? nil : client
         }
     }
 
     private func payload(
         of message: ClientRequestMessage,
+        link: UInt64,
         from backend: any ClientBackend
     ) async throws(ClientFailure) -> [UInt8] {
         switch message.verb {
@@ -194,16 +213,15 @@ package final class ClientDoor: Sendable {
         case .get:
             let (group, key) = try message.groupAndKey()
             return try ClientJSON.encode(try backend.clientValue(node: message.node, group: group, key: key))
-        case .delete:
-            let (group, key) = try message.groupAndKey()
-            try ClientDoor.checkSync(message, on: backend)
-            return try ClientJSON.encode(try await ClientDoor.delete(group: group, key: key, sync: message.sync == true, on: backend))
-        case .set:
-            let (group, key) = try message.groupAndKey()
-            try ClientDoor.checkSync(message, on: backend)
-            let answer = try await ClientDoor.set(message, on: backend)
-            if message.sync == true { try await backend.clientSync(group: group, key: key) }
-            return try ClientJSON.encode(answer)
+        case .set, .delete:
+            guard message.timeoutMilliseconds == nil else {
+                throw ClientFailure(.badRequest, "\(message.verb.rawValue) takes \"timeout_ms\" only together with \"wait\"")
+            }
+            return try ClientJSON.encode(try await ClientDoor.change(message, on: backend))
+        case .tags: return try ClientJSON.encode(try backend.clientMessaging.tags())
+        case .tagsSet: return try ClientJSON.encode(try await backend.clientMessaging.setTags(message.tags ?? [:]))
+        case .tagsDelete: return try ClientJSON.encode(try await backend.clientMessaging.deleteTags(message.keys ?? []))
+        case .answer: return try ClientJSON.encode(try self.services.answer(message, link: link))
         case .join:
             let timeout = try ClientDoor.duration(message.timeoutMilliseconds, field: "timeout_ms") ?? .seconds(10)
             return try ClientJSON.encode(try await backend.clientJoin(addresses: message.addresses ?? [], timeout: timeout))
@@ -218,9 +236,21 @@ package final class ClientDoor: Sendable {
                 throw ClientFailure(.badRequest, "config_set takes its key and value as strings")
             }
             return try ClientJSON.encode(try await backend.clientConfigure(key: key, text: text))
-        case .watch, .events, .list, .monitor:
-            throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream")
+        case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .request, .event, .waitSynced:
+            throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream or a call")
         }
+    }
+
+    /// Serves `set` and `delete`, apart from their field `wait`.
+    private static func change(_ message: ClientRequestMessage, on backend: any ClientBackend) async throws(ClientFailure)
+        -> any ChangeAnswer
+    {
+        let (group, key) = try message.groupAndKey()
+        try self.checkSync(message, on: backend)
+        guard message.verb == .set else { return try await self.delete(group: group, key: key, sync: message.sync == true, on: backend) }
+        let answer = try await self.set(message, on: backend)
+        if message.sync == true { try await backend.clientSync(group: group, key: key) }
+        return answer
     }
 
     private static func set(_ message: ClientRequestMessage, on backend: any ClientBackend) async throws(ClientFailure) -> DeltaAnswer {
@@ -229,7 +259,14 @@ package final class ClientDoor: Sendable {
         guard let value = message.value else { throw ClientFailure(.badRequest, "set needs the field \"value\"") }
         let bytes = try value.bytes(of: type)
         let timeToLive = try self.duration(message.ttlMilliseconds, field: "ttl_ms")
-        return try await backend.clientSet(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
+        return try await backend.clientSet(
+            group: group,
+            key: key,
+            type: type,
+            bytes: bytes,
+            timeToLive: timeToLive,
+            isOrdered: message.ordered == true
+        )
     }
 
     private static func duration(_ milliseconds: UInt64?, field: String) throws(ClientFailure) -> Duration? {
@@ -264,17 +301,77 @@ package final class ClientDoor: Sendable {
         throw ClientFailure(.dataDirectory, "nothing was changed: sync needs a data directory; start the node with --data-directory")
     }
 
+    // MARK: Calls
+
+    /// Waits for other members and returns the answer.
+    private typealias Call = @Sendable () async throws(ClientFailure) -> any Encodable & Sendable
+
+    /// Does the part that must keep its place among the client's requests, and returns the rest.
+    private static func prepareCall(_ message: ClientRequestMessage, on backend: any ClientBackend) async throws(ClientFailure) -> Call {
+        let messaging = backend.clientMessaging
+        let timeout = try message.callTimeout()
+        guard let wait = message.wait else { return { () throws(ClientFailure) in try await messaging.call(message, timeout: timeout) } }
+        let (group, key) = try message.groupAndKey()
+        let change = try await self.change(message, on: backend)
+        return { () throws(ClientFailure) in
+            var answer = change
+            answer.receipt = try await messaging.receipt(
+                group: group,
+                key: key,
+                isDeletion: message.verb == .delete,
+                wait: wait,
+                timeout: timeout
+            )
+            return answer
+        }
+    }
+
+    private func complete(_ call: Call, for asker: Asker) async {
+        do throws(ClientFailure) {
+            let payload = try ClientJSON.encode(try await call())
+            let unread = self.addUnread(payload.count, link: asker.link)
+            defer { _ = self.addUnread(-payload.count, link: asker.link) }
+            guard unread <= ClientDoor.unreadBytesMax else {
+                let cause = "more than \(ClientDoor.unreadBytesMax) bytes of answers are unread on this connection"
+                throw ClientFailure(.answerLost, "the call has ended, but its answer was dropped because \(cause)")
+            }
+            self.free(asker)
+            await self.finish(asker, payload: payload)
+        } catch {
+            self.free(asker)
+            await self.finish(asker, with: error)
+        }
+    }
+
+    /// Returns the new total.
+    private func addUnread(_ count: Int, link: UInt64) -> Int {
+        self.state.withLock { state in
+            let total = state.unreadBytes[link, default: 0] + count
+            state.unreadBytes[link] = total == 0 ? nil : total
+            return total
+        }
+    }
+
     // MARK: Streams
 
-    private func openStream(_ message: ClientRequestMessage, for asker: Asker) throws(ClientFailure) {
+    /// The room lasts until `start`, because only the client's current request can take it.
+    private func checkRoom(for asker: Asker, isCall: Bool) throws(ClientFailure) {
+        let count = self.state.withLock { state in
+            state.clients[asker.link].map { isCall ? $0.calls.count : $0.streams.count - $0.calls.count } ?? 0
+        }
+        let limit = isCall ? ClientDoor.callCountMax : ClientDoor.streamCountMax
+        guard count >= limit else { return }
+        throw ClientFailure(.busy, "this connection has reached the limit of \(limit) \(isCall ? "calls" : "streams")")
+    }
+
+    /// Runs `body` concurrently with the client's later requests. It must send the last answer.
+    private func start(_ asker: Asker, isCall: Bool, _ body: @escaping @Sendable () async -> Void) throws(ClientFailure) {
         let refusal = self.state.withLock { state -> ClientFailure? in
             // A client that has gone needs no answer.
             guard var client = state.clients[asker.link] else { return nil }
             guard !Task.isCancelled else { return ClientFailure(.cancelled, "the request was cancelled") }
-            guard client.streams.count < ClientDoor.streamCountMax else {
-                return ClientFailure(.busy, "this connection has reached the limit of \(ClientDoor.streamCountMax) streams")
-            }
-            client.streams[asker.requestID] = Task { await self.stream(message, for: asker) }
+            client.streams[asker.requestID] = Task { await body() }
+            if isCall { client.calls.insert(asker.requestID) }
             state.clients[asker.link] = client
             return nil
         }
@@ -283,13 +380,8 @@ package final class ClientDoor: Sendable {
 
     private func stream(_ message: ClientRequestMessage, for asker: Asker) async {
         do throws(ClientFailure) {
-            let items = try self.items(for: message)
-            var isComplete = items != nil && message.verb == .list
-            while !Task.isCancelled, let item = try await items?() {
-                guard await self.deliver(asker, payload: try item.payload(), isLast: false) else {
-                    isComplete = false
-                    break
-                }
+            let isComplete = try await self.sendItems(message, link: asker.link) { item throws(ClientFailure) in
+                await self.deliver(asker, payload: try item.payload(), isLast: false)
             }
             self.free(asker)
             await self.finish(asker, with: EndAnswer(reason: Task.isCancelled ? "cancelled" : isComplete ? EndAnswer.complete : "closed"))
@@ -297,6 +389,22 @@ package final class ClientDoor: Sendable {
             self.free(asker)
             await self.finish(asker, with: error)
         }
+    }
+
+    /// Returns whether a finite stream has sent all of its elements.
+    private func sendItems(_ message: ClientRequestMessage, link: UInt64, send: ClientSend) async throws(ClientFailure) -> Bool {
+        guard let messaging = self.state.withLock({ $0.backend })?.clientMessaging else { return false }
+        switch message.verb {
+        case .query: return try await messaging.query(message, send: send)
+        case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
+        case .serve: try await self.services.serve(message.name ?? "", link: link, on: messaging, send: send)
+        default:
+            guard let items = try self.items(for: message) else { return false }
+            while !Task.isCancelled, let item = try await items() {
+                guard try await send(item) else { return false }
+            }
+        }
+        return message.verb == .list
     }
 
     /// Returns nil if the node is gone.
@@ -350,6 +458,9 @@ package final class ClientDoor: Sendable {
 }
 
 extension ClientRequestMessage {
+    /// Whether the one answer waits for other members.
+    fileprivate var isCall: Bool { self.wait != nil || [.request, .event, .waitSynced].contains(self.verb) }
+
     fileprivate func groupAndKey() throws(ClientFailure) -> (DeltaLabel, DeltaLabel) {
         guard let group, let key else {
             throw ClientFailure(.badRequest, "\(self.verb.rawValue) needs the fields \"group\" and \"key\"")

@@ -47,6 +47,20 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         package static let timedOut = Code(rawValue: "timed_out")
         /// The change cannot be stored on disk.
         package static let dataDirectory = Code(rawValue: "data_directory")
+        /// The member has no handler for the name.
+        package static let noHandler = Code(rawValue: "no_handler")
+        /// The handler ran and failed.
+        package static let handlerFailed = Code(rawValue: "handler_failed")
+        /// Too many calls are open. The handler has not run.
+        package static let overloaded = Code(rawValue: "overloaded")
+        /// The member runs a release without calls.
+        package static let peerTooOld = Code(rawValue: "peer_too_old")
+        /// The handler may have run, but its answer is no longer available.
+        package static let answerLost = Code(rawValue: "answer_lost")
+        /// A change was made, but too few members have confirmed it.
+        package static let notVisible = Code(rawValue: "not_visible")
+        /// Some members did not answer a query or confirm a user event.
+        package static let incomplete = Code(rawValue: "incomplete")
         /// Anything else.
         package static let failed = Code(rawValue: "failed")
         /// The answer of the node can't be understood.

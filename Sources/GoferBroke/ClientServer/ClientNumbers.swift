@@ -8,13 +8,18 @@ extension ClientRequestMessage {
     /// Decodes a request. No integer in it is rounded.
     package init(payload: [UInt8]) throws(ClientFailure) {
         self = try ClientJSON.decode(from: payload)
-        guard self.value?.isNumber == true || self.ttlMilliseconds != nil || self.timeoutMilliseconds != nil else { return }
+        let hasCount = self.wait != nil || self.call != nil
+        guard self.value?.isNumber == true || self.ttlMilliseconds != nil || self.timeoutMilliseconds != nil || hasCount else { return }
         // JSONDecoder also accepts UTF-16 and UTF-32, in which the numbers would not be found.
         guard !payload.contains(0) else { throw ClientFailure(.badRequest, "a request must be encoded as UTF-8") }
         guard let quoted = NumberText.quotingNumbers(in: payload) else { return }
         let texts: NumberTexts = try ClientJSON.decode(from: quoted)
         self.ttlMilliseconds = try texts.ttl.map { text throws(ClientFailure) in try Self.milliseconds(text, field: "ttl_ms") }
         self.timeoutMilliseconds = try texts.timeout.map { text throws(ClientFailure) in try Self.milliseconds(text, field: "timeout_ms") }
+        for (field, text) in [("wait", self.wait == .all ? nil : texts.wait), ("call", texts.call)] {
+            guard let text, NumberText.integer(text) == nil else { continue }
+            throw ClientFailure(.badRequest, "field \"\(field)\" must be a whole number, not \(text.clientQuoted)")
+        }
         guard self.value?.isNumber == true, let text = texts.value else { return }
         if self.type == DeltaValueType.float64.description {
             if let whole = Int128(text), ClientValue.double(whole) == nil {
@@ -55,9 +60,11 @@ private struct NumberTexts: Decodable {
     var value: String?
     var ttl: String?
     var timeout: String?
+    var wait: String?
+    var call: String?
 
     private enum CodingKeys: String, CodingKey {
-        case value
+        case value, wait, call
         case ttl = "ttl_ms"
         case timeout = "timeout_ms"
     }
@@ -67,6 +74,8 @@ private struct NumberTexts: Decodable {
         self.value = try? container.decode(String.self, forKey: .value)
         self.ttl = try container.decodeIfPresent(String.self, forKey: .ttl)
         self.timeout = try container.decodeIfPresent(String.self, forKey: .timeout)
+        self.wait = try container.decodeIfPresent(String.self, forKey: .wait)
+        self.call = try container.decodeIfPresent(String.self, forKey: .call)
     }
 }
 

@@ -35,26 +35,58 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case monitor
     /// The TLS status that each member has published.
     case security
+    /// The node's own tags.
+    case tags
+    /// Add or replace tags of the node.
+    case tagsSet = "tags_set"
+    /// Remove tags of the node.
+    case tagsDelete = "tags_delete"
+    /// Wait until the node has caught up with its peers.
+    case waitSynced = "wait_synced"
+    /// Ask one member.
+    case request
+    /// A stream of the answers of several members.
+    case query
+    /// Send a user event.
+    case event
+    /// A stream of the user events that the node receives.
+    case userEvents = "user_events"
+    /// A stream of requests and queries for the client to answer.
+    case serve
+    /// Answer one call of a `serve` stream.
+    case answer
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
-    package static let readOnly: Set<Self> = [.members, .get, .watch, .events, .info, .explain, .configShow, .list, .monitor, .security]
+    package static let readOnly: Set<Self> = [
+        .members, .get, .watch, .events, .info, .explain, .configShow, .list, .monitor, .security, .tags, .waitSynced, .userEvents,
+    ]
 
     /// Whether the answer is a stream.
-    package var isStream: Bool { self == .watch || self == .events || self == .list || self == .monitor }
+    package var isStream: Bool { [.watch, .events, .list, .monitor, .query, .userEvents, .serve].contains(self) }
 
     /// The fields that a request may have beside `verb`, and whether each must be there.
     fileprivate var fields: [(name: String, isRequired: Bool)] {
+        let change = [("sync", false), ("wait", false), ("timeout_ms", false)]
         switch self {
-        case .members, .events, .info, .configShow, .leave, .security: return []
+        case .members, .events, .info, .configShow, .leave, .security, .tags: return []
         case .get: return [("node", false), ("group", true), ("key", true)]
-        case .set: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("sync", false)]
-        case .delete: return [("group", true), ("key", true), ("sync", false)]
+        case .set:
+            return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("ordered", false)] + change
+        case .delete: return [("group", true), ("key", true)] + change
         case .watch: return [("group", false), ("key", false)]
         case .list: return [("node", false), ("group", false), ("key", false)]
         case .join: return [("addresses", true), ("timeout_ms", false)]
         case .monitor: return [("level", false)]
         case .explain, .forget: return [("node", true)]
         case .configSet: return [("key", true), ("value", true)]
+        case .tagsSet: return [("tags", true)]
+        case .tagsDelete: return [("keys", true)]
+        case .waitSynced: return [("timeout_ms", false)]
+        case .request: return [("node", true), ("name", true), ("payload", false), ("bulk", false), ("timeout_ms", false)]
+        case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
+        case .userEvents: return [("name", false)]
+        case .serve: return [("name", true)]
+        case .answer: return [("call", true), ("payload", false), ("code", false), ("message", false)]
         }
     }
 }
@@ -79,10 +111,32 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var sync: Bool?
     /// The seeds to add.
     package var addresses: [String]?
-    /// How long to wait for the seeds.
+    /// How long to wait for seeds or members.
     package var timeoutMilliseconds: UInt64?
     /// The lowest log level to send.
     package var level: String?
+    /// Whether a write gets its version after all earlier ones. Nil unless it is wanted, like `sync`.
+    package var ordered: Bool?
+    /// The members that must have a change before the answer comes.
+    package var wait: ClientWait?
+    /// The tags to set, or those that a member must have.
+    package var tags: [String: String]?
+    /// The tags to delete.
+    package var keys: [String]?
+    /// The members to select; nil means any.
+    package var nodes: [String]?
+    /// The name of a request, query or user event.
+    package var name: String?
+    /// The input or the answer of a call; nil means no bytes.
+    package var payload: ClientPayload?
+    /// Whether a request uses a connection of its own.
+    package var bulk: Bool?
+    /// The number of the call to answer.
+    package var call: UInt64?
+    /// The error code with which a call is answered.
+    package var code: String?
+    /// The cause that goes with `code`.
+    package var message: String?
 
     /// Makes a request.
     package init(
@@ -143,6 +197,17 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.addresses = try container.field("addresses", "an array of strings")
         self.timeoutMilliseconds = try container.field("timeout_ms", "a number of milliseconds")
         self.level = try container.field("level", "a string")
+        self.ordered = try container.field("ordered", "true or false")
+        self.wait = try container.field("wait", ClientWait.expected)
+        self.tags = try container.field("tags", "an object whose values are strings")
+        self.keys = try container.field("keys", "an array of strings")
+        self.nodes = try container.field("nodes", "an array of strings")
+        self.name = try container.field("name", "a string")
+        self.payload = try container.field("payload", "a string or {\"base64\": …}")
+        self.bulk = try container.field("bulk", "true or false")
+        self.call = try container.field("call", "the number of a call")
+        self.code = try container.field("code", "a string")
+        self.message = try container.field("message", "a string")
         if self.verb.isStream, self.key != nil, self.group == nil {
             throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes a key only together with a group")
         }
@@ -176,6 +241,17 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.addresses, forKey: Field(stringValue: "addresses"))
         try container.encodeIfPresent(self.timeoutMilliseconds, forKey: Field(stringValue: "timeout_ms"))
         try container.encodeIfPresent(self.level, forKey: Field(stringValue: "level"))
+        try container.encodeIfPresent(self.ordered, forKey: Field(stringValue: "ordered"))
+        try container.encodeIfPresent(self.wait, forKey: Field(stringValue: "wait"))
+        try container.encodeIfPresent(self.tags, forKey: Field(stringValue: "tags"))
+        try container.encodeIfPresent(self.keys, forKey: Field(stringValue: "keys"))
+        try container.encodeIfPresent(self.nodes, forKey: Field(stringValue: "nodes"))
+        try container.encodeIfPresent(self.name, forKey: Field(stringValue: "name"))
+        try container.encodeIfPresent(self.payload, forKey: Field(stringValue: "payload"))
+        try container.encodeIfPresent(self.bulk, forKey: Field(stringValue: "bulk"))
+        try container.encodeIfPresent(self.call, forKey: Field(stringValue: "call"))
+        try container.encodeIfPresent(self.code, forKey: Field(stringValue: "code"))
+        try container.encodeIfPresent(self.message, forKey: Field(stringValue: "message"))
     }
 
     /// The type of the value, by its name.

@@ -19,7 +19,8 @@ struct ClientOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "How long to wait, such as 500ms or 10s. (default: 30s for wait, leave and --sync; 10s for join; otherwise 5s)",
+            "How long to wait, such as 500ms or 10s. (default: 30s for wait, leave and --sync; "
+                + "10s for join, query, request, event and --wait; otherwise 5s)",
             valueName: "duration"
         )
     )
@@ -59,6 +60,16 @@ struct ClientOptions: ParsableArguments {
         return .milliseconds(Int64(min(try ValueInput.milliseconds(timeout, "--timeout"), 31_536_000_000)))
     }
 
+    /// Gives `message` the timeout of a call, and connects. The node answers when that timeout ends, so the session waits longer.
+    func session(forCall message: inout ClientRequestMessage, margin: Duration = .seconds(5)) throws(CommandFailure) -> NodeSession {
+        let timeout = try self.patience(.seconds(10))
+        guard timeout <= ClientRequestMessage.callTimeoutMax else {
+            throw .usage("--timeout \((self.timeout ?? "").quoted) is too long; the maximum is 24h")
+        }
+        message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
+        return try self.session(timeout: timeout + margin)
+    }
+
     /// Prints an answer: as JSON where that is wanted, else what `text` makes of it.
     func print(_ payload: [UInt8], _ text: (Terminal) -> String) throws(CommandFailure) {
         try Console.write(self.json ? ShownJSON.line(payload) + "\n" : text(.current()))
@@ -78,28 +89,5 @@ struct LabelOptions: ParsableArguments {
             group: try group.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "group") },
             key: try key.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "key") }
         )
-    }
-}
-
-/// Whether a change waits for the disk.
-struct SyncOptions: ParsableArguments {
-    @Flag(name: .long, help: "Return only when the change is on disk, and exit with 1 if it cannot be stored. Waits up to 30s.")
-    var sync = false
-
-    /// Sends a `set` or `delete`.
-    func ask<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type, through client: ClientOptions) throws(CommandFailure)
-        -> (answer: Answer, payload: [UInt8])
-    {
-        guard self.sync else { return try client.session().ask(message, type) }
-        var message = message
-        message.sync = true
-        let session = try client.session(defaultTimeout: .seconds(30))
-        do {
-            return try session.ask(message, type)
-        } catch {
-            // The node has accepted the connection, so the request may have taken effect.
-            guard error.status == .noNode else { throw error }
-            throw CommandFailure(.failed, .timedOut, "the change may be in effect but not on disk: \(error.failure.message)")
-        }
     }
 }

@@ -13,12 +13,14 @@ struct MembersCommand: ParsableCommand {
         discussion: """
             INC is the incarnation, which grows each time a member refutes a suspicion. PHI is the failure detector's suspicion \
             level for members that this node has a link to. If a member is not on loopback, REACH shows whether each one is public, \
-            private or behind NAT, and LINK shows whether the link to it is direct, punched or relayed.
+            private or behind NAT, and LINK shows whether the link to it is direct, punched or relayed. TAGS is shown if \
+            any member has a tag.
 
             Examples:
 
               gofer members
               gofer members --node web-1
+              gofer members --tag role=api --status alive
               gofer members --status dead,left --json
             """
     )
@@ -29,14 +31,21 @@ struct MembersCommand: ParsableCommand {
         completion: .list(Member.Status.allCases.map(\.description))
     )
     var status: [String] = []
+    @Option(name: .long, help: ArgumentHelp("Only members with this tag. Repeat it to require several.", valueName: "key=value"))
+    var tag: [String] = []
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let statuses = try self.statuses()
+        let tags = try ValueInput.tags(self.tag)
         let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.members), MembersAnswer.self)
+        guard tags.isEmpty || answer.members.allSatisfy({ $0.tags != nil }) else {
+            throw NodeSession.oldRelease(answer.selfName, lacks: "members --tag", code: .badRequest, advice: "ask a newer node")
+        }
         var shown = answer
+        shown.members.removeAll { member in tags.contains { member.tags?[$0.key] != $0.value } }
         shown.members.removeAll { !statuses.isEmpty && !statuses.contains($0.status) }
-        try self.client.print(statuses.isEmpty ? payload : try ClientJSON.encode(shown)) {
+        try self.client.print(statuses.isEmpty && tags.isEmpty ? payload : try ClientJSON.encode(shown)) {
             MembersText.text(answer, showing: shown.members, for: $0)
         }
     }
@@ -71,7 +80,11 @@ enum MembersText {
         if showsNetwork {
             table.columns += [.fixed("REACH", sacrifice: 1, isExtra: true), .fixed("LINK", sacrifice: 1, isExtra: true)]
         }
+        let showsTags = answer.members.contains { $0.tags?.isEmpty == false }
+        if showsTags { table.columns.append(.flexible("TAGS", least: 16, sacrifice: 1)) }
         for member in shown ?? answer.members {
+            let pairs = TagsCommand.pairs(member.tags ?? [:])
+            let tags = showsTags ? [Table.Cell(pairs.isEmpty ? "-" : pairs.joined(separator: ","))] : []
             let network = showsNetwork ? [Table.Cell(member.reachability ?? "-"), Table.Cell(member.link ?? "-")] : []
             let cells = [
                 Table.Cell(member.name.utf8.elementsEqual(answer.selfName.utf8) ? "\(member.name) (self)" : member.name),
@@ -82,7 +95,7 @@ enum MembersText {
                 Table.Cell(member.phi.map { self.phi($0) } ?? "-"),
                 Table.Cell("\(member.links)"),
             ]
-            table.rows.append(cells + network)
+            table.rows.append(cells + network + tags)
         }
         var text = table.rendered(for: terminal)
         let place = answer.isJoined ? "in cluster \(answer.cluster.shown())" : "known; cluster \(answer.cluster.shown()) not joined yet"

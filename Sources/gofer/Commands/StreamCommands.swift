@@ -43,19 +43,32 @@ struct EventsCommand: ParsableCommand {
         discussion: """
             It starts with a snapshot of the members.
 
+            With --user it prints the user events that the node receives from now on instead. gofer event sends them.
+
             Examples:
 
               gofer events
               gofer events --json
+              gofer events --user
+              gofer events --user deploy
             """
     )
 
+    @Flag(name: .long, help: "Print user events instead.") var user = false
+    @Argument(help: "With --user: only the user events with this name.") var name: String?
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let terminal = Terminal.current()
         let isJSON = self.client.json
-        try self.client.session().follow(ClientRequestMessage(.events), whileRead: Console.output) { payload throws(CommandFailure) in
+        if let name, !self.user {
+            throw CommandFailure.usage(
+                "unexpected argument \(name.quoted); gofer events --user NAME follows a user event, and gofer event NAME sends one"
+            )
+        }
+        var message = ClientRequestMessage(self.user ? .userEvents : .events)
+        message.name = self.name
+        try self.client.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
             try Console.write(line: isJSON ? ShownJSON.line(payload) : try StreamText.eventLine(payload, for: terminal))
         }
     }
@@ -85,6 +98,11 @@ enum StreamText {
     /// An event.
     static func eventLine(_ payload: [UInt8], for terminal: Terminal) throws(CommandFailure) -> String {
         let word: EventWord = try NodeSession.decode(payload)
+        if word.event == "user" {
+            let event: IncomingAnswer = try NodeSession.decode(payload)
+            let text = event.payload.bytes.isEmpty ? "" : ": \(event.payload.bytes.shown())"
+            return "\(terminal.styled(event.time.shown(), .faint)) \(event.name.shown()) from \(event.node.shown())\(text)"
+        }
         let event: EventAnswer = try NodeSession.decode(payload)
         let time = terminal.styled(event.time.shown(), .faint)
         if word.event == "snapshot", let members = event.members {
@@ -105,6 +123,7 @@ enum StreamText {
         let before = (event.before ?? "").shown()
         let message = (event.message ?? "").shown()
         switch word {
+        case "started": return "waiting for user events"
         case "joined": return "joined a cluster of \(count) members"
         case "lagged": return terminal.styled("missed \(count) events: this reader is too slow", .doubtful)
         case "seed_failed": return terminal.styled("seed \((event.address ?? "").shown()) failed: \(message)", .doubtful)

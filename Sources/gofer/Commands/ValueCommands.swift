@@ -69,6 +69,8 @@ struct SetCommand: ParsableCommand {
               gofer set files logo --file logo.png --type bytes
               gofer set flags mode -- --quiet
               gofer set jobs last 42 --sync
+              gofer set flags maintenance on --wait all --timeout 5s
+              gofer set index current v42 --ordered
             """
     )
 
@@ -86,14 +88,17 @@ struct SetCommand: ParsableCommand {
     )
     var ttl: String?
     @Flag(name: .long, help: "VALUE is hexadecimal. The type is bytes, unless --type string is given.") var hex = false
-    @OptionGroup var durability: SyncOptions
+    @Flag(name: .long, help: "A member that sees this value also sees the node's earlier changes, unless they were overwritten since.")
+    var ordered = false
+    @OptionGroup var change: ChangeOptions
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let message = try self.message()
-        let (answer, payload) = try self.durability.ask(message, DeltaAnswer.self, through: self.client)
-        try self.client.print(payload) { _ in DeltaText.done("set", answer.node, answer.group, answer.key) }
+        try self.change.apply(message, through: self.client) { (answer: DeltaAnswer) in
+            DeltaText.done("set", answer.node, answer.group, answer.key)
+        }
         // With --json, standard error carries only JSON.
         if self.value == "-", !self.client.json {
             Console.complain("gofer: stored the text \"-\"; to read the value from standard input, use --file -")
@@ -110,7 +115,7 @@ struct SetCommand: ParsableCommand {
                 throw CommandFailure.usage("--ttl \(ttl.quoted) is too long; the maximum is 49d")
             }
         }
-        return ClientRequestMessage(
+        var message = ClientRequestMessage(
             .set,
             group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
             key: try ValueInput.label(self.key, isHex: self.labels.hexKeys, "key"),
@@ -118,6 +123,8 @@ struct SetCommand: ParsableCommand {
             value: value,
             ttlMilliseconds: milliseconds
         )
+        message.ordered = self.ordered ? true : nil
+        return message
     }
 }
 
@@ -143,12 +150,13 @@ struct DeleteCommand: ParsableCommand {
 
               gofer delete limits max_connections
               gofer delete limits max_connections --node web-1 --sync
+              gofer delete flags maintenance --wait 2
             """
     )
 
     @Argument(help: "The key group.") var group: String
     @Argument(help: "The key.") var key: String
-    @OptionGroup var durability: SyncOptions
+    @OptionGroup var change: ChangeOptions
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
@@ -158,8 +166,9 @@ struct DeleteCommand: ParsableCommand {
             group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
             key: try ValueInput.label(self.key, isHex: self.labels.hexKeys, "key")
         )
-        let (answer, payload) = try self.durability.ask(message, KeyAnswer.self, through: self.client)
-        try self.client.print(payload) { _ in DeltaText.done("deleted", answer.node, answer.group, answer.key) }
+        try self.change.apply(message, through: self.client) { (answer: KeyAnswer) in
+            DeltaText.done("deleted", answer.node, answer.group, answer.key)
+        }
     }
 }
 

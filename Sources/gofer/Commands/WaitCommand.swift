@@ -13,11 +13,14 @@ struct WaitCommand: AsyncParsableCommand {
             The node does not have to be running yet. The exit status is 0 once it has joined and enough members are alive, and 1 \
             at the timeout, which is 30s by default.
 
+            With --synced it also waits until the node holds everything that its peers held when it joined.
+
             Examples:
 
               gofer wait
               gofer wait --node web-1 --members 3 --timeout 2m
               gofer wait --members 3 --json
+              gofer wait --synced
             """
     )
 
@@ -26,6 +29,7 @@ struct WaitCommand: AsyncParsableCommand {
         var node: String
         var joined: Bool
         var alive: Int
+        var synced: Bool?
     }
 
     /// The command polls, because it must also work before the socket exists and across restarts of the node.
@@ -37,6 +41,7 @@ struct WaitCommand: AsyncParsableCommand {
         transform: ValueInput.count
     )
     var members = 1
+    @Flag(name: .long, help: "Also wait until the node has caught up with its peers.") var synced = false
     @OptionGroup var client: ClientOptions
 
     func run() async throws {
@@ -67,12 +72,27 @@ struct WaitCommand: AsyncParsableCommand {
             return "\(answer.selfName) has not joined: \(cause)"
         }
         guard alive >= self.members else { return "\(answer.selfName) sees \(alive) of \(self.members) members alive" }
-        let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive)
+        if self.synced, try !self.isSynced(within: timeout) { return "\(answer.selfName) has joined but has not caught up with its peers" }
+        let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive, synced: self.synced ? true : nil)
         try self.client.print(try ClientJSON.encode(outcome)) { _ in
             let count = alive == 1 ? "1 member is" : "\(alive) members are"
-            return "\(outcome.node.shown()) has joined cluster \(outcome.cluster.shown()); \(count) alive\n"
+            return
+                "\(outcome.node.shown()) has joined cluster \(outcome.cluster.shown())\(self.synced ? " and has caught up" : ""); \(count) alive\n"
         }
         return nil
+    }
+
+    private func isSynced(within timeout: Duration) throws(CommandFailure) -> Bool {
+        let timeout = min(timeout, ClientRequestMessage.callTimeoutMax)
+        var message = ClientRequestMessage(.waitSynced)
+        message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
+        do {
+            return try self.client.session(timeout: timeout + .seconds(1)).ask(message, SyncedAnswer.self).answer.synced
+        } catch {
+            // The node may be restarting.
+            guard error.status == .noNode || [.timedOut, .closed].contains(error.failure.code) else { throw error }
+            return false
+        }
     }
 
     /// The node's own account of why it has not joined. It has none during its first seconds.

@@ -73,18 +73,34 @@ struct NodeSession {
         }
     }
 
-    /// Rewords the refusal of a node whose release lacks the verb or the field `sync`.
+    /// Rewords the refusal of a node whose release lacks the verb or an option of `set` and `delete`.
     static func explainingOldRelease(_ failure: CommandFailure, of message: ClientRequestMessage, node: String) -> CommandFailure {
         let code = failure.failure.code
-        let lacksSync = message.sync != nil && code == .badRequest && failure.failure.message.hasPrefix("unknown field \"sync\"")
-        guard code == .unknownVerb || lacksSync else { return failure }
-        let command = "gofer \(message.verb == .security ? "cert status" : message.verb.rawValue)\(lacksSync ? " --sync" : "")"
-        let advice = lacksSync ? "nothing was changed; upgrade the node or omit --sync" : "upgrade the node"
-        return CommandFailure(
-            .failed,
-            code,
-            "node \(node.quoted) runs an older release that does not support `\(command)`; \(advice)"
+        let options = [("--ordered", message.ordered != nil), ("--sync", message.sync != nil), ("--wait", message.wait != nil)]
+            .filter(\.1).map(\.0).joined(separator: " ")
+        let lacksOption = !options.isEmpty && code == .badRequest && failure.failure.message.hasPrefix("unknown field")
+        guard code == .unknownVerb || lacksOption else { return failure }
+        let command = self.commands[message.verb] ?? message.verb.rawValue
+        guard lacksOption else { return self.oldRelease(node, lacks: command, code: code) }
+        return self.oldRelease(
+            node,
+            lacks: "\(command) \(options)",
+            code: code,
+            advice: "nothing was changed; upgrade the node or omit \(options)"
         )
+    }
+
+    /// The commands that are not named after their verb.
+    private static let commands: [ClientVerb: String] = [
+        .security: "cert status", .tagsSet: "tags set", .tagsDelete: "tags delete", .waitSynced: "wait --synced",
+        .userEvents: "events --user",
+    ]
+
+    /// The failure of a command that the node's release does not support.
+    static func oldRelease(_ node: String, lacks command: String, code: ClientFailure.Code, advice: String = "upgrade the node")
+        -> CommandFailure
+    {
+        CommandFailure(.failed, code, "node \(node.quoted) runs an older release that does not support `gofer \(command)`; \(advice)")
     }
 
     /// Asks and hands over each element of the answer until the node ends it.

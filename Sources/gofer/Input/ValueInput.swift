@@ -116,6 +116,15 @@ enum ValueInput {
         guard type == .string || type == .bytes, !isHex else {
             throw .usage("--file requires --type string or bytes, and cannot be combined with --hex")
         }
+        let bytes = try self.bytes(ofFile: file)
+        guard type == .bytes || String(validating: bytes, as: UTF8.self) != nil else {
+            throw .usage("\(file == "-" ? "standard input" : file.quoted) is not UTF-8; use --type bytes")
+        }
+        return (type, type == .bytes ? .base64(bytes) : ClientValue(text: bytes))
+    }
+
+    /// The bytes of a value or payload in a file; `-` is standard input.
+    static func bytes(ofFile file: String) throws(CommandFailure) -> [UInt8] {
         let bytes = try InputFile.bytes(of: file, limit: self.fileSizeMax)
         guard bytes.count <= self.fileSizeMax else {
             throw CommandFailure(
@@ -124,10 +133,21 @@ enum ValueInput {
                 "the value in \(file.quoted) is larger than \(self.fileSizeMax) bytes, the highest possible MaxValueSize"
             )
         }
-        guard type == .bytes || String(validating: bytes, as: UTF8.self) != nil else {
-            throw .usage("\(file == "-" ? "standard input" : file.quoted) is not UTF-8; use --type bytes")
+        return bytes
+    }
+
+    /// Tags that are written as `KEY=VALUE`.
+    static func tags(_ pairs: [String]) throws(CommandFailure) -> [String: String] {
+        var tags: [String: String] = [:]
+        for pair in pairs {
+            guard let (key, value) = Environment.parted(pair), !key.isEmpty else {
+                throw .usage("\(pair.quoted) is not a tag; write KEY=VALUE, such as role=api")
+            }
+            guard tags.updateValue(value, forKey: key) ?? value == value else {
+                throw .usage("the tag \(key.quoted) is given with two values; a member has one value for each key")
+            }
         }
-        return (type, type == .bytes ? .base64(bytes) : ClientValue(text: bytes))
+        return tags
     }
 
     /// A key group or key: text, or hexadecimal digits.

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+// The JSON of tags, receipts, requests, queries and user events. docs/CLIENT.md describes the fields.
+
+/// The bytes of a call or an answer: a string if they are UTF-8, otherwise `{"base64": …}`.
+package struct ClientPayload: Codable, Sendable, Hashable {
+    /// The bytes.
+    package var bytes: [UInt8]
+
+    /// Wraps bytes.
+    package init(_ bytes: [UInt8]) {
+        self.bytes = bytes
+    }
+
+    /// Reads either form.
+    package init(from decoder: any Decoder) throws {
+        switch try ClientValue(from: decoder) {
+        case .text(let text): self.bytes = Array(text.utf8)
+        case .base64(let bytes): self.bytes = bytes
+        default: throw ClientFailure(.badRequest, "a payload must be a string or {\"base64\": …}")
+        }
+    }
+
+    /// Writes the form that fits the bytes.
+    package func encode(to encoder: any Encoder) throws {
+        try ClientValue(text: self.bytes).encode(to: encoder)
+    }
+}
+
+/// The field `wait` of `set` and `delete`.
+package enum ClientWait: Codable, Sendable, Hashable {
+    /// Every other live member, except those that are too old.
+    case all
+    /// This many other members. It is at least 1.
+    case count(Int32)
+
+    static let expected = "\"all\" or a number of members from 1 to \(Int32.max)"
+
+    /// Reads `"all"` or a number.
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        if (try? container.decode(String.self)) == "all" {
+            self = .all
+        } else if let count = try? container.decode(Int32.self), count > 0 {
+            self = .count(count)
+        } else {
+            throw ClientFailure(.badRequest, "expected \(Self.expected)")
+        }
+    }
+
+    /// Writes `"all"` or a number.
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
+        switch self {
+        case .all: try container.encode("all")
+        case .count(let count): try container.encode(count)
+        }
+    }
+}
+
+/// Which members have a change or have received a user event.
+package struct ReceiptAnswer: Codable, Sendable, Hashable {
+    /// Whether enough members have confirmed.
+    package var complete: Bool
+    /// The members that have confirmed, sorted.
+    package var confirmed: [String] = []
+    /// The members whose release cannot confirm, sorted.
+    package var tooOld: [String] = []
+    /// The error code for each other member.
+    package var missing: [String: String] = [:]
+
+    private enum CodingKeys: String, CodingKey {
+        case complete, confirmed, missing
+        case tooOld = "too_old"
+    }
+}
+
+extension ReceiptAnswer {
+    init(_ receipt: Receipt) {
+        self.init(
+            complete: receipt.isComplete,
+            confirmed: receipt.confirmed.sorted(),
+            tooOld: receipt.tooOld.sorted(),
+            missing: receipt.missing.mapValues { ClientFailure.Code($0).rawValue }
+        )
+    }
+}
+
+/// The answer to `set` or `delete`.
+package protocol ChangeAnswer: Codable, Sendable {
+    /// Present if the request had `wait`.
+    var receipt: ReceiptAnswer? { get set }
+}
+
+extension DeltaAnswer: ChangeAnswer {}
+extension KeyAnswer: ChangeAnswer {}
+
+/// The answer to `tags`, `tags_set` and `tags_delete`.
+package struct TagsAnswer: Codable, Sendable, Hashable {
+    /// The node that answers.
+    package var node: String
+    /// All of its tags.
+    package var tags: [String: String]
+}
+
+/// The answer to `wait_synced`.
+package struct SyncedAnswer: Codable, Sendable, Hashable {
+    /// The node that answers.
+    package var node: String
+    /// Always true.
+    package var synced = true
+}
+
+/// What one member answered: the answer to `request`, and an `answer` element of `query`.
+package struct ReplyAnswer: Codable, Sendable, Hashable {
+    /// The member.
+    package var node: String
+    /// What its handler returned.
+    package var payload: ClientPayload
+}
+
+/// A `failed` element of `query`.
+package struct NoReplyAnswer: Codable, Sendable, Hashable {
+    /// The member.
+    package var node: String
+    /// The error code.
+    package var code: String
+    /// The cause.
+    package var message: String
+}
+
+/// The answer to `event`.
+package struct BroadcastAnswer: Codable, Sendable, Hashable {
+    /// The name of the user event.
+    package var name: String
+    /// The members that have received it.
+    package var receipt: ReceiptAnswer
+}
+
+/// A `user` element of `user_events`, or a `request` or `query` element of `serve`.
+package struct IncomingAnswer: Codable, Sendable, Hashable {
+    /// When the node sent the element, in RFC 3339.
+    package var time: String
+    /// The name that the sender gave.
+    package var name: String
+    /// The sender.
+    package var node: String
+    /// The sender's generation.
+    package var generation: UInt64
+    /// What it sent.
+    package var payload: ClientPayload
+    /// The number to answer with. A user event has none.
+    package var call: UInt64?
+
+    init(_ payload: [UInt8], from sender: CallSender, call: UInt64? = nil) {
+        self.time = ClientTime.now().description
+        self.name = sender.topic
+        self.node = sender.name
+        self.generation = sender.generation
+        self.payload = ClientPayload(payload)
+        self.call = call
+    }
+}
+
+/// The answer to `answer`, and a `cancelled` element of `serve`.
+struct CallNumberAnswer: Encodable, Sendable {
+    var call: UInt64
+}

@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+// How a node serves the verbs for tags, receipts, requests, queries and user events.
+
+internal import GoferBrokeConfiguration
+
+/// Sends an element of a stream, and waits while the client reads slowly. Returns false if the stream must end.
+typealias ClientSend = (ClientItem) async throws(ClientFailure) -> Bool
+
+/// Serves the verbs for tags and calls. An open stream does not keep the node alive.
+package struct ClientMessaging: Sendable {
+    private typealias RawKey = RequestKey<[UInt8], [UInt8]>
+
+    private weak var weakNode: GossipNode?
+
+    /// Without a node, every verb fails with `closed`.
+    package init(node: GossipNode?) {
+        self.weakNode = node
+    }
+
+    private func node() throws(ClientFailure) -> GossipNode {
+        guard let node = self.weakNode else { throw ClientFailure(.closed, "the node has stopped") }
+        return node
+    }
+
+    // MARK: Tags
+
+    func tags() throws(ClientFailure) -> TagsAnswer {
+        let node = try self.node()
+        return TagsAnswer(node: node.name, tags: node.member(named: node.name)?.tags ?? [:])
+    }
+
+    /// Checks all tags before it sets the first.
+    func setTags(_ tags: [String: String]) async throws(ClientFailure) -> TagsAnswer {
+        let sorted = tags.sorted { $0.key < $1.key }
+        for (key, value) in sorted {
+            guard let reason = TagList.reasonToRefuse(key: key, value: value) else { continue }
+            throw ClientFailure(.badRequest, "no tag was changed: \(reason)")
+        }
+        let count = Set(try self.tags().tags.keys).union(tags.keys).count
+        guard count <= TagList.countMax else {
+            let cause = "the node would have \(count) tags, and the limit is \(TagList.countMax)"
+            throw ClientFailure(ClientFailure.Code(.tooManyKeys), "no tag was changed: \(cause); delete some first")
+        }
+        let node = try self.node()
+        do throws(GoferBrokeError) {
+            for (key, value) in sorted { try await node.setTag(key, to: value) }
+        } catch {
+            throw ClientFailure(error)
+        }
+        return try self.tags()
+    }
+
+    /// Checks all keys before it deletes the first.
+    func deleteTags(_ keys: [String]) async throws(ClientFailure) -> TagsAnswer {
+        let before = try self.tags()
+        if let key = keys.first(where: { before.tags[$0] == nil }) {
+            throw ClientFailure(.notFound, "no tag was changed: \(before.node.clientQuoted) has no tag \(key.clientQuoted)")
+        }
+        let node = try self.node()
+        do throws(GoferBrokeError) {
+            for key in Set(keys).sorted() { try await node.deleteTag(key) }
+        } catch {
+            throw ClientFailure(error)
+        }
+        return try self.tags()
+    }
+
+    // MARK: Calls with one answer
+
+    /// Serves `request`, `event` and `wait_synced`.
+    func call(_ message: ClientRequestMessage, timeout: Duration) async throws(ClientFailure) -> any Encodable & Sendable {
+        let node = try self.node()
+        let filter = try Self.filter(of: message, on: node)
+        let (name, member, payload) = (message.name ?? "", message.node ?? "", message.payload?.bytes ?? [])
+        do throws(GoferBrokeError) {
+            switch message.verb {
+            case .request:
+                let reply = try await node.request(RawKey(name), payload, to: member, timeout: timeout, bulk: message.bulk == true)
+                return ReplyAnswer(node: member, payload: ClientPayload(reply))
+            case .event:
+                let receipt = try await node.broadcast(EventKey<[UInt8]>(name), payload, to: filter, timeout: timeout)
+                return BroadcastAnswer(name: name, receipt: ReceiptAnswer(receipt))
+            default:
+                try await node.waitUntilSynced(timeout: timeout)
+                return SyncedAnswer(node: node.name)
+            }
+        } catch {
+            throw error.code == .unknownNode ? GossipNode.unknown(member) : ClientFailure(error)
+        }
+    }
+
+    /// Waits until other members have a change that was just made.
+    func receipt(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        isDeletion: Bool,
+        wait: ClientWait,
+        timeout: Duration
+    ) async throws(ClientFailure) -> ReceiptAnswer {
+        let node = try self.node()
+        var visibility = Visibility.all
+        if case .count(let count) = wait { visibility = .atLeast(Int(count)) }
+        do throws(GoferBrokeError) {
+            return ReceiptAnswer(try await node.receipt(group: group, key: key, visibleOn: visibility, timeout: timeout))
+        } catch {
+            // The key was deleted while flow control still held back its first write, so no member has ever seen it.
+            if error.code == .notFound {
+                guard isDeletion else { throw ClientFailure(.notFound, "the key was deleted before any member received its value") }
+                return ReceiptAnswer(complete: true)
+            }
+            throw ClientFailure(ClientFailure.Code(error.code), "the change is in effect but is not confirmed: \(error.description)")
+        }
+    }
+
+    /// An unknown name is refused, so that a typing mistake does not silently select fewer members.
+    private static func filter(of message: ClientRequestMessage, on node: GossipNode) throws(ClientFailure) -> MemberFilter {
+        guard let nodes = message.nodes else { return MemberFilter(tags: message.tags ?? [:]) }
+        let known = Set(node.members.map(\.name))
+        if let name = nodes.first(where: { !known.contains($0) }) { throw GossipNode.unknown(name) }
+        return MemberFilter(names: Set(nodes), tags: message.tags ?? [:])
+    }
+
+    // MARK: Streams
+
+    /// Returns whether every selected member has had its element.
+    func query(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
+        var answers = try self.startQuery(message).makeAsyncIterator()
+        while true {
+            let answer: QueryAnswer<[UInt8]>?
+            do throws(GoferBrokeError) {
+                answer = try await answers.next()
+            } catch {
+                if error.code == .cancelled { return false }
+                throw ClientFailure(error)
+            }
+            guard let answer else { return true }
+            guard try await send(ClientItem(answer)) else { return false }
+        }
+    }
+
+    private func startQuery(_ message: ClientRequestMessage) throws(ClientFailure) -> QueryAnswers<[UInt8]> {
+        let node = try self.node()
+        let (filter, timeout) = (try Self.filter(of: message, on: node), try message.callTimeout())
+        do throws(GoferBrokeError) {
+            return try node.query(RawKey(message.name ?? ""), message.payload?.bytes ?? [], to: filter, timeout: timeout)
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+
+    func followUserEvents(named name: String?, send: ClientSend) async throws(ClientFailure) {
+        let name = name ?? Call.anyTopic
+        do throws(GoferBrokeError) {
+            try Call(.event, timeout: .seconds(1), topic: name).check()
+        } catch {
+            throw ClientFailure(ClientFailure.Code(error.code), "cannot follow \(name.clientQuoted): \(error.reason)")
+        }
+        let events = try self.node().userEvents(EventKey<[UInt8]>(name))
+        guard try await send(.started()) else { return }
+        for await event in events {
+            if event.lostCount > 0 {
+                var lag = EventAnswer(time: .now())
+                lag.count = event.lostCount
+                guard try await send(ClientItem("lagged", lag)) else { return }
+            }
+            guard try await send(ClientItem("user", IncomingAnswer(event.payload, from: event.sender))) else { return }
+        }
+    }
+
+    func serve(_ name: String, handler: @escaping @Sendable ([UInt8], CallSender) async throws -> [UInt8]) throws(ClientFailure)
+        -> RequestService
+    {
+        let node = try self.node()
+        do throws(GoferBrokeError) {
+            return try node.serve(RawKey(name), handler: handler)
+        } catch {
+            guard error.code == .busy else { throw ClientFailure(error) }
+            throw ClientFailure(.busy, "\(name.clientQuoted) already has a handler on \(node.name.clientQuoted); stop that one first")
+        }
+    }
+}
+
+extension ClientItem {
+    /// The first element of a stream, from which on the client misses nothing.
+    static func started() -> ClientItem {
+        ClientItem("started", EventAnswer(time: .now()))
+    }
+
+    fileprivate init(_ answer: QueryAnswer<[UInt8]>) {
+        switch answer.result {
+        case .success(let bytes):
+            self.init("answer", ReplyAnswer(node: answer.member, payload: ClientPayload(bytes)))
+        case .failure(var error):
+            // The operation only repeats the query and the member.
+            error.operation = ""
+            let failure = ClientFailure(error)
+            self.init("failed", NoReplyAnswer(node: answer.member, code: failure.code.rawValue, message: failure.message))
+        }
+    }
+}
+
+extension ClientRequestMessage {
+    /// The longest timeout of a call.
+    package static let callTimeoutMax = Call.timeoutMax
+
+    /// The field `timeout_ms` of a call, or its default.
+    func callTimeout() throws(ClientFailure) -> Duration {
+        guard let milliseconds = self.timeoutMilliseconds else { return .seconds(10) }
+        let limit = UInt64(Self.callTimeoutMax.wholeMilliseconds)
+        guard (1...limit).contains(milliseconds) else {
+            throw ClientFailure(.badRequest, "the field \"timeout_ms\" must be from 1 to \(limit)")
+        }
+        return .milliseconds(milliseconds)
+    }
+}

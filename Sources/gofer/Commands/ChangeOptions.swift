@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+// The options --sync and --wait of gofer set and gofer delete.
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+/// What a change waits for: the disk, or other members.
+struct ChangeOptions: ParsableArguments {
+    @Flag(name: .long, help: "Return only when the change is on disk, and exit with 1 if it cannot be stored. Waits up to 30s.")
+    var sync = false
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Return only when all other live members, or this many, have the change. Otherwise name those that lack it and exit with 1; "
+                + "the change stays in effect. Members that are too old to confirm are listed and do not fail all.",
+            valueName: "all|n"
+        ),
+        completion: .list(["all"])
+    )
+    var wait: String?
+
+    /// Sends a `set` or `delete` and prints the answer. `done` is its first line for people.
+    func apply<Answer: ChangeAnswer>(_ message: ClientRequestMessage, through client: ClientOptions, done: (Answer) -> String)
+        throws(CommandFailure)
+    {
+        var message = message
+        message.sync = self.sync ? true : nil
+        message.wait = try self.members()
+        let session =
+            message.wait == nil
+            ? try client.session(defaultTimeout: .seconds(self.sync ? 30 : 5))
+            : try client.session(forCall: &message, margin: .seconds(self.sync ? 30 : 5))
+        let (answer, payload) = try self.ask(message, Answer.self, in: session)
+        try client.print(payload) { _ in done(answer) + (answer.receipt.map(ReceiptText.lines) ?? "") }
+        guard let wait = message.wait, answer.receipt?.complete != true else { return }
+        guard let receipt = answer.receipt else {
+            throw CommandFailure(.failed, .badAnswer, "the change is in effect, but the node did not report which members have it")
+        }
+        var count = ""
+        if case .count(let needed) = wait { count = "only \(receipt.confirmed.count) of the \(needed) required members confirmed it" }
+        let missing = receipt.missing.isEmpty ? "" : "these members have not confirmed it: \(ReceiptText.missing(receipt))"
+        throw CommandFailure(
+            .failed,
+            .notVisible,
+            "the change is in effect, but \([count, missing].filter { !$0.isEmpty }.joined(separator: "; "))"
+        )
+    }
+
+    private func ask<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type, in session: NodeSession)
+        throws(CommandFailure) -> (answer: Answer, payload: [UInt8])
+    {
+        do {
+            return try session.ask(message, type)
+        } catch {
+            // The node has accepted the connection, so the request may have taken effect.
+            guard error.status == .noNode, self.sync || self.wait != nil else { throw error }
+            let doubt = self.sync ? "on disk" : "on other members"
+            throw CommandFailure(.failed, .timedOut, "the change may be in effect but not \(doubt): \(error.failure.message)")
+        }
+    }
+
+    private func members() throws(CommandFailure) -> ClientWait? {
+        guard let wait else { return nil }
+        if wait.lowercased() == "all" { return .all }
+        guard let count = Quantity.integer(wait).flatMap({ Int32(exactly: $0) }), count > 0 else {
+            throw .usage("--wait \(wait.quoted) must be all, or a number of other members from 1 up; --timeout sets the time")
+        }
+        return .count(count)
+    }
+}
+
+/// Receipts as people read them.
+enum ReceiptText {
+    /// The members that have confirmed, and those that are too old.
+    static func lines(_ receipt: ReceiptAnswer) -> String {
+        let count = receipt.confirmed.count
+        let confirmed =
+            "confirmed by \(count) \(count == 1 ? "member" : "members")\(count == 0 ? "" : ": \(self.list(receipt.confirmed))")\n"
+        return confirmed + (receipt.tooOld.isEmpty ? "" : "too old to confirm: \(self.list(receipt.tooOld))\n")
+    }
+
+    /// Each member that has not confirmed, with the reason.
+    static func missing(_ receipt: ReceiptAnswer) -> String {
+        self.list(receipt.missing.sorted { $0.key < $1.key }.map { "\($0.key) (\(self.reason($0.value)))" })
+    }
+
+    /// An error code in words.
+    static func reason(_ code: String) -> String {
+        code == ClientFailure.Code.peerTooOld.rawValue ? "too old" : String(code.map { $0 == "_" ? " " : $0 })
+    }
+
+    /// Names on one line, safe for a terminal.
+    static func list(_ names: [String]) -> String {
+        names.joined(separator: ", ").shown()
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer tags
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// `gofer tags`
+struct TagsCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "tags",
+        abstract: "Shows or changes the tags of a node.",
+        discussion: """
+            Tags describe a node, such as role=api. Every member learns them, and --tag selects members by them. A change lasts \
+            until the node restarts; gofer node --tag sets a tag at every start. gofer members shows the tags of all members.
+
+            Examples:
+
+              gofer tags
+              gofer tags set role=api zone=eu-1 --node web-1
+              gofer tags delete zone
+            """,
+        subcommands: [Show.self, Assign.self, Delete.self],
+        defaultSubcommand: Show.self
+    )
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "show",
+            abstract: "Prints the node's tags, one KEY=VALUE on each line.",
+            discussion: """
+                Examples:
+
+                  gofer tags --node web-1
+                  gofer tags --json
+                """
+        )
+
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            try TagsCommand.printTags(after: ClientRequestMessage(.tags), through: self.client)
+        }
+    }
+
+    struct Assign: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set",
+            abstract: "Adds or replaces tags, and prints all tags of the node.",
+            discussion: """
+                A node has at most 32 tags. A key has 1 to 64 bytes, and a value has at most 255.
+
+                Examples:
+
+                  gofer tags set role=api zone=eu-1
+                """
+        )
+
+        @Argument(help: ArgumentHelp("The tags to set.", valueName: "key=value")) var tags: [String]
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            var message = ClientRequestMessage(.tagsSet)
+            message.tags = try ValueInput.tags(self.tags)
+            try TagsCommand.printTags(after: message, through: self.client)
+        }
+    }
+
+    struct Delete: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete",
+            abstract: "Removes tags, and prints the remaining tags of the node.",
+            discussion: """
+                If the node lacks one of the tags, nothing is changed and the exit status is 2.
+
+                Examples:
+
+                  gofer tags delete role zone
+                """
+        )
+
+        @Argument(help: ArgumentHelp("The keys of the tags to remove.", valueName: "key")) var keys: [String]
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            var message = ClientRequestMessage(.tagsDelete)
+            message.keys = self.keys
+            try TagsCommand.printTags(after: message, through: self.client)
+        }
+    }
+
+    /// Each tag as `KEY=VALUE`, sorted by key.
+    static func pairs(_ tags: [String: String]) -> [String] {
+        tags.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
+    }
+
+    private static func printTags(after message: ClientRequestMessage, through client: ClientOptions) throws(CommandFailure) {
+        let (answer, payload) = try client.session().ask(message, TagsAnswer.self)
+        try client.print(payload) { _ in self.pairs(answer.tags).map { $0.shown() + "\n" }.joined() }
+        if answer.tags.isEmpty, !client.json { Console.complain("(\(answer.node.shown()) has no tags)") }
+    }
+}
