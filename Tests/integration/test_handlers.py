@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Script handlers of `gofer node`, and their compatibility with Serf."""
+
+import json
+import os
+import pathlib
+import random
+import signal
+
+from support import GOFER, Case, interrupt, wait_until
+
+# A handler written for Serf. Serf groups members into runs as it likes and lists tags in any order, so each record is one sorted line.
+SERF_SCRIPT = r"""
+variables=$(env | grep '^SERF_' | grep -v '^SERF_RPC' | sed 's/_LTIME=[0-9][0-9]*$/_LTIME=N/' | sort | tr '\n' ' ')
+case $SERF_EVENT in
+member-*)
+    while IFS='	' read -r name address role tags; do
+        echo "$variables| $name | $address | $role | $(echo "$tags" | tr , '\n' | sort | tr '\n' ' ')" >>"$1"
+    done ;;
+*)
+    printf '%s\n' "$variables|$(od -An -c | tr -d '\n')" >>"$1"
+    echo "$SERF_SELF_NAME answers $SERF_QUERY_NAME"
+    echo "on standard error" >&2 ;;
+esac
+"""
+
+
+def is_running(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+class HandlerCase(Case):
+    def setUp(self):
+        super().setUp()
+        self.place.environment.update(DIR=str(self.place.folder), PROGRAM=GOFER)
+
+    def start(self, *handlers, arguments=(), **options):
+        node = self.place.found("a", *(word for handler in handlers for word in ("--handler", handler)), *arguments, **options)
+        # A node that is killed cannot end its scripts.
+        self.addCleanup(lambda: node.is_running and interrupt(node))
+        return node
+
+    def lines(self, name, count):
+        """The complete lines of a file that scripts write, once there are at least `count`."""
+        path = self.place.folder / name
+
+        def read():
+            return path.read_text().split("\n")[:-1] if path.exists() else []
+
+        wait_until(lambda: len(read()) >= count, lambda: f"{name} has {count} lines: {read()}")
+        return read()
+
+    def answer(self, node, *arguments, **options):
+        answer = node.ask("request", "a", *arguments, "--timeout", "30s", **options)
+        self.assert_exit(answer, 0)
+        return answer
+
+
+class SerfTests(HandlerCase):
+    TAGS_A = ("--tag", "role=web", "--tag", "data-center.é=eu 1")
+    TAGS_B = ("--tag", "role=db", "--tag", "zone=x")
+    EVENTS = (("deploy", "v1"), ("empty",), ("lines", "a\nb\n"))
+
+    def agent(self, name, *arguments):
+        """Starts a Serf agent on loopback, and returns its gossip address and the flag that selects it."""
+        for _ in range(50):
+            bind, rpc = (f"127.0.0.1:{port}" for port in random.sample(range(20000, 30000), 2))
+            agent = self.place.run(["serf", "agent", "-profile=local", f"-node={name}", f"-bind={bind}", f"-rpc-addr={rpc}", *arguments])
+            wait_until(lambda a=agent: a.find("agent running") or not a.is_running, f"serf {name} runs")
+            if agent.find("agent running"):
+                return bind, f"-rpc-addr={rpc}"
+            agent.end()
+            self.assertIn("in use", agent.text)
+        raise AssertionError("no free port was found")
+
+    def serf(self, *arguments):
+        command = self.place.run(["serf", *arguments])
+        self.assertEqual(command.end(), 0, command.text)
+        return command.text
+
+    def test_a_script_gives_the_same_output_under_serf_and_gofer(self):
+        script = self.place.file("handler.sh", SERF_SCRIPT)
+        address, rpc = self.agent("a", *self.TAGS_A, f"-event-handler=sh {script} $DIR/serf")
+        self.agent("b", *self.TAGS_B, f"-join={address}")
+
+        a = self.start(f"sh {script} $DIR/gofer", arguments=self.TAGS_A)
+        b = self.place.join("b", a, arguments=self.TAGS_B)
+        self.lines("gofer", 2)
+        wait_until(lambda: b.status_of("a") == "alive", "b knows a")
+        for event in self.EVENTS:
+            self.assert_exit(b.ask("event", *event), 0)
+        self.lines("gofer", 5)
+        answer = b.ask("query", "load", "now", "--to", "a", "--json", "--timeout", "30s")
+        self.assert_exit(answer, 0)
+        answers = {item["node"]: item["payload"] for item in map(json.loads, answer.output.splitlines()) if item["event"] == "answer"}
+
+        self.lines("serf", 2)
+        for event in self.EVENTS:
+            self.serf("event", rpc, "-coalesce=false", *event)
+        self.lines("serf", 5)
+        # Serf always waits for the whole timeout, so a short one is repeated until the script is fast enough.
+        query = ("query", rpc, "-format=json", "-timeout=500ms", "-node=a", "load", "now")
+        expected = wait_until(lambda: json.loads(self.serf(*query))["Responses"], "serf answers")
+
+        self.assertEqual(answers, expected)
+        self.assertEqual(answers, {"a": "a answers load\non standard error\n"})
+        self.assertEqual(sorted(self.lines("gofer", 6)), sorted(set(self.lines("serf", 6))))
+
+
+class EventTests(HandlerCase):
+    def test_member_events_arrive_in_order(self):
+        record = 'while read -r line; do echo "$GOFER_EVENT $line"; done >>$DIR/'
+        a = self.start(record + "all", "member-failed,member-reap=" + record + "gone")
+        b = self.place.join("b", a, arguments=("--tag", "role=db"))
+        self.lines("all", 2)
+        self.assert_exit(b.ask("tags", "set", "role=web"), 0)
+        self.lines("all", 3)
+        interrupt(b)
+        self.lines("all", 4)
+        b = self.place.join("b", a)
+        self.lines("all", 5)
+        b.kill()
+        self.lines("all", 6)
+        self.assert_exit(a.ask("forget", "b"), 0)
+        events = [
+            ["member-join", "a", "127.0.0.1"],
+            ["member-join", "b", "127.0.0.1", "db", "role=db"],
+            ["member-update", "b", "127.0.0.1", "web", "role=web"],
+            ["member-leave", "b", "127.0.0.1", "web", "role=web"],
+            ["member-join", "b", "127.0.0.1"],
+            ["member-failed", "b", "127.0.0.1"],
+            ["member-reap", "b", "127.0.0.1"],
+        ]
+        self.assertEqual([line.split() for line in self.lines("all", 7)], events)
+        self.assertEqual([line.split() for line in self.lines("gone", 2)], events[-2:])
+
+    def test_changes_of_a_group(self):
+        a = self.start('change:g=echo "$GOFER_SENDER $GOFER_CHANGE_ACTION $GOFER_CHANGE_KEY $GOFER_CHANGE_TYPE $(cat)" >>$DIR/log')
+        self.assert_exit(a.ask("set", "other", "k", "v"), 0)
+        steps = [("set", "g", "k", "$(false) v"), ("set", "g", "n", "42", "--type", "int"), ("delete", "g", "k")]
+        steps.append(("set", "--hex-keys", "67", "6100420a", "v"))
+        for count, step in enumerate(steps, 1):
+            self.assert_exit(a.ask(*step), 0)
+            lines = self.lines("log", count)
+        self.assertEqual(lines, ["a set k string $(false) v", "a set n int 42", "a delete k  ", "a set 0x6100420a string v"])
+
+    def test_answers_and_failures(self):
+        a = self.start(
+            'query:echo=head -c "$GOFER_PAYLOAD_SIZE"',
+            "query:deaf,query:second=true",
+            "query:second=echo two",
+            "query:fail=echo no disk; exit 3",
+            "query:long=head -c 1048577 /dev/zero",
+            arguments=("--config", self.place.file("node.conf", "MaxHandlerOutputSize = 1MiB")),
+        )
+        data = bytes(range(256)) * 4096
+        self.assertEqual(self.answer(a, "echo", "--file", "-", data=data).bytes, data)
+        self.assertEqual(self.answer(a, "deaf", "--file", "-", data=data).bytes, b"")
+        self.assertEqual(self.answer(a, "second").output, "two\n")
+        self.assert_exit(a.ask("request", "a", "fail"), 1, "exited with status 3: no disk")
+        a.expect(r"handler failed.*status 3.*handler=4")
+        self.assert_exit(a.ask("request", "a", "long"), 1, "MaxHandlerOutputSize")
+        self.assertEqual(a.ask("request", "a", "other", "--json").error_json["code"], "no_handler")
+
+    def test_what_a_script_inherits(self):
+        self.place.environment.update(GOFER_NODE="other", GOFER_TOKEN_FILE="/no/token", SERF_TAG_OLD="1", GOFERBROKE_LEAVE_TIMEOUT="3s")
+        a = self.start(
+            'query:info="$PROGRAM" info --json',
+            "query:process=ls /proc/$$/fd; exec grep -E '^Sig(Blk|Ign)' /proc/self/status",
+            "query=env",
+            within=("sh", "-c", 'exec "$@" 9</dev/null', "sh"),
+        )
+        self.place.join("b", a)
+        self.assertEqual(self.answer(a, "info").json["node"], "a")
+        *descriptors, _, blocked, _, ignored = self.answer(a, "process").output.split()
+        # The C library reserves the signals 32 and 33.
+        self.assertEqual((descriptors, int(blocked, 16), int(ignored, 16) & 0x7FFFFFFF), (["0", "1", "2"], 0, 0))
+        name = "x; touch $DIR/ran `touch $DIR/ran`"
+        variables = dict(line.partition("=")[::2] for line in self.answer(a, name).output.splitlines())
+        self.assertEqual((variables["GOFER_QUERY_NAME"], variables["GOFER_SENDER"], variables["GOFER_CLUSTER"]), (name, "a", "test"))
+        self.assertEqual({"GOFER_TOKEN_FILE", "SERF_TAG_OLD", "GOFERBROKE_LEAVE_TIMEOUT"} & set(variables), set())
+        self.assertFalse((self.place.folder / "ran").exists())
+
+
+class LimitTests(HandlerCase):
+    HANG = "trap '' TERM; sleep 120 & echo $! >>$DIR/pids; wait"
+
+    def assert_ended(self, pids):
+        wait_until(lambda: not any(is_running(pid) for pid in pids), f"the processes {pids} have ended")
+
+    def test_a_timeout_kills_the_process_group(self):
+        self.place.environment["GOFERBROKE_HANDLER_TIMEOUT"] = "1s"
+        a = self.start("user=" + self.HANG, "query=yes")
+        self.assert_exit(a.ask("event", "e"), 0)
+        self.assert_exit(a.ask("request", "a", "endless", "--timeout", "30s"), 1, "did not finish within 1s")
+        a.expect(r"handler failed.*HandlerTimeout.*handler=1")
+        self.assert_ended(self.lines("pids", 1))
+
+    def test_hung_scripts_fill_only_their_own_queues_and_end_with_the_node(self):
+        self.place.environment.update(
+            GOFERBROKE_MAX_HANDLER_QUEUE_LENGTH="1", GOFERBROKE_MAX_HANDLER_QUERIES="2", GOFERBROKE_HANDLER_TIMEOUT="2m"
+        )
+        a = self.start("user,query:hang=" + self.HANG, "user=echo $GOFER_USER_EVENT >>$DIR/log", "query:ok=echo fine")
+        for count in range(1, 5):
+            self.assert_exit(a.ask("event", f"e{count}"), 0)
+            self.assertEqual(self.lines("log", count)[-1], f"e{count}")
+        a.expect(r"handler queue is full.*handler=1")
+
+        ask = [GOFER, "request", "a", "hang", "--json", "--timeout", "2m", "--node", a.socket]
+        askers = [self.place.run(ask) for _ in range(4)]
+        wait_until(lambda: any(asker.find('"overloaded"') for asker in askers), "one request is refused")
+        self.assertEqual(self.answer(a, "ok").output, "fine\n")
+        self.lines("pids", 3)
+        for asker in askers:
+            asker.kill()
+        a.expect("handler not run")
+
+        self.assertEqual(interrupt(a, signal.SIGTERM), 0)
+        pids = self.lines("pids", 3)
+        self.assertEqual(len(pids), 3)
+        self.assert_ended(pids)
+        a.expect(r"handler missed events.*count=3")
+
+
+class ConfigurationTests(HandlerCase):
+    def handlers(self, *arguments):
+        answer = self.place.gofer("node", "--show-config", "--json", *arguments)
+        self.assert_exit(answer, 0)
+        return json.loads(next(entry["value"] for entry in answer.json["node"] if entry["key"] == "Handlers"))
+
+    def test_flags_file_and_environment_keep_commands_as_written(self):
+        handlers = ['member-join,user:a=echo "a, b" \\ $X # c', "*=A=1 exec=b", "[ -f x ]", "query=a\n\tb"]
+        self.assertEqual(self.handlers(*(word for handler in handlers for word in ("--handler", handler))), handlers)
+        self.assertEqual(self.handlers("-event-handler=user=a"), ["user=a"])
+        self.assertEqual(self.handlers("--config", self.place.file("a.conf", f"Handlers = {json.dumps(handlers, indent=2)}")), handlers)
+        self.assertEqual(self.handlers("--config", self.place.file("b.conf", "Handlers = 'user,query=a'")), ["user,query=a"])
+        self.place.environment["GOFERBROKE_HANDLERS"] = json.dumps(handlers)
+        self.assertEqual(self.handlers(), handlers)
+
+    def test_mistakes_are_refused(self):
+        cases = {"member-joined=a": "member-join, ", "A=1 b": "put *=", "user=": "no command", "": "no command", "user:=a": "colon"}
+        for handler, advice in {**cases, "member-join": "only the filter"}.items():
+            self.assert_exit(self.place.gofer("node", "--show-config", "--handler", handler), os.EX_USAGE, "--handler", advice)
+        path = self.place.file("node.conf", 'Handlers = [\n  "user=a"\n  "usr=b"\n]')
+        self.assert_exit(self.place.gofer("config", "check", path), os.EX_CONFIG, "node.conf:3:3", '"usr"')
+
+    def test_a_client_cannot_add_a_handler(self):
+        a = self.start()
+        answer = a.ask("config", "set", "Handlers", "query=echo ran")
+        self.assertNotEqual(answer.code, 0, answer)
+        self.assertEqual(a.ask("request", "a", "x", "--json").error_json["code"], "no_handler")
