@@ -32,6 +32,7 @@
 #define adopt_verdicts gb_internal_adopt_verdicts
 #define announce gb_internal_announce
 #define are_equal gb_internal_are_equal
+#define blob_fits gb_internal_blob_fits
 #define blob_make gb_internal_blob_make
 #define blob_release gb_internal_blob_release
 #define bulk_due gb_internal_bulk_due
@@ -45,6 +46,7 @@
 #define channel_has_room gb_internal_channel_has_room
 #define channel_receive gb_internal_channel_receive
 #define channel_send gb_internal_channel_send
+#define channel_withdraw gb_internal_channel_withdraw
 #define effect_add gb_internal_effect_add
 #define effect_close gb_internal_effect_close
 #define effect_dial gb_internal_effect_dial

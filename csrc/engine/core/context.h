@@ -281,6 +281,7 @@ struct gb_engine {
     struct {
         struct gb_messaging *state; /* NULL until the first call */
         gb_time_us due_at;
+        uint64_t epoch;       /* counts the changes of members and links */
         bool are_rings_stale; /* the members have changed since the last route */
     } calls;
 
@@ -361,6 +362,7 @@ static inline gb_time_us self_refutation_due(const gb_engine *e)
 /* Members or links have changed, which matters to open calls if there can be any. */
 static inline void engine_look_at_calls(gb_engine *e)
 {
+    e->calls.epoch++;
     e->calls.due_at = e->calls.state != NULL ? e->now : e->calls.due_at;
 }
 static inline bool engine_is_paper(const gb_engine *e)

@@ -214,6 +214,8 @@ typedef struct gb_link {
         gb_out partial;        /* the fragments of a message that is arriving */
         gb_time_us kept_until; /* requests need the link until then */
         uint64_t cancelled;    /* the number of the own call that was cancelled on it last */
+        size_t queued_bytes;   /* without shared payloads */
+        bool is_retired;       /* a bulk connection that gets no further requests */
         bool is_gossip_first;
         bool has_sync_goals;
     } messages;
@@ -264,10 +266,7 @@ static inline bool link_is_kept(const gb_engine *e, const gb_link *link)
     return link->nat.is_home || link->nat.tunnel_count > 0 || e->now < link->nat.kept_until ||
            e->now < link->messages.kept_until;
 }
-static inline void link_keep_until(gb_link *link, gb_time_us at)
-{
-    link->messages.kept_until = at > link->messages.kept_until ? at : link->messages.kept_until;
-}
+
 /* Where an accepted link comes from; empty if the driver gave no numeric host. */
 gb_slice link_observed_host(const gb_link *link);
 /* Links or neighbours have changed, which matters to NAT traversal if there is a NAT. */

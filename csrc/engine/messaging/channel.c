@@ -24,7 +24,7 @@ gb_blob *blob_make(gb_engine *e, gb_slice bytes)
         blob->size = bytes.len;
         uint8_t *at = blob->bytes;
         (void)slice_move(bytes, &at);
-        e->calls.state->buffered_bytes += bytes.len;
+        e->calls.state->blob_bytes += bytes.len;
     }
     return blob;
 }
@@ -32,14 +32,20 @@ gb_blob *blob_make(gb_engine *e, gb_slice bytes)
 void blob_release(gb_engine *e, gb_blob *blob)
 {
     if (blob != NULL && --blob->reference_count == 0) {
-        e->calls.state->buffered_bytes -= blob->size;
+        e->calls.state->blob_bytes -= blob->size;
         gb_free(e->allocator, blob);
     }
 }
 
-bool channel_has_room(const gb_engine *e, size_t size)
+bool blob_fits(const gb_engine *e, size_t size)
 {
-    return e->calls.state->buffered_bytes + size <= GB_CALL_BYTES_MAX;
+    return e->calls.state->blob_bytes + size <= GB_CALL_BYTES_MAX;
+}
+
+bool channel_has_room(const gb_engine *e, const gb_link *link, size_t size)
+{
+    return (link == NULL || link->messages.queued_bytes + size <= GB_CALL_BYTES_MAX) &&
+           e->calls.state->buffered_bytes + size <= 2 * GB_CALL_BYTES_MAX;
 }
 
 uint8_t *channel_grow(gb_out *buffer, size_t size)
@@ -66,6 +72,7 @@ static bool send_fragment(gb_engine *e, gb_link *link, bool has_more, gb_slice f
                           gb_slice second)
 {
     e->calls.state->frames_sent++;
+    link_keep(e, link);
     return link_encoded(e, link, gb_message_fragment_encode(&link->out, has_more, first, second));
 }
 
@@ -73,8 +80,8 @@ static void enqueue(gb_engine *e, gb_link *link, const gb_call_message *message,
 {
     gb_messaging *m = e->calls.state;
     size_t size = gb_call_head_size(message) + (blob == NULL ? message->tail.len : 0);
-    /* Payloads are refused at half of this, so only a peer that does not read gets here. */
-    bool fits = m->buffered_bytes + size <= 2 * GB_CALL_BYTES_MAX;
+    /* Answers lose their payloads before this, so only a peer that does not read gets here. */
+    bool fits = m->buffered_bytes + size <= 3 * GB_CALL_BYTES_MAX;
     gb_queued_message *queued = fits ? gb_alloc(e->allocator, sizeof *queued + size) : NULL;
     if (queued == NULL) {
         link_doom(link, GB_CLOSE_BY_US);
@@ -90,6 +97,7 @@ static void enqueue(gb_engine *e, gb_link *link, const gb_call_message *message,
         blob->reference_count++;
     }
     m->buffered_bytes += sizeof *queued + size;
+    link->messages.queued_bytes += sizeof *queued + size;
     *(link->messages.first == NULL ? &link->messages.first : &link->messages.last->next) = queued;
     link->messages.last = queued;
     link_touch(link);
@@ -113,13 +121,31 @@ void channel_send(gb_engine *e, gb_link *link, const gb_call_message *message, g
     (void)send_fragment(e, link, false, gb_slice_make(head, head_size), message->tail);
 }
 
-static void dequeue(gb_engine *e, gb_link *link)
+/* Frees the message that `at` points to. */
+static void dequeue(gb_engine *e, gb_link *link, gb_queued_message **at)
 {
-    gb_queued_message *queued = link->messages.first;
-    link->messages.first = queued->next;
+    gb_queued_message *queued = *at;
+    *at = queued->next;
+    link->messages.queued_bytes -= sizeof *queued + queued->size;
     e->calls.state->buffered_bytes -= sizeof *queued + queued->size;
     blob_release(e, queued->blob);
     gb_free(e->allocator, queued);
+}
+
+void channel_withdraw(gb_engine *e, const gb_blob *blob)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        for (gb_queued_message **at = &link->messages.first; *at != NULL;) {
+            if ((*at)->blob == blob && (*at)->sent == 0) {
+                dequeue(e, link, at);
+            } else {
+                link->messages.last = *at;
+                at = &(*at)->next;
+            }
+        }
+    }
 }
 
 /* At most `most` bytes, from `from` on. */
@@ -143,7 +169,7 @@ void channel_feed(gb_engine *e, gb_link *link)
         queued->sent += second.len;
         bool has_more = queued->sent < queued->size + (blob == NULL ? 0 : blob->size);
         if (send_fragment(e, link, has_more, first, second) && !has_more) {
-            dequeue(e, link);
+            dequeue(e, link, &link->messages.first);
         }
         if (link->out.len >= GB_CHUNK_SIZE) {
             (void)effect_send(e, link);
@@ -155,6 +181,7 @@ bool channel_receive(gb_engine *e, gb_link *link, const gb_frame *frame, gb_call
 {
     gb_out *partial = &link->messages.partial;
     gb_slice bytes = frame->payload;
+    link_keep(e, link);
     if (bytes.len < 2 || bytes.base[0] > GB_MESSAGE_HAS_MORE ||
         partial->len + bytes.len > GB_MESSAGE_SIZE_MAX) {
         link_fail(e, link, GB_EMALFORMED, "malformed MESSAGE");
@@ -190,7 +217,7 @@ void channel_consumed(gb_link *link)
 void channel_clear(gb_engine *e, gb_link *link)
 {
     while (link->messages.first != NULL) {
-        dequeue(e, link);
+        dequeue(e, link, &link->messages.first);
     }
     channel_consumed(link);
 }

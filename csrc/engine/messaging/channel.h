@@ -6,7 +6,7 @@
 
 #include "engine/messaging/state.h"
 
-/* A payload that several links may be sending. It counts in `buffered_bytes`. */
+/* A payload that several links may be sending. It counts in `blob_bytes`. */
 typedef struct gb_blob {
     uint32_t reference_count;
     size_t size;
@@ -17,8 +17,13 @@ typedef struct gb_blob {
 gb_blob *blob_make(gb_engine *e, gb_slice bytes);
 /* NULL is allowed. */
 void blob_release(gb_engine *e, gb_blob *blob);
-/* Whether `size` more bytes fit into GB_CALL_BYTES_MAX. */
-bool channel_has_room(const gb_engine *e, size_t size);
+/* Whether a payload of this size fits into GB_CALL_BYTES_MAX. */
+bool blob_fits(const gb_engine *e, size_t size);
+/* Whether an answer of this size may wait for `link` (may be NULL). One link gets half of the room,
+ * so that a peer that reads slowly does not cost the others their answers. */
+bool channel_has_room(const gb_engine *e, const gb_link *link, size_t size);
+/* Drops the queued messages with this payload that have not begun to leave. */
+void channel_withdraw(gb_engine *e, const gb_blob *blob);
 /* Adds `size` bytes to a buffer, and returns them; NULL without memory. */
 uint8_t *channel_grow(gb_out *buffer, size_t size);
 

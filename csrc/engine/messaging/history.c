@@ -11,6 +11,9 @@ typedef struct caller_floor {
     gb_list_node node;
     uint64_t instance;
     uint64_t number;
+    /* A first attempt is sent once, so it is a duplicate only if a later attempt overtook it. This
+     * lower floor lets a slow call be overtaken by any number of other calls. */
+    uint64_t rerouted_number;
 } caller_floor;
 
 static bool is_floor_of(void *user, const void *item, const void *key)
@@ -70,6 +73,9 @@ static bool raise_floor(gb_engine *e, const gb_inbound *in)
     }
     gb_list_push_back(&m->floor_order, &floor->node);
     floor->number = in->number > floor->number ? in->number : floor->number;
+    if (in->attempt > 1 && in->number > floor->rerouted_number) {
+        floor->rerouted_number = in->number;
+    }
     /* More callers than a cluster can have: the least recent one is a process that has ended. */
     if (m->floors.count > GB_PARTICIPANTS_MAX) {
         drop_oldest_floor(e);
@@ -102,11 +108,12 @@ void history_add(gb_engine *e, gb_inbound *in)
     }
 }
 
-bool history_is_forgotten(const gb_engine *e, uint64_t instance, uint64_t number)
+bool history_is_forgotten(const gb_engine *e, const gb_inbound *in)
 {
     const caller_floor *floor =
-        gb_hash_map_find(&e->calls.state->floors, gb_hash_mix(instance), &instance);
-    return floor != NULL && number <= floor->number;
+        gb_hash_map_find(&e->calls.state->floors, gb_hash_mix(in->instance), &in->instance);
+    return floor != NULL &&
+           in->number <= (in->attempt > 1 ? floor->number : floor->rerouted_number);
 }
 
 static gb_inbound *oldest_kept(const gb_messaging *m)

@@ -13,7 +13,8 @@ void history_deinit(gb_engine *e);
 /* Takes a call that is in no list, and frees it unless it was delivered. */
 void history_add(gb_engine *e, gb_inbound *in);
 void history_remove(gb_engine *e, gb_inbound *in);
-bool history_is_forgotten(const gb_engine *e, uint64_t instance, uint64_t number);
+/* Whether a call that is not in the history may have been evicted from it. */
+bool history_is_forgotten(const gb_engine *e, const gb_inbound *in);
 /* Records the outcome. If the payload is dropped later, the outcome becomes GB_EANSWER_LOST. */
 void history_keep_answer(gb_engine *e, gb_inbound *in, gb_err code, gb_slice payload);
 /* Drops the payloads of calls that are past their deadline, and sets the next wake-up. */

@@ -106,7 +106,8 @@ static void add_answer(gb_engine *e, gb_inbound *in, gb_answer_entry entry)
         outbound_answer(e, in->number, &entry);
         return;
     }
-    if (entry.payload.len > 0 && !channel_has_room(e, entry.payload.len)) {
+    if (entry.payload.len > 0 &&
+        !channel_has_room(e, link_find(e, in->parent), entry.payload.len)) {
         entry = (gb_answer_entry){.target = entry.target, .code = GB_EANSWER_LOST};
     }
     if (in->held.len >= HOLD_SIZE) {
@@ -166,7 +167,9 @@ static void settle(gb_engine *e, gb_inbound *in)
     if (in->held.len > 0 && (in->held.len >= HOLD_SIZE || e->now >= in->held_until)) {
         send_held(e, in, false);
     }
-    messaging_wake_at(e, in->held.len > 0 ? earlier(in->held_until, in->deadline) : in->deadline);
+    link_keep(e, link_find(e, in->parent));
+    messaging_wake_at(e, earlier(in->deadline, in->held.len > 0 ? in->held_until
+                                                                : e->now + MESSAGING_LINK_RENEWAL));
 }
 
 /* ---- Delivery -------------------------------------------------------------------------------- */
@@ -232,7 +235,7 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
     if (in->kind == GB_CALL_RECEIPT && has_receipt_key(e, in)) {
         return GB_OK;
     }
-    if (history_is_forgotten(e, in->instance, in->number)) {
+    if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;
     }
     if (in->kind == GB_CALL_EVENT) {
@@ -299,8 +302,8 @@ static void pass_on(gb_engine *e, gb_inbound *in, const gb_call_message *message
 {
     uint32_t count = count_children(children);
     gb_blob *blob = NULL;
-    if (e->calls.state->active_count <= ACTIVE_MAX &&
-        channel_has_room(e, message->tail.len + children.len)) {
+    if (e->calls.state->active_count <= ACTIVE_MAX && blob_fits(e, message->tail.len) &&
+        channel_has_room(e, NULL, children.len)) {
         in->branches = gb_alloc_array(e->allocator, count, sizeof *in->branches);
         blob = in->branches == NULL ? NULL : blob_make(e, message->tail);
     }

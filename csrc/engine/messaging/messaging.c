@@ -50,20 +50,6 @@ void messaging_deinit(gb_engine *e)
 
 /* ---- From the engine ------------------------------------------------------------------------- */
 
-static bool receive_call(gb_engine *e, gb_link *link, const gb_call_message *message)
-{
-    if (message->instance == e->instance) {
-        return true; /* no route leads back to its caller */
-    }
-    bool is_direct =
-        link->role == GB_ROLE_BULK || gb_slice_equal(message->caller, peer_name(e, link->peer));
-    if (message->kind == GB_CALL_REQUEST && is_direct) {
-        /* Longer than the caller keeps it, so that the caller is the one that closes it. */
-        link_keep_until(link, e->now + message->timeout_us + 2 * MESSAGING_LINK_IDLE);
-    }
-    return inbound_call(e, link, message);
-}
-
 void messaging_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_call_message message;
@@ -75,7 +61,8 @@ void messaging_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (message.type == GB_MESSAGE_CALL) {
-        if (!receive_call(e, link, &message)) {
+        /* No route leads back to its caller. */
+        if (message.instance != e->instance && !inbound_call(e, link, &message)) {
             link_fail(e, link, GB_ENOMEM, "out of memory");
         }
     } else if (message.type == GB_MESSAGE_CANCEL) {
@@ -91,7 +78,8 @@ void messaging_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
 void messaging_work(gb_engine *e)
 {
     gb_messaging *m = e->calls.state;
-    bool is_awaited = m->receipt_count > 0 && m->change_no != gb_map_change_no(e->map);
+    bool is_awaited =
+        m->receipt_count + m->paced_count > 0 && m->change_no != gb_map_change_no(e->map);
     if (e->now >= e->calls.due_at || is_awaited || (m->sync_count > 0 && sync_check(e))) {
         e->calls.due_at = GB_NO_TIME;
         m->change_no = gb_map_change_no(e->map);

@@ -49,6 +49,7 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     gb_list_remove(&call->node);
     gb_list_push_back(&m->finished, &call->node);
     m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
+    m->paced_count -= call->is_paced ? 1 : 0;
 
     gb_event event = event_make(e, GB_EVENT_CALL_DONE);
     event.call = call->id;
@@ -99,6 +100,9 @@ void outbound_free_finished(gb_engine *e)
 {
     gb_list_node *node;
     while ((node = gb_list_pop_front(&e->calls.state->finished)) != NULL) {
+        if (call_of(node)->payload->reference_count > 1) {
+            channel_withdraw(e, call_of(node)->payload);
+        }
         if (call_of(node)->open_count > 0) {
             sending_cancel(e, call_of(node));
         }
@@ -158,15 +162,29 @@ static gb_err obstacle(const gb_engine *e, const gb_target *target)
     return peer->has_record && !peer_takes_calls(peer) ? GB_ETOO_OLD : GB_OK;
 }
 
-static void advance(gb_engine *e, gb_outbound *call)
+/* A receipt must name its write's own version: an older value of the key may expire meanwhile, and
+ * that deletion takes a version too. Flow control admits writes earlier in the same flush. */
+static void learn_version(gb_engine *e, gb_outbound *call)
+{
+    gb_call_message *message = &call->message;
+    if (gb_map_waiting_get(e->map, GB_LANE_USER, message->topic, message->context) != NULL) {
+        return;
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, message->topic, message->context);
+    if (record == NULL || record->version < message->version) {
+        finish(e, call, GB_ENOTFOUND, gb_slice_make(NULL, 0));
+        return;
+    }
+    message->version = record->version;
+    call->is_paced = false;
+    call->look_at = e->now;
+    e->calls.state->paced_count--;
+}
+
+static void look_at_targets(gb_engine *e, gb_outbound *call)
 {
     bool is_late = e->now >= call->deadline;
-    if (call->message.kind == GB_CALL_SYNC) {
-        bool is_synced = sync_check(e);
-        if (is_synced || is_late) {
-            finish(e, call, is_synced ? GB_OK : GB_ETIMEDOUT, gb_slice_make(NULL, 0));
-        }
-    } else if (is_late) {
+    if (is_late) {
         sending_timed_out(e, call);
     }
     for (uint32_t i = 0; i < call->target_count; i++) {
@@ -177,10 +195,32 @@ static void advance(gb_engine *e, gb_outbound *call)
                          gb_slice_make(NULL, 0));
         }
     }
-    if (!call->is_finished && call->open_count > 0) {
+    if (!call->is_finished && !call->is_paced) {
         sending_advance(e, call);
     }
-    messaging_wake_at(e, call->is_finished ? GB_NO_TIME : earlier(call->deadline, call->retry_at));
+    call->epoch = e->calls.epoch;
+    call->look_at =
+        earlier(earlier(call->deadline, call->retry_at), e->now + MESSAGING_LINK_RENEWAL);
+}
+
+static void advance(gb_engine *e, gb_outbound *call)
+{
+    if (call->message.kind == GB_CALL_SYNC) {
+        bool is_synced = sync_check(e);
+        if (is_synced || e->now >= call->deadline) {
+            finish(e, call, is_synced ? GB_OK : GB_ETIMEDOUT, gb_slice_make(NULL, 0));
+        }
+        call->look_at = call->deadline;
+    } else {
+        if (call->is_paced) {
+            learn_version(e, call);
+        }
+        if (!call->is_finished &&
+            (call->is_broken || call->epoch != e->calls.epoch || e->now >= call->look_at)) {
+            look_at_targets(e, call);
+        }
+    }
+    messaging_wake_at(e, call->is_finished ? GB_NO_TIME : call->look_at);
 }
 
 void outbound_work(gb_engine *e)
@@ -284,7 +324,7 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
         return GB_ENOTFOUND;
     }
     if (m->calls.count >= GB_CALLS_MAX ||
-        (request->payload.len > 0 && !channel_has_room(e, request->payload.len))) {
+        (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
     gb_selection_list list;
@@ -299,6 +339,8 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
     }
     call->id = id;
     call->message.version = version;
+    call->is_paced = version > gb_map_version(e->self, GB_LANE_USER);
+    m->paced_count += call->is_paced ? 1 : 0;
     gb_list_push_back(&m->open, &call->node);
     if (request->kind == GB_CALL_SYNC) {
         m->sync_count++;

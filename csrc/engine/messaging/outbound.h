@@ -23,6 +23,9 @@ typedef struct gb_outbound {
     gb_blob *payload;
     gb_time_us deadline;
     bool is_finished;
+    bool is_paced;  /* a receipt whose write has no version yet; message.version is the least one */
+    uint64_t epoch; /* e->calls.epoch when the targets were last looked at */
+    gb_time_us look_at; /* when they must be looked at in any case */
     uint32_t needed;
     uint32_t open_count;
     uint32_t success_count;

@@ -67,7 +67,7 @@ static gb_link *bulk_link(gb_engine *e, const gb_peer *peer)
     {
         gb_link *link = link_of(node);
         if (link->purpose == PURPOSE_BULK && link->state != LINK_CLOSING && !link->is_doomed &&
-            link->dial.expected_slot == peer->slot &&
+            !link->messages.is_retired && link->dial.expected_slot == peer->slot &&
             link->dial.expected_generation == peer->generation) {
             return link;
         }
@@ -113,8 +113,7 @@ static bool send_directly(gb_engine *e, gb_outbound *call)
     gb_call_message message = begin_attempt(e, call);
     message.route = encode_leaf(call, target, target->generation, leaf);
     target->link = link->id;
-    link_keep_until(link, e->now + MESSAGING_LINK_IDLE);
-    link_keep_until(link, call->deadline);
+    link_keep(e, link);
     channel_send(e, link, &message, call->payload);
     return true;
 }
@@ -220,6 +219,8 @@ void sending_advance(gb_engine *e, gb_outbound *call)
             target->link = LINK_SELF;
         } else if (is_remote(target) && is_broken) {
             target->link = 0;
+        } else if (is_remote(target)) {
+            link_keep(e, link_find(e, target->link));
         }
     }
     call->is_broken = false;
@@ -275,9 +276,8 @@ void sending_timed_out(gb_engine *e, const gb_outbound *call)
 {
     /* A bulk connection has no heartbeats. If it may be dead, later requests must not use it. */
     gb_link *link = call->is_bulk ? link_find(e, call->targets[0].link) : NULL;
-    if (link != NULL && link->role == GB_ROLE_BULK && link->state == LINK_OPEN &&
-        link->heard_at < call->sent_at) {
-        link_doom(link, GB_CLOSE_BY_US);
+    if (link != NULL && link->role == GB_ROLE_BULK && link->heard_at < call->sent_at) {
+        link->messages.is_retired = true;
     }
 }
 

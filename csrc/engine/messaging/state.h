@@ -15,8 +15,10 @@
 #include "engine/core/peer.h"
 #include "platform/hash_map.h"
 
-/* A link that has carried a request stays open this long, in case another one follows. */
+/* A link outside the rings stays open this long after a message, in case another one follows. An
+ * open call renews that for its links at the shorter interval. */
 #define MESSAGING_LINK_IDLE (30 * ENGINE_S)
+#define MESSAGING_LINK_RENEWAL (10 * ENGINE_S)
 
 typedef struct gb_topic {
     gb_list_node node;
@@ -25,7 +27,8 @@ typedef struct gb_topic {
 } gb_topic;
 
 typedef struct gb_messaging {
-    size_t buffered_bytes; /* payloads of own calls, and everything that waits to be sent */
+    size_t blob_bytes;     /* payloads of own calls and of calls that are being passed on */
+    size_t buffered_bytes; /* everything else that waits to be sent */
     uint64_t frames_sent;
     uint64_t change_no; /* of the map, when receipts and syncs were last checked */
 
@@ -36,6 +39,7 @@ typedef struct gb_messaging {
     uint64_t number;
     uint64_t reroutes;
     uint32_t sync_count;
+    uint32_t paced_count; /* receipts whose write has no version yet */
 
     /* inbound.c */
     gb_hash_map inbounds; /* by id; those in `active` and in `history` */
@@ -69,6 +73,14 @@ typedef struct gb_messaging {
 static inline void messaging_wake_at(gb_engine *e, gb_time_us at)
 {
     e->calls.due_at = earlier(e->calls.due_at, at);
+}
+
+/* NULL is allowed. */
+static inline void link_keep(const gb_engine *e, gb_link *link)
+{
+    if (link != NULL) {
+        link->messages.kept_until = e->now + MESSAGING_LINK_IDLE;
+    }
 }
 
 static inline bool peer_takes_calls(const gb_peer *peer)

@@ -70,13 +70,24 @@ static bool is_met(const gb_engine *e, uint32_t slot)
     return true;
 }
 
+/* The first member may itself be catching up, so each neighbour gets one dial. */
+static bool awaits_neighbour(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->is_wanted && peer->link == NULL && peer->dial_failures == 0) {
+            return true;
+        }
+    }
+    return e->rings.is_ring_dirty;
+}
+
 bool sync_check(gb_engine *e)
 {
     gb_messaging *m = e->calls.state;
     if (m->is_synced || !e->join.is_joined) {
         return m->is_synced;
     }
-    /* The first member may itself be catching up, so the links that are opening count too. */
     bool is_waiting = false;
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -89,7 +100,8 @@ bool sync_check(gb_engine *e)
         m->goals_met++;
     }
     bool has_source = m->goals != NULL || !e->join.has_met_member;
-    m->is_synced = !is_waiting && has_source && m->goals_met == m->goal_count;
+    m->is_synced =
+        !is_waiting && has_source && m->goals_met == m->goal_count && !awaits_neighbour(e);
     if (m->is_synced) {
         sync_reset(e);
     }

@@ -33,9 +33,12 @@ void bulk_welcome(gb_engine *e, gb_link *link, const gb_hello *hello)
 
 gb_time_us bulk_due(gb_engine *e, gb_link *link)
 {
-    link_keep_until(link, link->heard_at + e->settings.link_timeout_us);
-    if (e->now < link->messages.kept_until) {
-        return link->messages.kept_until;
+    /* The acceptor waits longer, so that it does not close under a request that is on its way. */
+    gb_time_us used_until =
+        link->messages.kept_until > link->opened_at ? link->messages.kept_until : link->opened_at;
+    gb_time_us at = used_until + (link->is_dialled ? 0 : e->settings.link_timeout_us);
+    if (e->now < at) {
+        return at;
     }
     link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "idle");
     return GB_NO_TIME;

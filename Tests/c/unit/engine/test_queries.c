@@ -248,3 +248,61 @@ GB_TEST(receipts, a_lone_founder_is_synced_and_needs_no_acknowledgement)
     expect_ok(caller_call(&c, 0, receipt("k")));
     world_close(c.world);
 }
+
+GB_TEST(receipts, the_expiry_of_an_older_value_does_not_confirm_a_paced_write)
+{
+    caller c;
+    world_options options = {.node_count = 2};
+    options.settings.gossip_mode = GB_GOSSIP_PAPER; /* it always paces */
+    caller_open(&c, t, options, 0, 0);
+    world *w = c.world;
+    expect_ok(gb_engine_set(w->nodes[0].engine, w->now, GB_LANE_USER, gb_slice_from_str("g"),
+                            gb_slice_from_str("k"), GB_VALUE_STRING, gb_slice_from_str("old"),
+                            500));
+    char key[16];
+    for (int i = 0; i < 20; i++) {
+        (void)snprintf(key, sizeof key, "ahead%d", i);
+        world_set(w, 0, key, "v");
+    }
+    world_set(w, 0, "k", "new");
+    gb_call call = receipt("k");
+    call.timeout_us = 200 * WORLD_S;
+    expect_ok(caller_call(&c, 0, call));
+    expect_true(world_has(w, 1, 0, "k", "new"));
+    world_close(w);
+}
+
+static uint64_t far_between_0_and_2(uint32_t a, uint32_t b)
+{
+    return a + b == 2 ? 600 * WORLD_MS : 0;
+}
+
+GB_TEST(receipts, a_seed_that_is_still_catching_up_does_not_make_a_joiner_synced)
+{
+    caller c;
+    caller_open(&c, t, (world_options){.node_count = 3, .byte_rate = 100000}, 0, 0);
+    world *w = c.world;
+    w->options.distance_us = far_between_0_and_2;
+    world_kill(w, 1);
+    world_kill(w, 2);
+    world_run(w, 5 * WORLD_S);
+    static char value[4000];
+    memset(value, 'v', sizeof value - 1);
+    char key[16];
+    for (int i = 0; i < 100; i++) {
+        (void)snprintf(key, sizeof key, "ahead%d", i);
+        world_set(w, 0, key, value);
+    }
+    world_set(w, 0, "k", value);
+    world_start(w, 1, 0);
+    for (int i = 0; i < 500 && world_live_members(w, 1) < 2; i++) {
+        world_run(w, 10 * WORLD_MS);
+    }
+    expect_uint(world_live_members(w, 1), 2);
+    expect_false(world_has(w, 1, 0, "k", value));
+    uint32_t seed = 1;
+    world_start_with(w, 2, "node-2", 5, &seed, 1);
+    expect_ok(caller_call(&c, 2, (gb_call){.kind = GB_CALL_SYNC, .timeout_us = 60 * WORLD_S}));
+    expect_true(world_has(w, 2, 0, "k", value));
+    world_close(w);
+}

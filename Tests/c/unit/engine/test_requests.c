@@ -137,7 +137,7 @@ GB_TEST(requests, both_ends_bound_what_is_in_flight)
     expect_err(gb_engine_call(w->nodes[0].engine, w->now, 5000, &call), GB_EOVERLOADED);
 
     call.payload = gb_slice_make(large, sizeof large);
-    for (uint64_t i = 0; i < GB_CALL_BYTES_MAX / sizeof large - 1; i++) {
+    for (uint64_t i = 0; i < GB_CALL_BYTES_MAX / sizeof large; i++) {
         expect_ok(gb_engine_call(w->nodes[2].engine, w->now, 6000 + i, &call));
     }
     expect_err(gb_engine_call(w->nodes[2].engine, w->now, 7000, &call), GB_EOVERLOADED);
@@ -222,4 +222,38 @@ GB_TEST(requests, wrong_calls_are_refused_with_their_cause)
     call.filter.name_count = 1;
     expect_err(gb_call_check(&call, NULL), GB_EINVAL);
     expect_err(gb_call_check(NULL, NULL), GB_EINVAL);
+}
+
+GB_TEST(requests, a_slow_bulk_request_survives_many_small_ones_and_a_timeout)
+{
+    caller c;
+    caller_open(&c, t, (world_options){.node_count = 2, .byte_rate = 1000000}, 0, 0);
+    world *w = c.world;
+    gb_call call = caller_request(&c, 1, "");
+    call.flags = GB_CALL_IS_BULK;
+    expect_ok(caller_call(&c, 0, call));
+    call.payload = gb_slice_make(large, sizeof large);
+    call.timeout_us = 3600 * WORLD_S;
+    world_run(w, WORLD_MS);
+    caller_start(&c, 0, call);
+    call = (gb_call){.size = sizeof call, .kind = GB_CALL_REQUEST, .timeout_us = WORLD_S};
+    call.topic = gb_slice_from_str("echo");
+    call.to = gb_slice_from_str(w->nodes[1].name);
+    for (uint64_t i = 0; i < 5000; i++) {
+        call.flags = i == 0 ? GB_CALL_IS_BULK : 0;
+        expect_ok(gb_engine_call(w->nodes[0].engine, w->now, 100 + i, &call));
+        if (i % 500 == 499) {
+            world_flush(w, 0);
+            world_run(w, 200 * WORLD_MS);
+        }
+    }
+    expect_ok(caller_wait(&c));
+    gb_call_stats stats = {.size = sizeof stats};
+    expect_ok(gb_engine_read_calls(w->nodes[0].engine, &stats));
+    expect_uint(stats.reroutes, 0);
+    /* The request that timed out was withdrawn before it left. */
+    expect_uint(c.runs[1], 5000);
+    world_run(w, 60 * WORLD_S);
+    expect_uint(bulk_links(w->nodes[0].engine), 0);
+    world_close(w);
 }
