@@ -64,6 +64,8 @@ public struct Member: Sendable, Hashable {
     public var tags: [String: String] = [:]
     /// Also known for a member behind NAT, whose ``reachability`` does not tell.
     var advertisesPublicAddress = false
+    /// Set only in member events: the member has restarted, and its record and tags have not arrived yet.
+    var awaitsRecord = false
 
     /// Makes a member.
     public init(

@@ -192,7 +192,7 @@ private struct TestFolder: ~Copyable {
                 let text = otherText(for: entry)
                 let flag = try ConfigurationLayers<Root>(flags: [entry.key.path: text]).resolved()
                 let variable = try ConfigurationLayers<Root>(environment: [entry.key.environmentName: text]).resolved()
-                let document = "\(entry.key.path) = \"\(text)\""
+                let document = "\(entry.key.path) = '\(text)'"
                 let file = try ConfigurationLayers<Root>(file: "f", fileSystem: TestFiles(["f": document])).resolved()
                 #expect(try flag.configuration.value(forKey: entry.key.path) == text)
                 #expect(flag.configuration == variable.configuration && flag.givenKeys == variable.givenKeys)
@@ -213,7 +213,7 @@ private struct TestFolder: ~Copyable {
         case .float(let range): return "\(range.upperBound)"
         case .duration: return entry.key.path == "Cluster.SystemFactsInterval" ? "90s" : "59s"
         case .size(let range): return range.upperBound == 1 << 30 ? "1GiB" : "\(range.lowerBound + 6)"
-        case .name, .host: return entry.key.path == "Tags" ? "role=api" : "other"
+        case .name, .host: return ["Tags": "role=api", "Handlers": #"["other"]"#][entry.key.path] ?? "other"
         case .port: return "4242"
         case .choice(let words): return words.last ?? ""
         case .endpoints: return "a:1,[::1]:2"

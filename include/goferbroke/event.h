@@ -121,6 +121,8 @@ enum {
 #define GB_MEMBER_IS_RELAYED 0x80u    /* this node's link to it goes through another member */
 /* If this is clear, the member has no tags, and a reader need not list its membership lane. */
 #define GB_MEMBER_MAY_HAVE_TAGS 0x100u
+/* A restarted member whose record and tags have not arrived yet. GB_CHANGE_UPDATED follows then. */
+#define GB_MEMBER_AWAITS_RECORD 0x200u
 
 /* Why a link ended. */
 enum {

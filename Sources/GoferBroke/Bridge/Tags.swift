@@ -26,6 +26,7 @@ extension NodeEvent {
         // The flag of a new member may be out of date, because its tags can follow its record in the same frame.
         guard flags & GB_MEMBER_MAY_HAVE_TAGS != 0 || news != .status else { return }
         member.tags = read(member)
+        member.awaitsRecord = news == .updated && flags & GB_MEMBER_AWAITS_RECORD != 0
         self = .member(member, news, time: time)
     }
 }

@@ -20,7 +20,7 @@ struct NewLives: Sendable {
             return nil
         }
         guard self.names.contains(name) else { return news }
-        guard news == .updated else { return nil }
+        guard news == .updated, !member.awaitsRecord else { return nil }
         self.names.remove(name)
         return .restarted
     }

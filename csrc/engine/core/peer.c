@@ -70,6 +70,7 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
                  (peer->is_diallable ? GB_MEMBER_IS_DIALLABLE : 0) |
                  (is_self ? GB_MEMBER_IS_SELF : 0) | (peer->link != NULL ? GB_MEMBER_IS_LINKED : 0);
     out->flags |= peer->may_have_tags ? GB_MEMBER_MAY_HAVE_TAGS : 0;
+    out->flags |= is_self || peer->has_record ? 0 : GB_MEMBER_AWAITS_RECORD;
     gb_node_record memory;
     const gb_address *addresses = e->addresses;
     uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
