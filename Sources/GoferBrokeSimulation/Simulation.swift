@@ -77,6 +77,8 @@ final class Simulation {
     var violations: [Violation] = []
     var trace: ((UInt64, String) -> Void)?
     var plan: [(Simulation) -> Void] = []
+    /// Called with each new engine, before it joins.
+    var onStart: ((NodePlace, EngineHandle, Start) -> Void)?
     /// Told of each change of a member as a node sees it.
     var onMember: ((NodePlace, GoferBroke.Member, MemberNews) -> Void)?
     /// Told of each delta in a watched group, and of each event that is for applications.

@@ -12,6 +12,8 @@ stage_simulate() {
     gofer=$(release_path gofer)
     run_swarm swarm "$swarm_seeds" || status=1
     run_swarm swarm-nat "$nat_seeds" --nat || status=1
+    run_swarm swarm-calls "$call_seeds" --calls || status=1
+    check query timeout 300 "$gofer" simulate query --nodes 64 || status=1
     replay_regressions || status=1
     # 64 nodes under load that lose a link each second: it fails where changes come late.
     [ "$is_long" = no ] || check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s || status=1

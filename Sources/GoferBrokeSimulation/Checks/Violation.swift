@@ -11,17 +11,19 @@ public struct Violation: Sendable, Hashable, CustomStringConvertible {
         case monotony
         /// A key of the cluster configuration went back to a change that had been overtaken.
         case stamp
-        /// A version or life that its owner never had: somebody else wrote it (S3).
+        /// A version or life that its owner never had: somebody else wrote it (S3). Also a call that was delivered twice, or whose
+        /// outcome is false.
         case forgery
         /// A deleted key is back (S4).
         case resurrection
         /// A node took up a life again, from third parties, that it had forgotten a while ago.
         case ghost
-        /// A node does not hold of its own what it was told to set, or still holds what was to go.
+        /// A node does not hold of its own what it was told to set, or still holds what was to go. Also a false receipt, an ordered
+        /// write that came too early, or a sync that lacks a value.
         case write
         /// A node ended by itself, though nobody else has its name.
         case stopped
-        /// In the calm a write took longer than pushing takes.
+        /// In the calm a write took longer than pushing takes, or a call failed. Also a call that outlived its deadline.
         case lag
         /// A node that stood still for long was suspected by nobody, or one that ended was held for alive for too long.
         case unnoticed

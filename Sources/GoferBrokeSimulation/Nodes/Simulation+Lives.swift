@@ -155,6 +155,7 @@ extension Simulation {
             if self.options.usesTraversal {
                 engine.enableTraversal(mayRelay: place.mayRelay)
             }
+            self.onStart?(place, engine, start)
             engine.join(now: local)
         } catch {
             self.violate(Violation(kind: .start, observer: place.name, text: "\(error)"))

@@ -18,6 +18,8 @@ public struct FaultOutcome: Sendable {
     public var fingerprint: UInt64
     /// What NAT traversal did. Nil if the scenario does not use it.
     public var traversal: TraversalCounts?
+    /// What the calls did. Nil if the scenario makes none.
+    public var calls: CallCounts?
 }
 
 extension FaultScenario {
@@ -65,7 +67,10 @@ extension FaultScenario {
             simulation.onSecond = { [unowned simulation] _ in simulation.countTraversedLinks() }
         }
         simulation.forgetMembers(every: self.forgetInterval, for: self.calmAt)
+        let workload = self.calls.interval > .zero ? CallWorkload(simulation, profile: self.calls) : nil
+        workload?.addLoad(for: self)
         simulation.run(for: self.calmAt)
+        workload?.isCalm = true
         var calm: Duration?
         if simulation.violations.isEmpty {
             simulation.beginCalm()
@@ -78,6 +83,7 @@ extension FaultScenario {
                 if self.nat.usesTraversal {
                     simulation.checkTraversal()
                 }
+                workload?.checkCalm()
                 if self.isPushOn, !self.isPaperMode {
                     simulation.checkPushes()
                 }
@@ -104,7 +110,8 @@ extension FaultScenario {
             virtualTime: .microseconds(Int64(simulation.now - 1_000_000)),
             nodeSeconds: simulation.seconds * Double(self.nodes),
             fingerprint: simulation.fingerprint,
-            traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil
+            traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil,
+            calls: workload?.counts
         )
     }
 

@@ -53,6 +53,7 @@ public struct FaultScenario: Sendable, Hashable {
     var isUnnamed = false
     var isFastCrashDetectionOn = true
     var nat = NATLayout()
+    var calls = CallProfile()
 
     /// A cluster that nothing befalls.
     public init(seed: UInt64, nodes: Int) {
@@ -77,7 +78,7 @@ extension FaultScenario: CustomStringConvertible {
         lines += self.withoutDetector.map { "without-detector \($0)" }
         if self.isUnnamed { lines.append("cluster unnamed") }
         if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
-        lines += self.nat.settingLines
+        lines += self.nat.settingLines + self.calls.settingLines
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -176,12 +177,13 @@ extension FaultScenario: CustomStringConvertible {
             guard let node = words.natural() else { return false }
             self.withoutDetector.append(node)
             return true
-        default: return false
+        default: return self.calls.take(setting: setting, &words)
         }
     }
 
     private var nodesNamed: [Int] {
-        self.behindNAT + self.withoutDetector + self.nat.nodesNamed + self.steps.flatMap { $0.fault.nodes }
+        let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.nat.nodesNamed
+        return inSettings + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
     }
 }
 

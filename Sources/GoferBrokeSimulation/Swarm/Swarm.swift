@@ -12,10 +12,14 @@ extension FaultScenario {
 
     /// A random cluster of 4 to 16 nodes with random faults, in which most nodes are behind NAT routers and all use NAT traversal.
     public static func randomWithNAT(seed: UInt64) -> FaultScenario {
-        var maker = ScenarioMaker(seed: seed, nodes: 4...16)
-        var scenario = maker.make()
+        var scenario = Self.random(seed: seed, nodes: 4...16)
         scenario.addRandomNAT()
         return scenario
+    }
+
+    static func random(seed: UInt64, nodes: ClosedRange<Int>) -> FaultScenario {
+        var maker = ScenarioMaker(seed: seed, nodes: nodes)
+        return maker.make()
     }
 }
 

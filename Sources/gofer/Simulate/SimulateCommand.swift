@@ -178,6 +178,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --seeds 1..300
               gofer simulate swarm --seeds 17..17 --trace
               gofer simulate swarm --nat --seeds 1..300
+              gofer simulate swarm --calls --seeds 1..300
             """
     )
 
@@ -186,17 +187,22 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
     @Flag(name: .long, help: "Continue after a seed has failed.") var keepGoing = false
     @Flag(name: .long, help: "Use clusters of 4 to 16 nodes, most of them behind NAT routers.") var nat = false
+    @Flag(name: .long, help: "Also make and check requests, queries, user events, receipts and ordered writes.") var calls = false
 
     func run() throws {
+        guard !(self.nat && self.calls) else {
+            throw CommandFailure.usage("--calls cannot be combined with --nat; a fifth of its clusters are already behind NAT routers")
+        }
         let range = try self.range()
         let progress = ProgressBar(isShown: !self.trace)
         var swarm = SwarmReport("swarm", first: range.lowerBound, last: range.upperBound)
         let clock = ContinuousClock()
         let begin = clock.now
         for seed in range {
-            let scenario = self.nat ? FaultScenario.randomWithNAT(seed: seed) : FaultScenario.random(seed: seed)
+            let scenario: FaultScenario =
+                self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
-            LastWords.prepare("seed \(seed) of the swarm\(self.nat ? " with --nat" : "")")
+            LastWords.prepare("seed \(seed) of the swarm\(self.calls ? " with --calls" : self.nat ? " with --nat" : "")")
             let hasFailed = swarm.add(seed, scenario, scenario.run(trace: trace))
             if hasFailed, !self.json {
                 // At once: the others may take hours.

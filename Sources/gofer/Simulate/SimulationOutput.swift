@@ -83,6 +83,8 @@ struct SwarmReport {
     private var mostNodes = 0
     /// Nil until a scenario has used NAT traversal.
     private var traversal: TraversalCounts?
+    /// Nil until a scenario has made calls.
+    private var calls: CallCounts?
 
     init(_ name: String, first: UInt64, last: UInt64) {
         self.name = name
@@ -104,6 +106,10 @@ struct SwarmReport {
             sum.relayedLinks += counts.relayedLinks
             sum.tableLosses += counts.tableLosses
             self.traversal = sum
+        }
+        if var counts = outcome.calls {
+            counts.add(self.calls ?? CallCounts())
+            self.calls = counts
         }
         if let calm = outcome.calm {
             self.calms.append(Double(calm / .milliseconds(1)) / 1_000)
@@ -132,7 +138,7 @@ struct SwarmReport {
     }
 
     var json: String {
-        let metrics = JSONText.object([
+        var fields: [(String, JSONText.Value)] = [
             ("seeds_run", .number(Double(self.count))),
             ("seeds_failed", .number(Double(self.failures.count))),
             ("node_hours", .number(self.nodeHours)),
@@ -141,7 +147,14 @@ struct SwarmReport {
             ("punched_links", .number(Double(self.traversal?.punchedLinks ?? 0))),
             ("relayed_links", .number(Double(self.traversal?.relayedLinks ?? 0))),
             ("table_losses", .number(Double(self.traversal?.tableLosses ?? 0))),
-        ])
+        ]
+        for (name, count) in self.calls?.activity ?? [] {
+            fields.append((name, .number(Double(count))))
+        }
+        for (name, count) in self.calls?.outcomes ?? [] {
+            fields.append(("outcome_\(name)", .number(Double(count))))
+        }
+        let metrics = JSONText.object(fields)
         return JSONText.object([
             ("scenario", .text(self.name)),
             ("nodes", .number(Double(self.mostNodes))),
@@ -179,6 +192,11 @@ struct SwarmReport {
         }
         if let counts = self.traversal {
             lines.append("\(counts.punchedLinks) punched links, \(counts.relayedLinks) relayed links, \(counts.tableLosses) table losses")
+        }
+        if let counts = self.calls {
+            for (title, list) in [("calls", counts.activity), ("outcomes", counts.outcomes)] {
+                lines.append("\(title): " + list.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
+            }
         }
         lines.append("fingerprint \(String(self.fingerprint, radix: 16))")
         return lines.joined(separator: "\n") + "\n"
