@@ -29,6 +29,18 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
     /// Indirect, so that every other error stays small.
     private indirect enum Detail: Sendable, Hashable {
         case receipt(Receipt)
+        /// The core reported this `noHandler` or `overloaded`; the application did not make it.
+        case refusedCall
+    }
+
+    /// Whether a handler that throws this refuses its call. The error of a call that the handler made does not: by then it has run.
+    var isRefusal: Bool {
+        (self.code == .noHandler || self.code == .overloaded) && self.detail == nil
+    }
+
+    /// Records that the core reported this error, so that it is never a refusal.
+    mutating func markAsReported() {
+        if self.isRefusal { self.detail = .refusedCall }
     }
 
     /// For `notVisible`, which members confirmed the value and which did not. Nil for other errors.

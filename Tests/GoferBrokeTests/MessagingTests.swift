@@ -90,6 +90,8 @@ private final class HangingHandler: Sendable {
             #expect(await ask("echo", "", "nobody")?.code == .unknownNode)
             #expect(await ask("echo", "busy")?.code == .overloaded)
             #expect(await ask("echo", "")?.description == "request echo from n2: the handler failed: no room")
+            try b.serve(RequestKey<String, String>("nested")) { text, _ in try await b.request(echo, text, to: "n2") }
+            #expect(await ask("nested", "busy")?.code == .handlerFailed, "a handler that has run must not look refused")
             #expect(await ask("echo", "large")?.code == .handlerFailed)
             #expect(await ask("echo", String(repeating: "x", count: 5 << 20))?.code == .valueSize)
             #expect(await ask("", "")?.code == .invalidName)

@@ -132,6 +132,7 @@ extension GoferBrokeError {
             operation: operation,
             reason: reason.isEmpty ? String(cString: gb_strerror(Int32(err.rawValue))) : reason
         )
+        self.markAsReported()
     }
 
     /// From a code that came in an event.

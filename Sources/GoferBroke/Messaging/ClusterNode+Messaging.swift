@@ -12,8 +12,9 @@ extension ClusterNode {
     /// Each call runs the handler at most once, in a task of its own with the caller's trace context. The task is cancelled when the
     /// caller cancels, the timeout passes or this node stops. The name `*` serves every name that has no handler of its own.
     ///
-    /// If the handler throws a ``GoferBrokeError`` with the code `noHandler` or `overloaded`, the caller gets that code. For any other
-    /// error, and for a payload that is not an `Input`, the caller gets `handlerFailed` with the first 1,024 bytes of the description.
+    /// To refuse a call before doing any work, make and throw a ``GoferBrokeError`` with the code `noHandler` or `overloaded`; the
+    /// caller gets that code and may retry. For any other error, including those of the handler's own calls, and for a payload that is
+    /// not an `Input`, the caller gets `handlerFailed` with the first 1,024 bytes of the description.
     ///
     /// - Throws: ``GoferBrokeError``: `invalidName`, `busy` if the name has a handler, `queueFull` beyond 256 names, `closed`.
     @discardableResult

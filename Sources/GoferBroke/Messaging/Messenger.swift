@@ -201,10 +201,8 @@ public final class Messenger: Sendable {
     private func reply(to call: IncomingCall, by handler: Handler) async -> CallReply {
         do {
             return .value(try await CallSpan.handling(call, node: self.node) { try await handler(call.payload, call.sender) })
-        } catch let error as GoferBrokeError where error.code == .noHandler {
-            return .noHandler
-        } catch let error as GoferBrokeError where error.code == .overloaded {
-            return .overloaded
+        } catch let error as GoferBrokeError where error.isRefusal {
+            return error.code == .noHandler ? .noHandler : .overloaded
         } catch {
             return .failed(message: String(decoding: "\(error)".utf8.prefix(Self.messageSizeMax), as: UTF8.self))
         }
