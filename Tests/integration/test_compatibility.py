@@ -99,7 +99,7 @@ class MixedClusterTests(Case):
         self.assert_exit(node.ask("set", "g", "other", "x", "--wait", "2", "--timeout", "1h"), 1, "of the 2 required")
         event = node.ask("event", "deploy", "--timeout", "1h")
         self.assert_exit(event, 0)
-        self.assertIn("too old to confirm: released\n", event.output)
+        self.assertIn("too old to receive it: released\n", event.output)
         self.assert_exit(node.ask("query", "uptime", "--timeout", "1h"), 1, "n2 (no handler), released (too old)")
         self.assertEqual(node.ask("request", "released", "uptime", "--timeout", "1h", "--json").error_json["code"], "peer_too_old")
         self.assert_exit(node.ask("wait", "--synced"), 0)

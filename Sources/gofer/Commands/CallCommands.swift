@@ -135,7 +135,8 @@ struct EventCommand: ParsableCommand {
         let (answer, payload) = try session.ask(message, BroadcastAnswer.self)
         let receipt = answer.receipt
         guard receipt.confirmed.count + receipt.tooOld.count + receipt.missing.count > 0 else { throw SelectionOptions.noMember }
-        try self.client.print(payload) { _ in "sent \(answer.name.shown())\n" + ReceiptText.lines(receipt) }
+        try self.client.print(payload) { _ in "sent \(answer.name.shown())\n" + ReceiptText.lines(receipt, tooOld: "too old to receive it")
+        }
         guard receipt.missing.isEmpty else {
             throw CommandFailure(.failed, .incomplete, "these members have not confirmed the event: \(ReceiptText.missing(receipt))")
         }
@@ -175,7 +176,7 @@ struct CallOptions: ParsableArguments {
 
 /// The members that get a query or user event.
 struct SelectionOptions: ParsableArguments {
-    static let noMember = CommandFailure(.notFound, .unknownNode, "no live member matches --tag and --to; gofer members lists the tags")
+    static let noMember = CommandFailure(.notFound, .unknownNode, "no live member matches the selection; gofer members lists the tags")
 
     @Option(name: .long, help: ArgumentHelp("Only members with this tag. Repeat it to require several.", valueName: "key=value"))
     var tag: [String] = []

@@ -33,13 +33,13 @@ struct ChangeOptions: ParsableArguments {
             ? try client.session(defaultTimeout: .seconds(self.sync ? 30 : 5))
             : try client.session(forCall: &message, margin: .seconds(self.sync ? 30 : 5))
         let (answer, payload) = try self.ask(message, Answer.self, in: session)
-        try client.print(payload) { _ in done(answer) + (answer.receipt.map(ReceiptText.lines) ?? "") }
+        try client.print(payload) { _ in done(answer) + (answer.receipt.map { ReceiptText.lines($0, tooOld: "too old to confirm") } ?? "") }
         guard let wait = message.wait, answer.receipt?.complete != true else { return }
         guard let receipt = answer.receipt else {
             throw CommandFailure(.failed, .badAnswer, "the change is in effect, but the node did not report which members have it")
         }
         var count = ""
-        if case .count(let needed) = wait { count = "only \(receipt.confirmed.count) of the \(needed) required members confirmed it" }
+        if case .count(let needed) = wait { count = "only \(receipt.confirmed.count) of the \(needed) required other members confirmed it" }
         let missing = receipt.missing.isEmpty ? "" : "these members have not confirmed it: \(ReceiptText.missing(receipt))"
         throw CommandFailure(
             .failed,
@@ -74,11 +74,11 @@ struct ChangeOptions: ParsableArguments {
 /// Receipts as people read them.
 enum ReceiptText {
     /// The members that have confirmed, and those that are too old.
-    static func lines(_ receipt: ReceiptAnswer) -> String {
+    static func lines(_ receipt: ReceiptAnswer, tooOld label: String) -> String {
         let count = receipt.confirmed.count
         let confirmed =
             "confirmed by \(count) \(count == 1 ? "member" : "members")\(count == 0 ? "" : ": \(self.list(receipt.confirmed))")\n"
-        return confirmed + (receipt.tooOld.isEmpty ? "" : "too old to confirm: \(self.list(receipt.tooOld))\n")
+        return confirmed + (receipt.tooOld.isEmpty ? "" : "\(label): \(self.list(receipt.tooOld))\n")
     }
 
     /// Each member that has not confirmed, with the reason.

@@ -61,6 +61,9 @@ struct TagsCommand: ParsableCommand {
         func run() throws {
             var message = ClientRequestMessage(.tagsSet)
             message.tags = try ValueInput.tags(self.tags)
+            for tag in self.tags where !self.client.json && tag.drop(while: { $0 != "," }).contains("=") {
+                Console.complain("note: \(tag.quoted) is one tag; separate several tags with spaces")
+            }
             try TagsCommand.printTags(after: message, through: self.client)
         }
     }

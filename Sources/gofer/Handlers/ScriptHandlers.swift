@@ -106,11 +106,14 @@ struct ScriptHandlers: Sendable {
             runs.append((handler.queries, await handler.queries.submit(event)))
         }
         var firstFailure: ScriptFailure?
+        var hasRun = false
         for run in runs {
             switch await run.ticket.outcome {
             case .success(let output):
                 if !output.bytes.isEmpty { return output.bytes }
+                hasRun = true
             case .failure(let failure):
+                hasRun = hasRun || !failure.isOverload
                 firstFailure = firstFailure ?? failure
             case nil:
                 for (queue, ticket) in runs {
@@ -120,7 +123,8 @@ struct ScriptHandlers: Sendable {
             }
         }
         guard let firstFailure else { return [] }
-        guard firstFailure.isOverload else { throw firstFailure }
+        // "Overloaded" promises the caller that nothing ran.
+        guard !hasRun else { throw firstFailure }
         throw GoferBrokeError(code: .overloaded, operation: "run the handler", reason: firstFailure.description)
     }
 }
