@@ -93,7 +93,9 @@ bool sync_check(gb_engine *e)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link) && !link->messages.has_sync_goals) {
-            is_waiting = !(link->exchange.was_exchanged && add_goals(e, link)) || is_waiting;
+            /* If the hashes agree before an exchange has ended, there may never be one. */
+            bool is_known = link->exchange.was_exchanged || link->versions.is_agreed;
+            is_waiting = !(is_known && add_goals(e, link)) || is_waiting;
         }
     }
     while (m->goals_met < m->goal_count && is_met(e, m->goals_met)) {
