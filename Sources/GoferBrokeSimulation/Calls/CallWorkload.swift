@@ -254,6 +254,9 @@ final class CallWorkload {
         if code == .cancelled || code == .closed {
             let hasCause = code == .cancelled ? call.isCancelled : place.isLeaving
             if !hasCause { self.report("was cancelled or closed without a cause", of: call) }
+        } else if code == .notFound, let write = call.write {
+            // A paced write that is deleted before its key was ever published cannot be confirmed.
+            if !self.writes.wasDeleted(write, of: place.name) { self.report("did not find a key that exists", of: call, as: .write) }
         } else if call.kind == .request {
             self.note(event, of: call)
         } else if call.kind != .sync {

@@ -49,6 +49,11 @@ struct WriteLedger {
         self.earlier[number] != nil
     }
 
+    /// Whether the write is a delete, or its key was deleted after it.
+    func wasDeleted(_ write: Write, of owner: String) -> Bool {
+        (self.deleted[owner]?[write.key] ?? 0) >= write.number
+    }
+
     mutating func noteHeld(_ number: UInt64, key: DeltaLabel, of owner: String, by reader: String) {
         let copy = Copy(reader: reader, owner: owner, key: key)
         self.held[copy] = max(self.held[copy] ?? 0, number)
@@ -74,7 +79,7 @@ struct WriteLedger {
     func checkReceipt(for write: Write, of owner: String, at reader: NodePlace) -> String? {
         let present = Self.number(of: write.key, from: owner, at: reader)
         let greatest = max(present ?? 0, self.held[Copy(reader: reader.name, owner: owner, key: write.key)] ?? 0)
-        let isDeleted = present == nil && (self.deleted[owner]?[write.key] ?? 0) >= write.number
+        let isDeleted = present == nil && self.wasDeleted(write, of: owner)
         guard greatest < write.number, !isDeleted else { return nil }
         return "was acknowledged by \(reader.name), which has write \(greatest) of \(write.key) instead of \(write.number)"
     }
