@@ -34,7 +34,12 @@ build_asan() { configure asan -DGB_SANITIZE=address,undefined && cmake --build "
 
 build_tsan() { configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target test_transport; }
 
-build_user() { env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR=ON && cmake --build "$c_scratch/user" -j "$jobs"; }
+# The gate runs the unit tests under the sanitizers, so only a long run builds and runs them once more with this compiler.
+build_user() {
+    local targets=(--target goferbroke goferbroke_static)
+    [ "${is_long:?}" = no ] || targets=()
+    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR=ON && cmake --build "$c_scratch/user" -j "$jobs" "${targets[@]}"
+}
 
 # Builds ahead for the next three stages. Their tests depend on real time and run alone, but the builds can overlap with other work.
 stage_c-build() { build_asan && build_tsan && build_user; }
@@ -61,8 +66,10 @@ check_without_tls() {
 # The build that users make, with the system's compiler and generator, its own tests through ctest, and the installed package used
 # from outside.
 stage_c-install() {
+    local tests=(--exclude-regex '^unit_')
+    [ "$is_long" = no ] || tests=()
     build_user || return 1
-    ctest --test-dir "$c_scratch/user" --output-on-failure || return 1
+    ctest --test-dir "$c_scratch/user" --output-on-failure --no-tests=error "${tests[@]}" || return 1
     scripts/symbols "$c_scratch/user/libgoferbroke.a" || return 1
     check_without_tls || return 1
     cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
