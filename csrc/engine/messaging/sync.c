@@ -44,7 +44,7 @@ static bool add_goals(gb_engine *e, gb_link *link)
             continue;
         }
         *goal = goal->generation == p->generation ? *goal : (gb_sync_goal){p->generation, {0}};
-        for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+        for (int lane = 0; lane < GB_LANE_COUNT; lane++) {
             uint64_t version = 0;
             (void)know_version(link, p, (gb_lane)lane, &version);
             goal->version[lane] = version > goal->version[lane] ? version : goal->version[lane];
@@ -59,7 +59,7 @@ static bool is_met(const gb_engine *e, uint32_t slot)
 {
     const gb_sync_goal *goal = &e->calls.state->goals[slot];
     const gb_participant *p = gb_map_at(e->map, slot);
-    for (uint8_t lane = 0; p != NULL && p->generation == goal->generation && lane < GB_LANE_COUNT;
+    for (int lane = 0; p != NULL && p->generation == goal->generation && lane < GB_LANE_COUNT;
          lane++) {
         /* Until a pull ends, a key that was overwritten after the goal may be missing. */
         if (gb_map_version(p, (gb_lane)lane) < goal->version[lane] ||
