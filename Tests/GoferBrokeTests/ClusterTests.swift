@@ -154,7 +154,7 @@ import Testing
             var versions: [UInt64] = []
             for number in 0..<100 {
                 let bytes = Array("\(number)".utf8)
-                let answer = try await node.clientSet(group: "g", key: "k", type: .string, bytes: bytes, timeToLive: nil)
+                let answer = try await node.clientSet(group: "g", key: "k", type: .string, bytes: bytes, timeToLive: nil, isOrdered: false)
                 versions.append(answer.version)
             }
             // 0: the loop had no time for it, as on a machine that does much else.
