@@ -19,7 +19,7 @@ import Testing
         return node
     }
 
-    private func failure(of command: String, timeout: Duration = .seconds(20)) async -> String {
+    private func failure(of command: String, timeout: Duration = .seconds(600)) async -> String {
         do throws(DiscoveryFailure) {
             return "succeeded with \(try await SeedSource.exec(command).addresses(timeout: timeout))"
         } catch {

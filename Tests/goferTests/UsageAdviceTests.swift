@@ -28,7 +28,7 @@ struct UsageAdviceTests {
         #expect(self.sentence(words).contains("Did you mean '--\(option)'?"), "\(self.sentence(words))")
     }
 
-    @Test(arguments: ["node --tag", "node --role", "node -d", "members --join", "version --host"])
+    @Test(arguments: ["node --rack", "node --role", "node -d", "members --join", "version --host"])
     func unrelatedOptionGetsNoSuggestion(words: String) {
         let parts = words.split(separator: " ")
         #expect(self.sentence(words) == "Unknown option '\(parts[1])'; see gofer help \(parts[0])")

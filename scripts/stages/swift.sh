@@ -42,9 +42,12 @@ swift_tests() {
 stage_swift-build() { swift build --build-tests -j "$jobs" "${swift_options[@]}"; }
 
 stage_swift-test() {
-    local large=(--skip sixtyFourNodes)
+    local status=0 large=(--skip sixtyFourNodes) computing='GoferBrokeSimulationTests|GoferBrokeMembershipTests|GoferBrokeConfigurationTests'
     [ "$is_long" = no ] || large=()
-    swift_tests "${swift_options[@]}" -j "$jobs" "${large[@]}"
+    # Tests that only compute would hold the process's threads for minutes, while the others wait in real time.
+    swift_tests "${swift_options[@]}" -j "$jobs" --skip "$computing" "${large[@]}" || status=1
+    swift_tests "${swift_options[@]}" --skip-build --filter "$computing" || status=1
+    return $status
 }
 
 # The two pure modules.
