@@ -185,7 +185,8 @@ class OldSettingsTests(TLSCase):
         usable = self.place.join("n2", plain, arguments=self.node_file(self.ca.issue("n2")))
         unusable = self.place.join("n3", plain, arguments=self.node_file(Pair(self.folder / "no.crt", self.folder / "no.key")))
         wait_for_exchange([plain, usable, unusable])
-        self.assertIn("tls_files_unusable", problems(unusable))
+        # A node looks for problems on a timer, and the cluster can form before its first look.
+        wait_until(lambda: "tls_files_unusable" in problems(unusable), lambda: f"n3 has the problem:\n{unusable.text}")
         self.assertNotIn("tls_files_unusable", problems(usable))
 
     def test_gossip_does_not_weaken_a_node_that_requires_tls(self):
