@@ -591,11 +591,12 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
                               : "another process with the same name and generation is known");
         return;
     }
-    /* Another process at the member's own address shows that the member has gone. */
+    /* Another process at the member's own address shows that the member has gone. Until the
+     * member's record arrives, the address is still that of its former generation. */
     if (namesake != NULL && hello.generation < namesake->generation &&
         (name_is_free(namesake) ||
          (link->dial.expected_slot == namesake->slot && namesake->link == NULL &&
-          link->dial.expected_generation == namesake->generation))) {
+          namesake->has_record && link->dial.expected_generation == namesake->generation))) {
         goodbye_older_life(e, link, namesake);
         return;
     }
