@@ -55,15 +55,32 @@ static bool add_goals(gb_engine *e, gb_link *link)
     return true;
 }
 
+/* Classic Scuttlebutt mode has no pulls, so a transfer is over when no peer has stated more. */
+static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    if (pull_state(peer_at(e, p->slot), lane)->link != 0) {
+        return true;
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        uint64_t stated;
+        if (engine_is_paper(e) && link_is_member(link_of(node)) &&
+            know_version(link_of(node), p, lane, &stated) && stated > gb_map_version(p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_met(const gb_engine *e, uint32_t slot)
 {
     const gb_sync_goal *goal = &e->calls.state->goals[slot];
     const gb_participant *p = gb_map_at(e->map, slot);
     for (int lane = 0; p != NULL && p->generation == goal->generation && lane < GB_LANE_COUNT;
          lane++) {
-        /* Until a pull ends, a key that was overwritten after the goal may be missing. */
+        /* Until a transfer ends, a key that was overwritten after the goal may be missing. */
         if (gb_map_version(p, (gb_lane)lane) < goal->version[lane] ||
-            pull_state(peer_at(e, slot), (gb_lane)lane)->link != 0) {
+            is_arriving(e, p, (gb_lane)lane)) {
             return false;
         }
     }
