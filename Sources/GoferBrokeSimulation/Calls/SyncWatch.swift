@@ -37,6 +37,9 @@ struct SyncWatch {
                 place.forgotten[owner.name] == nil, engine.member(owner.name)?.generation ?? 0 <= owner.generation,
                 let truth = simulation.history.life(of: owner.name, generation: owner.generation)?.lanes[Int(DeltaLane.user.rawValue)]
             else { continue }
+            // A joiner that hears of the tombstone first forgets the member without an event.
+            let isForgotten = simulation.places.contains { $0.forgotten[owner.name]?.generation == owner.generation }
+            if isForgotten, engine.member(owner.name) == nil { continue }
             let held = engine.records(of: owner.name, lane: .user, after: 0)
             for record in records where !record.isTombstone {
                 hasCompared = true
