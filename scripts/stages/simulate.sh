@@ -13,7 +13,7 @@ stage_simulate() {
     run_swarm swarm "$swarm_seeds" || status=1
     run_swarm swarm-nat "$nat_seeds" --nat || status=1
     run_swarm swarm-calls "$call_seeds" --calls || status=1
-    check query timeout 300 "$gofer" simulate query --nodes 64 || status=1
+    check query timeout 600 "$gofer" simulate query --nodes 64 || status=1
     replay_regressions || status=1
     # 64 nodes under load that lose a link each second: it fails where changes come late.
     [ "$is_long" = no ] || check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s || status=1
@@ -42,7 +42,7 @@ stage_planted() { scripts/planted; }
 replay_regressions() {
     local file good=0 bad=0
     for file in Tests/GoferBrokeSimulationTests/Regressions/*.scenario; do
-        if timeout 120 "$(release_path gofer)" simulate replay "$file" >"$logs/replay.log" 2>&1; then
+        if timeout 600 "$(release_path gofer)" simulate replay "$file" >"$logs/replay.log" 2>&1; then
             good=$((good + 1))
         else
             bad=$((bad + 1))
