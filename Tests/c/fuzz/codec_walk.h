@@ -267,7 +267,7 @@ static inline gb_err walk_accusation(gb_slice payload, gb_out *out)
 /* Decode `payload` as that of a frame of `type`. If it is accepted, append what encoding gives to
  * `out`: a frame, or a bare value for the WALK_… types. Types without a decoder are refused with
  * GB_ETYPE_UNKNOWN. */
-/* The head is written again and compared here. The tail is never encoded anew. */
+/* The head is written again and compared here. The tail is never encoded again. */
 static inline gb_err walk_call_message(gb_slice payload)
 {
     gb_call_message message;
