@@ -93,7 +93,7 @@ class NodeOptions(Structure):
         ("participant_count_max", c_uint32), ("link_count_max", c_uint32), ("client_count_max", c_uint32),
         ("event_count_max", c_uint32), ("poller", c_void_p),
         ("settings", EngineSettings),
-        ("security", c_void_p), ("network", c_void_p),
+        ("security", c_void_p), ("network", c_void_p), ("detector", c_void_p),
     ]
 
 

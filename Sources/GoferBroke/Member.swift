@@ -66,6 +66,8 @@ public struct Member: Sendable, Hashable {
     var advertisesPublicAddress = false
     /// Set only in member events: the member has restarted, and its record and tags have not arrived yet.
     var awaitsRecord = false
+    /// The member runs the C library's built-in detector, and so keeps no cluster configuration although it has a detector.
+    var keepsNoConfiguration = false
 
     /// Makes a member.
     public init(

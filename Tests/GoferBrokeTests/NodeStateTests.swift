@@ -129,14 +129,16 @@ import Testing
         #expect(rounds.firstIndex(of: ["Established"]) == 2 * ClusterState.foundingRounds)
     }
 
-    @Test(arguments: [false, true])
-    func amongNodesOfTheCLibraryTheFileCountsUnlessAnEntryIsLeft(isEntryLeft: Bool) throws {
+    @Test(arguments: [false, true], [false, true])
+    func amongNodesOfTheCLibraryTheFileCountsUnlessAnEntryIsLeft(isEntryLeft: Bool, hasBuiltInDetector: Bool) throws {
         var file = ClusterConfiguration()
         file.phiThreshold = 9
         var gone = self.state("m", file: file)
         file.phiThreshold = 11
         var joiner = self.state("z", file: file)
-        _ = joiner.joined(memberCount: 2, members: [Member(name: "c", generation: 1, hasDetector: false)], time: 0)
+        var member = Member(name: "c", generation: 1, hasDetector: hasBuiltInDetector)
+        member.keepsNoConfiguration = hasBuiltInDetector
+        _ = joiner.joined(memberCount: 2, members: [member], time: 0)
         for publication in gone.joined(memberCount: 1, time: 0).publish where isEntryLeft {
             _ = joiner.handle(try self.delta(publication, from: "m"))
         }

@@ -140,6 +140,10 @@ GB_EXTERN gb_time_us gb_engine_deadline(const gb_engine *engine);
 
 /* ---- Commands in ----------------------------------------------------------------------------- */
 
+/* Publishes that this node relays the cluster configuration but never publishes it again. Members
+ * assume that of every node without a detector, and the opposite of every other. Call it before
+ * gb_engine_join. */
+GB_EXTERN void gb_engine_keep_no_config(gb_engine *engine);
 /* Begin to join: dial the seeds, for ever, until one answers. Without seeds it is joined at once.
  */
 GB_EXTERN void gb_engine_join(gb_engine *engine, gb_time_us now);

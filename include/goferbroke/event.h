@@ -123,6 +123,8 @@ enum {
 #define GB_MEMBER_MAY_HAVE_TAGS 0x100u
 /* A restarted member whose record and tags have not arrived yet. GB_CHANGE_UPDATED follows then. */
 #define GB_MEMBER_AWAITS_RECORD 0x200u
+/* It has a detector, but keeps no cluster configuration; see gb_engine_keep_no_config. */
+#define GB_MEMBER_KEEPS_NO_CONFIG 0x400u
 
 /* Why a link ended. */
 enum {

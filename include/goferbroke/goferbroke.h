@@ -33,7 +33,12 @@
 #include "goferbroke/traversal.h"
 #include "goferbroke/messaging.h"
 
-/* Layer 4, transport. */
+/* Layer 4, detector. */
+#include "goferbroke/detector.h"
+
+/* Layer 5, transport. */
 #include "goferbroke/node.h"
+#include "goferbroke/config.h"
+#include "goferbroke/values.h"
 
 #endif

@@ -20,6 +20,7 @@
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 
+#include <goferbroke/detector.h>
 #include <goferbroke/engine.h>
 #include <goferbroke/messaging.h>
 #include <goferbroke/network.h>
@@ -98,6 +99,9 @@ typedef struct gb_node_options {
     /* TLS and authentication of clients; copied. NULL: plain TCP and an open client port. */
     const gb_security_options *security;
     const gb_network_options *network; /* copied; NULL: the defaults */
+    /* Runs the built-in failure detector on the loop; copied. NULL: none. The host then gets no
+     * detector facts, and must leave has_detector false. */
+    const gb_detector_options *detector;
 } gb_node_options;
 
 /* Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as

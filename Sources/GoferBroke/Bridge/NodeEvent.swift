@@ -216,6 +216,7 @@ extension Member {
             isDiallable: flags & GB_MEMBER_IS_DIALLABLE != 0
         )
         self.readNetwork(flags: flags)
+        self.keepsNoConfiguration = flags & GB_MEMBER_KEEPS_NO_CONFIG != 0
     }
 }
 

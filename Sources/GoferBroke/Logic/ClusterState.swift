@@ -41,7 +41,7 @@ package struct ClusterState: Sendable {
     private let name: String
     private var joinedAt: UInt64?
     private var isNewCluster = false
-    /// It joined members without a detector alone. Those are nodes of the C library, which pass entries on but never publish one again:
+    /// It joined only members that keep no configuration. Those are nodes of the C library, which pass entries on but never publish one again:
     /// where none is left, its file is all that is known of the configuration.
     private var isSoleKeeper = false
     package private(set) var isSettled = false
@@ -71,7 +71,7 @@ package struct ClusterState: Sendable {
             self.joinedAt = time
             self.isNewCluster = isNewCluster
             let others = members.filter { $0.status < .dead && NodeName($0.name) != NodeName(self.name) }
-            self.isSoleKeeper = !others.isEmpty && !others.contains(where: \.hasDetector)
+            self.isSoleKeeper = !others.isEmpty && !others.contains { $0.hasDetector && !$0.keepsNoConfiguration }
             return Outcome()
         }
         self.isSettled = true

@@ -120,6 +120,7 @@ struct gb_engine {
     size_t cluster_size;
     uint64_t instance;
     bool has_detector;
+    bool keeps_no_config;
     uint64_t features;        /* GB_FEATURE_… that this node offers */
     _Atomic uint64_t watched; /* gb_watch_bit of what GB_EVENT_DELTA is told of; any thread */
     uint32_t link_count_max;

@@ -38,7 +38,8 @@ typedef struct gb_peer {
                                Differences to it count, since it may lie before our clock began */
     gb_list_node accuser_node;  /* in engine->members.accusers while accuse_count > 0 */
     uint64_t accused_most;      /* no accusation that is counted names a greater incarnation */
-    uint32_t accuse_count : 31; /* accusations in its membership lane, not taken back */
+    uint32_t accuse_count : 30; /* accusations in its membership lane, not taken back */
+    bool keeps_no_config : 1;   /* that flag of its record, for which record_flags has no room */
     bool may_have_tags : 1;     /* a tag of it was seen */
     uint16_t slot;
     uint16_t accuser_count;     /* standing accusations against this life */

@@ -29,6 +29,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->instance = 0;
     peer->incarnation = 0;
     peer->record_flags = 0;
+    peer->keeps_no_config = false;
     peer->has_record = false;
     peer->is_diallable = false;
     peer->answered_at = 0;

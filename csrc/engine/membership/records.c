@@ -35,7 +35,9 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
         peer_keep_addresses(e, peer, before);
         return; /* its owner's mistake; what was known of it stays */
     }
-    bool is_changed = !peer->has_record || peer->record_flags != record.flags ||
+    bool keeps_no_config = (record.flags & GB_NODE_RECORD_KEEPS_NO_CONFIG) != 0;
+    bool is_changed = !peer->has_record || peer->record_flags != (record.flags & 7u) ||
+                      peer->keeps_no_config != keeps_no_config ||
                       peer->incarnation != record.incarnation;
     is_changed = peer_adopt_addresses(e, peer, before, &record) || is_changed;
     bool is_later = record.incarnation > peer->incarnation;
@@ -45,6 +47,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     e->join.has_met_member = true;
     peer->instance = record.instance;
     peer->record_flags = record.flags & 7u;
+    peer->keeps_no_config = keeps_no_config;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && was_detector != ((record.flags & GB_NODE_RECORD_HAS_DETECTOR) != 0)) {
         e->rings.is_ring_dirty = true;

@@ -30,6 +30,7 @@ gb_err engine_publish_self(gb_engine *e)
     gb_node_record record = {
         .flags =
             (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
+                      (e->keeps_no_config ? GB_NODE_RECORD_KEEPS_NO_CONFIG : 0) |
                       (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
                       ((e->features & GB_FEATURE_CALLS) != 0 ? GB_NODE_RECORD_TAKES_CALLS : 0)),
         .instance = e->instance,
@@ -54,6 +55,12 @@ gb_err engine_publish_self(gb_engine *e)
         push_own(e, GB_LANE_MEMBERSHIP);
     }
     return err;
+}
+
+void gb_engine_keep_no_config(gb_engine *e)
+{
+    e->keeps_no_config = true;
+    e->own.is_publish_due = true;
 }
 
 /* ---- A new generation of our own ----------------------------------------------------------------

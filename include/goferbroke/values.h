@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* values.h: typed access to the values in GB_LANE_USER. All functions are thread-safe. */
+#ifndef GOFERBROKE_VALUES_H
+#define GOFERBROKE_VALUES_H
+
+#include <goferbroke/node.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* These set an own value. Strings are NUL-terminated, and a string value must be UTF-8. `ttl_ms`
+ * and the errors are those of gb_node_set. */
+GB_EXTERN gb_err gb_node_set_string(gb_node *node, const char *group, const char *key,
+                                    const char *value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_bytes(gb_node *node, const char *group, const char *key,
+                                   const void *value, size_t size, uint64_t ttl_ms);
+/* `type` is one of the integer types, such as GB_VALUE_INT. Further error: GB_ETYPE (it is no
+ * integer type, or the value does not fit it). */
+GB_EXTERN gb_err gb_node_set_int(gb_node *node, const char *group, const char *key,
+                                 gb_value_type type, int64_t value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_uint(gb_node *node, const char *group, const char *key,
+                                  gb_value_type type, uint64_t value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_double(gb_node *node, const char *group, const char *key, double value,
+                                    uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_bool(gb_node *node, const char *group, const char *key, bool value,
+                                  uint64_t ttl_ms);
+
+/* These copy the newest known value of `member`; NULL means this node. The integer functions read
+ * every integer type.
+ * Errors: GB_EUNKNOWN_NODE, GB_ENOTFOUND, GB_ETYPE (the value has another type, or does not fit the
+ * result). `out` is unchanged then. */
+GB_EXTERN gb_err gb_node_get_int(gb_node *node, const char *member, const char *group,
+                                 const char *key, int64_t *out);
+GB_EXTERN gb_err gb_node_get_uint(gb_node *node, const char *member, const char *group,
+                                  const char *key, uint64_t *out);
+GB_EXTERN gb_err gb_node_get_double(gb_node *node, const char *member, const char *group,
+                                    const char *key, double *out);
+GB_EXTERN gb_err gb_node_get_bool(gb_node *node, const char *member, const char *group,
+                                  const char *key, bool *out);
+/* `out` has room for `capacity` bytes, and a string gets a NUL. `*size` (may be NULL) is set to the
+ * value's size without that NUL, also on the further error GB_ETOOBIG (it does not fit). */
+GB_EXTERN gb_err gb_node_get_string(gb_node *node, const char *member, const char *group,
+                                    const char *key, char *out, size_t capacity, size_t *size);
+GB_EXTERN gb_err gb_node_get_bytes(gb_node *node, const char *member, const char *group,
+                                   const char *key, void *out, size_t capacity, size_t *size);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
