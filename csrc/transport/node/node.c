@@ -92,4 +92,5 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
                                            : keys);
     atomic_store(&node->value_size_max,
                  value == 0 || value > GB_VALUE_SIZE_MAX ? (uint32_t)GB_VALUE_SIZE_MAX : value);
+    atomic_store(&node->leave_timeout_us, settings->leave_timeout_us);
 }

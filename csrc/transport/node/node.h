@@ -199,6 +199,8 @@ struct gb_node {
     atomic_bool should_close; /* gb_node_close */
     _Atomic uint32_t key_count_max;
     _Atomic uint32_t value_size_max;
+    _Atomic uint64_t leave_timeout_us; /* for gb_node_stop */
+    bool owns_loop;                    /* set by gb_node_start: closing the node closes its loop */
     gb_epoch epoch;
     _Atomic(gb_members *) members;
     gb_event_queue events;
@@ -332,7 +334,7 @@ void gb_node_notify_limit(gb_node *node, gb_err code, const char *text);
 void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object);
 /* While the door is open: once it is closed its inode may be a successor's. */
 void gb_node_unlink_socket(gb_node *node);
-/* Any thread: what gb_node_set refuses. */
+/* Any thread: what gb_node_set refuses, and how long gb_node_stop waits. */
 void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
 
 /* ---- persist.c: what a node keeps in its data directory. Loop thread. ------------------------

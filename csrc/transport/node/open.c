@@ -570,6 +570,8 @@ gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
     gb_reloader_stop(node->security.reloader);
     node_wait_gone(node);
     gb_err err = node_deinit(node, info);
+    gb_loop *own_loop = node->owns_loop ? node->loop : NULL;
     shell_release(node);
+    (void)gb_loop_close(own_loop);
     return err;
 }

@@ -448,7 +448,10 @@ static void node_observe(gb_node *node, const gb_event *event)
     case GB_EVENT_REJECTED:
     case GB_EVENT_REPLACED:
     case GB_EVENT_LEFT:
+        (void)pthread_mutex_lock(&node->loop->mutex); /* gb_node_stop waits for this */
         atomic_store(&node->is_closed, true);
+        (void)pthread_cond_broadcast(&node->loop->changed);
+        (void)pthread_mutex_unlock(&node->loop->mutex);
         node->is_members_dirty = true;
         break;
     default:

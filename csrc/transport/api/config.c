@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* config.c: checks a value against its key, and stores it in a gb_config. */
+#include "transport/api/keys.h"
+
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "platform/err_info.h"
+#include "platform/utf8.h"
+#include "transport/api/forms.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+static gb_err refuse(gb_err_info *info, const char *expected, gb_slice found)
+{
+    char shown[GB_SHOWN_SIZE];
+    return gb_err_info_set(info, GB_EINVAL, 0, "expected %s, found \"%s\"", expected,
+                           gb_form_show(found, shown));
+}
+
+static void store_integer(void *field, size_t size, uint64_t value)
+{
+    switch (size) {
+    case sizeof(uint8_t):
+        *(uint8_t *)field = (uint8_t)value;
+        break;
+    case sizeof(uint16_t):
+        *(uint16_t *)field = (uint16_t)value;
+        break;
+    case sizeof(uint32_t):
+        *(uint32_t *)field = (uint32_t)value;
+        break;
+    default:
+        *(uint64_t *)field = value;
+        break;
+    }
+}
+
+/* A double holds every integer within the ranges of the keys exactly. */
+static bool read_number(gb_key_form form, gb_slice text, double *out)
+{
+    if (form == GB_FORM_FLOAT || form == GB_FORM_MILLIONTHS) {
+        return gb_form_float(text, out);
+    }
+    uint64_t value = 0;
+    bool is_read = form == GB_FORM_SIZE ? gb_form_size(text, &value)
+                   : form == GB_FORM_DURATION || form == GB_FORM_MILLISECONDS
+                       ? gb_form_duration(text, form == GB_FORM_MILLISECONDS, &value)
+                       : gb_form_integer(text, &value);
+    *out = (double)value;
+    return is_read;
+}
+
+static gb_err refuse_number(const gb_config_key *key, gb_slice text, gb_err_info *info)
+{
+    const char *noun = "an integer";
+    const char *advice = "";
+    if (key->form == GB_FORM_FLOAT || key->form == GB_FORM_MILLIONTHS) {
+        noun = "a number";
+        advice = ", with a point before any fraction";
+    } else if (key->form == GB_FORM_SIZE) {
+        noun = "a size";
+        advice = ", in bytes or with a unit such as KB, KiB, MB or MiB";
+    } else if (key->form == GB_FORM_DURATION || key->form == GB_FORM_MILLISECONDS) {
+        noun = "a duration";
+        advice = ", such as 500ms, 1.5s or 1m30s";
+    }
+    char expected[128];
+    (void)snprintf(expected, sizeof expected, "%s from %s to %s%s", noun, key->min, key->max,
+                   advice);
+    return refuse(info, expected, text);
+}
+
+static gb_err set_number(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
+{
+    double value;
+    double min;
+    double max;
+    if (!read_number(key->form, text, &value) ||
+        !read_number(key->form, gb_slice_from_str(key->min), &min) ||
+        !read_number(key->form, gb_slice_from_str(key->max), &max) || value < min || value > max) {
+        return refuse_number(key, text, info);
+    }
+    if (key->form == GB_FORM_FLOAT) {
+        *(double *)field = value;
+    } else if (key->form == GB_FORM_MILLIONTHS) {
+        store_integer(field, key->size, ((uint64_t)(value * 2e6) + 1) / 2);
+    } else {
+        store_integer(field, key->size, (uint64_t)value);
+    }
+    return GB_OK;
+}
+
+static gb_err set_string(const gb_config_key *key, char *field, gb_slice text, gb_err_info *info)
+{
+    size_t min = key->form == GB_FORM_STRING ? 0 : 1;
+    if (text.len < min || text.len >= key->size || !gb_form_is_printable(text)) {
+        char expected[128];
+        (void)snprintf(expected, sizeof expected,
+                       "%zu to %zu bytes of UTF-8 without control characters", min, key->size - 1);
+        return refuse(info, expected, text);
+    }
+    memcpy(field, text.base, text.len);
+    field[text.len] = '\0';
+    return GB_OK;
+}
+
+static gb_err set_boolean(const gb_config_key *key, bool *field, gb_slice text, gb_err_info *info)
+{
+    bool value;
+    if (!gb_form_boolean(text, &value)) {
+        return refuse(info, "true or false", text);
+    }
+    *field = key->form == GB_FORM_NEGATED ? !value : value;
+    return GB_OK;
+}
+
+static gb_err set_choice(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
+{
+    int index = gb_form_word(text, key->min);
+    if (index < 0) {
+        return refuse(info, key->min, text);
+    }
+    store_integer(field, key->size, (uint64_t)index);
+    return GB_OK;
+}
+
+/* A list is read into a copy, so that an error leaves the key unchanged. */
+static gb_err set_list(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
+{
+    union {
+        gb_endpoint_list endpoints;
+        gb_tag_list tags;
+    } list;
+    gb_err err = key->form == GB_FORM_TAGS ? gb_tag_list_read(text, &list.tags, info)
+                                           : gb_endpoint_list_read(text, key->form == GB_FORM_SEEDS,
+                                                                   &list.endpoints, info);
+    if (err == GB_OK) {
+        memcpy(field, &list, key->size);
+    }
+    return err;
+}
+
+static gb_err set_value(gb_config *config, const gb_config_key *key, const char *value,
+                        gb_err_info *info)
+{
+    if (value == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "expected a value, found NULL");
+    }
+    void *field = (uint8_t *)config + key->offset;
+    gb_slice typed = gb_form_trim_pasted(gb_slice_from_str(value));
+    gb_slice text = gb_form_unwrap(typed);
+    if (gb_form_has_pasted(gb_form_trim(typed))) {
+        return refuse(info, "text without curly quotes or invisible characters", typed);
+    }
+    if (text.len == 0 && (key->form == GB_FORM_HOST || key->form == GB_FORM_PORT)) {
+        text = gb_slice_from_str(key->initial);
+    }
+    switch (key->form) {
+    case GB_FORM_STRING:
+    case GB_FORM_NAME:
+        return set_string(key, field, typed, info);
+    case GB_FORM_HOST:
+        return gb_host_read(&text)
+                   ? set_string(key, field, text, info)
+                   : refuse(info, "a host name or an IP address without a port", text);
+    case GB_FORM_SEEDS:
+    case GB_FORM_ADDRESSES:
+    case GB_FORM_TAGS:
+        return set_list(key, field, typed, info);
+    case GB_FORM_BOOLEAN:
+    case GB_FORM_NEGATED:
+        return set_boolean(key, field, text, info);
+    case GB_FORM_CHOICE:
+        return set_choice(key, field, text, info);
+    case GB_FORM_PORT:
+    case GB_FORM_INTEGER:
+    case GB_FORM_SIZE:
+    case GB_FORM_DURATION:
+    case GB_FORM_MILLISECONDS:
+    case GB_FORM_FLOAT:
+    case GB_FORM_MILLIONTHS:
+        break;
+    }
+    return set_number(key, field, text, info);
+}
+
+gb_config *gb_config_new_with(const gb_allocator *allocator)
+{
+    gb_config *config = gb_alloc_zeroed(allocator, sizeof *config);
+    if (config == NULL) {
+        return NULL;
+    }
+    config->allocator = allocator;
+    for (const gb_config_key *key = gb_config_keys; key->name != NULL; key++) {
+        gb_err err = set_value(config, key, key->initial, NULL);
+        GB_ASSERT(err == GB_OK);
+    }
+    char host[sizeof config->name] = {0};
+    if (gethostname(host, sizeof host - 1) == 0 &&
+        gb_name_validate(gb_slice_from_str(host)) == GB_OK) {
+        memcpy(config->name, host, sizeof host);
+    }
+    return config;
+}
+
+gb_config *gb_config_new(void)
+{
+    return gb_config_new_with(gb_allocator_default());
+}
+
+void gb_config_free(gb_config *config)
+{
+    if (config != NULL) {
+        gb_free(config->allocator, config);
+    }
+}
+
+/* Hands the outcome to the caller, and keeps the first error for gb_node_start. */
+static gb_err report(gb_config *config, gb_err err, const gb_err_info *error, gb_err_info *info)
+{
+    gb_err_info_clear(info);
+    if (err != GB_OK && config->first_error.code == GB_OK) {
+        config->first_error = *error;
+    }
+    if (err != GB_OK && info != NULL) {
+        *info = *error;
+    }
+    return err;
+}
+
+gb_err gb_config_set(gb_config *config, const char *key, const char *value, gb_err_info *info)
+{
+    if (config == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
+    }
+    gb_err_info error = {0};
+    const gb_config_key *found =
+        gb_config_key_find(gb_slice_from_str(key != NULL ? key : ""), &error);
+    if (found == NULL) {
+        return report(config, GB_EINVAL, &error, info);
+    }
+    gb_err err = set_value(config, found, value, &error);
+    gb_err_info_wrap(&error, "%s", found->name);
+    return report(config, err, &error, info);
+}
+
+gb_err gb_config_set_tag(gb_config *config, const char *key, const char *value, gb_err_info *info)
+{
+    if (config == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
+    }
+    gb_err_info error = {0};
+    gb_err err =
+        key == NULL || value == NULL
+            ? gb_err_info_set(&error, GB_EINVAL, 0, "expected a key and a value, found NULL")
+            : gb_tag_list_set(&config->tags, gb_slice_from_str(key), gb_slice_from_str(value),
+                              &error);
+    gb_err_info_wrap(&error, "Tags");
+    return report(config, err, &error, info);
+}

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* forms.h: reads the value forms of docs/CONFIGURATION.md, independently of the locale.
+ *
+ * Each reader takes text without surrounding spaces. It returns false for text of another form, and
+ * leaves `out` unchanged then. */
+#ifndef GB_TRANSPORT_API_FORMS_H
+#define GB_TRANSPORT_API_FORMS_H
+
+#include <goferbroke/types.h>
+
+static inline bool gb_form_is_digit(uint8_t byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
+static inline uint8_t gb_form_lower(uint8_t byte)
+{
+    return byte >= 'A' && byte <= 'Z' ? (uint8_t)(byte - 'A' + 'a') : byte;
+}
+
+static inline bool gb_form_is_letter(uint8_t byte)
+{
+    return gb_form_lower(byte) >= 'a' && gb_form_lower(byte) <= 'z';
+}
+
+/* The bytes from `from` up to, but not including, `to`. */
+static inline gb_slice gb_form_part(gb_slice text, size_t from, size_t to)
+{
+    return gb_slice_make(text.base + from, to - from);
+}
+
+/* The position of the first `byte`, or the length of the text if it has none. */
+size_t gb_form_find(gb_slice text, uint8_t byte);
+size_t gb_form_count(gb_slice text, uint8_t byte);
+/* The position of `text` among `words`, which '|' separates, in any letter case; -1 if absent. */
+int gb_form_word(gb_slice text, const char *words);
+
+/* The size of the white space character at `at`; 0 for another character and at the end. */
+size_t gb_form_space(gb_slice text, size_t at);
+/* Drops surrounding white space. */
+gb_slice gb_form_trim(gb_slice text);
+/* Drops surrounding line endings and no-break spaces, but keeps ASCII spaces. For strings. */
+gb_slice gb_form_trim_pasted(gb_slice text);
+/* Drops surrounding white space and one pair of straight quotes. For all other types. */
+gb_slice gb_form_unwrap(gb_slice text);
+/* Whether the text is UTF-8 without control characters. */
+bool gb_form_is_printable(gb_slice text);
+/* Whether the text begins with a curly quote or contains an invisible character. */
+bool gb_form_has_pasted(gb_slice text);
+
+bool gb_form_boolean(gb_slice text, bool *out);
+bool gb_form_integer(gb_slice text, uint64_t *out);
+bool gb_form_float(gb_slice text, double *out);
+/* In microseconds. With `has_default_unit`, a number without a unit means milliseconds. */
+bool gb_form_duration(gb_slice text, bool has_default_unit, uint64_t *out);
+/* In bytes. */
+bool gb_form_size(gb_slice text, uint64_t *out);
+
+/* Room for the result of gb_form_show. It leaves most of a gb_err_info for the explanation. */
+#define GB_SHOWN_SIZE 64
+/* Writes the text for an error message: shortened, and with unprintable bytes as \xNN. */
+const char *gb_form_show(gb_slice text, char out[GB_SHOWN_SIZE]);
+
+#endif

@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keys.c: the table of keys. A test holds it to docs/C-API.md and docs/CONFIGURATION.md. */
+#include "transport/api/keys.h"
+
+#include "platform/err_info.h"
+#include "transport/api/forms.h"
+
+#define FIELD(name) offsetof(gb_config, name), sizeof(((gb_config *)NULL)->name)
+#define SETTING(name) FIELD(node.settings.name)
+
+/* Longer than every key, so that a name that is cut here matches none. */
+#define FOLDED_MAX 64
+
+_Static_assert(GB_TLS_MODE_REQUIRE == 4 && GB_GOSSIP_PAPER == 1 && GB_ORDER_BREADTH == 1,
+               "the words of a choice are in the order of their constants");
+
+const gb_config_key gb_config_keys[] = {
+    {"Name", GB_FORM_NAME, FIELD(name), "node", NULL, NULL},
+    {"Id", GB_FORM_STRING, FIELD(id), "", NULL, NULL},
+    {"ClusterName", GB_FORM_NAME, FIELD(cluster), "default", NULL, NULL},
+    {"Tags", GB_FORM_TAGS, FIELD(tags), "", NULL, NULL},
+    {"Host", GB_FORM_HOST, FIELD(host), "localhost", NULL, NULL},
+    {"Port", GB_FORM_PORT, FIELD(node.listen.port), "8081", "0", "65535"},
+    {"Seeds", GB_FORM_SEEDS, FIELD(seeds), "", NULL, NULL},
+    {"AdvertiseAddresses", GB_FORM_ADDRESSES, FIELD(advertised), "", NULL, NULL},
+    {"NATTraversal", GB_FORM_BOOLEAN, FIELD(has_traversal), "true", NULL, NULL},
+    {"Relay", GB_FORM_BOOLEAN, FIELD(has_relay), "true", NULL, NULL},
+    {"DataDirectory", GB_FORM_STRING, FIELD(data_directory), "", NULL, NULL},
+    {"LeaveTimeout", GB_FORM_DURATION, SETTING(leave_timeout_us), "5s", "0s", "10m"},
+    {"Detector", GB_FORM_BOOLEAN, FIELD(has_detector), "true", NULL, NULL},
+    {"DeltaEvents", GB_FORM_NEGATED, FIELD(node.no_delta_events), "true", NULL, NULL},
+    {"TLS.Mode", GB_FORM_CHOICE, FIELD(security.mode), "auto", "auto|off|accept|prefer|require",
+     NULL},
+    {"TLS.ClusterKeyFile", GB_FORM_STRING, FIELD(cluster_key_file), "", NULL, NULL},
+    {"TLS.CAFile", GB_FORM_STRING, FIELD(ca_file), "", NULL, NULL},
+    {"TLS.CertFile", GB_FORM_STRING, FIELD(certificate_file), "", NULL, NULL},
+    {"TLS.KeyFile", GB_FORM_STRING, FIELD(key_file), "", NULL, NULL},
+    {"TLS.KeyPasswordFile", GB_FORM_STRING, FIELD(key_password_file), "", NULL, NULL},
+    {"TLS.CRLFile", GB_FORM_STRING, FIELD(crl_file), "", NULL, NULL},
+    {"TLS.Identity", GB_FORM_STRING, FIELD(identity), "", NULL, NULL},
+    {"TLS.HandshakeTimeout", GB_FORM_DURATION, FIELD(security.handshake_timeout_us), "5s", "100ms",
+     "5m"},
+    {"TLS.MaxHandshakeSize", GB_FORM_SIZE, FIELD(security.handshake_size_max), "32KiB", "4KiB",
+     "1MiB"},
+    {"TLS.MaxHandshakes", GB_FORM_INTEGER, FIELD(security.handshake_count_max), "256", "1", "4096"},
+    {"TLS.MaxHandshakesPerAddress", GB_FORM_INTEGER,
+     FIELD(security.handshake_count_per_address_max), "64", "1", "4096"},
+    {"Cluster.GossipInterval", GB_FORM_DURATION, SETTING(gossip_interval_us), "1s", "10ms", "1h"},
+    {"Cluster.NodeSelectionPerGossipRound", GB_FORM_INTEGER, SETTING(exchanges_per_round), "1", "1",
+     "255"},
+    {"Cluster.GossipRoundTimeout", GB_FORM_MILLISECONDS, SETTING(pull_stall_us), "1s", "10ms",
+     "10m"},
+    {"Cluster.EagerPush", GB_FORM_NEGATED, SETTING(is_push_disabled), "true", NULL, NULL},
+    {"Cluster.GossipMode", GB_FORM_CHOICE, SETTING(gossip_mode), "PUSH", "PUSH|PAPER", NULL},
+    {"Cluster.DeltaLimit", GB_FORM_INTEGER, SETTING(delta_limit), "100", "1", "1000000"},
+    {"Cluster.DeltaOrder", GB_FORM_CHOICE, SETTING(delta_order), "DEPTH", "DEPTH|BREADTH", NULL},
+    {"Cluster.FlowControl", GB_FORM_NEGATED, SETTING(is_flow_disabled), "true", NULL, NULL},
+    {"Cluster.FlowRateMax", GB_FORM_INTEGER, SETTING(flow_rate_max), "1000000", "1", "10000000"},
+    {"Cluster.FlowDecrease", GB_FORM_MILLIONTHS, SETTING(flow_decrease_ppm), "0.75", "0.01",
+     "0.99"},
+    {"Cluster.FlowIncrease", GB_FORM_MILLIONTHS, SETTING(flow_increase_ppm), "0.25", "0.001",
+     "1.0"},
+    {"Cluster.FlowStep", GB_FORM_MILLIONTHS, SETTING(flow_step_micro), "0.2", "0.001", "1000000.0"},
+    {"Cluster.FlowOverCount", GB_FORM_INTEGER, SETTING(flow_over_count), "4", "1", "1000000"},
+    {"Cluster.FlowUnderCount", GB_FORM_INTEGER, SETTING(flow_under_count), "10", "1", "1000000"},
+    {"Cluster.HeartbeatInterval", GB_FORM_DURATION, SETTING(heartbeat_interval_us), "2s", "10ms",
+     "1h"},
+    {"Cluster.PhiThreshold", GB_FORM_FLOAT, FIELD(detector.phi_threshold), "8.0", "1.0", "100.0"},
+    {"Cluster.PhiMinimumDeviation", GB_FORM_DURATION, FIELD(detector.deviation_min_us), "50ms",
+     "1ms", "1m"},
+    {"Cluster.PhiAcceptablePause", GB_FORM_DURATION, FIELD(detector.acceptable_pause_us), "1s",
+     "0s", "10m"},
+    {"Cluster.FailureKNodesToProbe", GB_FORM_INTEGER, FIELD(detector.helper_count), "3", "0", "8"},
+    {"Cluster.FailureProbeTimeout", GB_FORM_MILLISECONDS, SETTING(probe_timeout_us), "300ms",
+     "10ms", "1m"},
+    {"Cluster.ProbeTimeout", GB_FORM_MILLISECONDS, SETTING(probe_timeout_us), "300ms", "10ms",
+     "1m"},
+    {"Cluster.SuspicionTime", GB_FORM_DURATION, FIELD(detector.suspicion_min_us), "2s", "10ms",
+     "1h"},
+    {"Cluster.NodeFaultyAfter", GB_FORM_MILLISECONDS, FIELD(detector.suspicion_max_us), "10s",
+     "10ms", "1h"},
+    {"Cluster.FastCrashDetection", GB_FORM_BOOLEAN, FIELD(has_fast_crash_detection), "true", NULL,
+     NULL},
+    {"Cluster.TombstoneGrace", GB_FORM_DURATION, SETTING(tombstone_grace_us), "1h", "1s", "30d"},
+    {"Cluster.DeadMemberRetention", GB_FORM_DURATION, SETTING(departed_retention_us), "1d", "1s",
+     "365d"},
+    {"Cluster.ReconnectInterval", GB_FORM_DURATION, SETTING(reconnect_interval_us), "10s", "100ms",
+     "1h"},
+    {"Cluster.MaxNumberOfNodes", GB_FORM_INTEGER, FIELD(node.participant_count_max), "16384", "1",
+     "16384"},
+    {"Cluster.MaxKeysPerParticipant", GB_FORM_INTEGER, SETTING(key_count_max), "1000000", "128",
+     "1000000"},
+    {"Cluster.MaxValueSize", GB_FORM_SIZE, SETTING(value_size_max), "4MiB", "1KiB", "4MiB"},
+    {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, SETTING(link_queue_max), "4MiB", "64KiB", "4MiB"},
+    {"Cluster.MaxConnections", GB_FORM_INTEGER, FIELD(node.link_count_max), "1024", "64", "1024"},
+    {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
+};
+
+/* The other keys of `gofer node`. */
+static const struct {
+    const char *name;
+    const char *advice; /* may be NULL */
+} unsupported[] = {
+    {"SeedServers", "use Seeds"},
+    {"Cluster.ClusterNetworkType", NULL},
+    {"Cluster.StrictNetworkType", NULL},
+    {"Cluster.PaWindowSize", NULL},
+    {"Cluster.SystemFacts", NULL},
+    {"Cluster.SystemLoad", NULL},
+    {"Cluster.SystemFactsInterval", NULL},
+    {"Cluster.MaxKeySize", NULL},
+    {"Cluster.MaxKeyGroupSize", NULL},
+    {"Cluster.NodeMTLSRequired", "set TLS.Mode to require"},
+    {"Cluster.ClientMTLSRequired", NULL},
+    {"Cluster.DiscoveryPercentage", NULL},
+    {"Cluster.MaxDeltaGossipedPerParticipant", NULL},
+    {"Cluster.MaxGossipSize", NULL},
+    {"Cluster.MaxDeltaSize", NULL},
+    {"Cluster.MaxDiscoverySize", NULL},
+    {"Cluster.MaxGossSynAck", NULL},
+    {"Cluster.MaxSequenceIDPool", NULL},
+    {"Cluster.EndpointsURLMap", NULL},
+    {"NetworkType", NULL},
+    {"IsSeed", "a node without Seeds starts a cluster"},
+    {"ClientPort", NULL},
+    {"ClientSocket", NULL},
+    {"LogLevel", NULL},
+    {"Handlers", NULL},
+    {"HandlerTimeout", NULL},
+    {"MaxHandlerOutputSize", NULL},
+    {"MaxHandlerQueries", NULL},
+    {"MaxHandlerQueueLength", NULL},
+    {"ClientTokenFile", NULL},
+    {"ClientSocketUsers", NULL},
+    {"Internal.LogOutput", NULL},
+    {"Internal.DisableStartupMessage", NULL},
+    {"Internal.DisableInternalGossipSystemUpdate", NULL},
+    {"Internal.CACertFilePath", "use TLS.CAFile"},
+    {"Internal.CertFilePath", "use TLS.CertFile"},
+    {"Internal.KeyFilePath", "use TLS.KeyFile"},
+    {"Internal.IsTestMode", NULL},
+    {"Internal.DisableInitialiseSelf", NULL},
+    {"Internal.DisableGossip", NULL},
+    {"Internal.GoRoutineTracking", NULL},
+    {"Internal.DebugMode", NULL},
+    {"Internal.DisableUpdateServerTimeStampOnStartup", NULL},
+    {"Internal.DefaultLoggerEnabled", NULL},
+    {"Internal.LogToBuffer", NULL},
+    {"Internal.LogBufferSize", NULL},
+    {"Internal.LogChannelSize", NULL},
+};
+
+typedef struct folded {
+    uint8_t bytes[FOLDED_MAX];
+    size_t len;
+} folded;
+
+/* The name in lower case and without word separators. */
+static folded fold(gb_slice name)
+{
+    folded out = {.len = 0};
+    for (size_t at = 0; at < name.len && out.len < FOLDED_MAX; at++) {
+        if (strchr("_-. ", name.base[at]) == NULL) {
+            out.bytes[out.len++] = gb_form_lower(name.base[at]);
+        }
+    }
+    return out;
+}
+
+static bool is_spelling_of(const folded *typed, const char *name)
+{
+    folded key = fold(gb_slice_from_str(name));
+    return key.len == typed->len && memcmp(key.bytes, typed->bytes, key.len) == 0;
+}
+
+static size_t least(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* The Levenshtein distance. */
+static size_t distance(const folded *typed, const char *name)
+{
+    folded key = fold(gb_slice_from_str(name));
+    size_t row[FOLDED_MAX + 1];
+    for (size_t j = 0; j <= FOLDED_MAX; j++) {
+        row[j] = j;
+    }
+    for (size_t i = 0; i < typed->len; i++) {
+        size_t diagonal = row[0]++;
+        for (size_t j = 0; j < key.len; j++) {
+            size_t replaced = diagonal + (typed->bytes[i] != key.bytes[j]);
+            diagonal = row[j + 1];
+            row[j + 1] = least(replaced, least(row[j], row[j + 1]) + 1);
+        }
+    }
+    return row[key.len];
+}
+
+static const char *without_block(const char *name)
+{
+    const char *dot = strchr(name, '.');
+    return dot == NULL ? name : dot + 1;
+}
+
+/* The most similar key, also if its block was left out; NULL if none is similar. */
+static const char *suggest(const folded *typed)
+{
+    const char *best = NULL;
+    size_t limit = typed->len < 4 ? 2 : 3 + typed->len / 8;
+    for (const gb_config_key *key = gb_config_keys; key->name != NULL; key++) {
+        size_t edits = least(distance(typed, key->name), distance(typed, without_block(key->name)));
+        if (edits < limit) {
+            limit = edits;
+            best = key->name;
+        }
+    }
+    if (is_spelling_of(typed, "Cluster")) {
+        return "ClusterName";
+    }
+    return best;
+}
+
+const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)
+{
+    folded typed = fold(gb_form_trim(name));
+    for (const gb_config_key *key = gb_config_keys; key->name != NULL; key++) {
+        if (is_spelling_of(&typed, key->name)) {
+            return key;
+        }
+    }
+    for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
+        if (is_spelling_of(&typed, unsupported[i].name)) {
+            const char *advice = unsupported[i].advice;
+            (void)gb_err_info_set(info, GB_EINVAL, 0, "%s is not supported by the C library; %s",
+                                  unsupported[i].name, advice != NULL ? advice : "leave it out");
+            return NULL;
+        }
+    }
+    char shown[GB_SHOWN_SIZE];
+    const char *similar = suggest(&typed);
+    if (similar != NULL) {
+        (void)gb_err_info_set(info, GB_EINVAL, 0, "unknown setting \"%s\"; did you mean %s?",
+                              gb_form_show(name, shown), similar);
+    } else {
+        (void)gb_err_info_set(info, GB_EINVAL, 0,
+                              "unknown setting \"%s\"; docs/C-API.md lists the keys",
+                              gb_form_show(name, shown));
+    }
+    return NULL;
+}
