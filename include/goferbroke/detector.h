@@ -46,6 +46,9 @@ GB_EXTERN void gb_detector_close(gb_detector *detector);
 GB_EXTERN void gb_detector_configure(gb_detector *detector, const gb_engine_settings *settings);
 /* Give it every event of an engine that was opened with has_detector, in order. */
 GB_EXTERN void gb_detector_handle(gb_detector *detector, const gb_event *event);
+/* Returns true, once, after a member was lost for lack of memory or GB_EVENT_LAGGED came. Then give
+ * it a GB_EVENT_MEMBER for each member of the engine. */
+GB_EXTERN bool gb_detector_needs_members(gb_detector *detector);
 /* The next action for gb_engine_act; false if there is none. Take all of them after each batch of
  * events. Slices are lent until the next call of any function here. */
 GB_EXTERN bool gb_detector_action_next(gb_detector *detector, gb_action *out);

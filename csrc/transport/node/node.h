@@ -225,6 +225,7 @@ struct gb_node {
     gb_node_state state;
     bool has_failed; /* could not start; only waits to be closed */
     gb_engine *engine;
+    gb_detector *detector; /* NULL: the built-in one is not used */
     gb_store *store; /* NULL: no data directory */
     gb_own_network own;
     gb_conn_set net;
@@ -282,6 +283,14 @@ void gb_node_start_receipts(gb_node *node, gb_time_us now);
 /* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
  * referenced for the caller. NULL: none. */
 gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
+
+/* detection.c. Opens the built-in detector if the options ask for it. Errors: as gb_detector_open.
+ */
+gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info);
+/* Gives an event to node->detector. Returns true if the event is not for the host. */
+bool gb_node_detect(gb_node *node, const gb_event *event);
+/* Carries out the actions of node->detector, and returns whether there were any. */
+bool gb_node_run_detector(gb_node *node, gb_time_us now);
 
 /* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
 void gb_node_advance_sync(gb_node *node);

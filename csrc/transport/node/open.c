@@ -159,6 +159,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     }
     gb_epoch_settle(&node->epoch);
     gb_engine_close(node->engine);
+    gb_detector_close(node->detector);
     gb_members_release(node->allocator, atomic_load(&node->members));
     gb_epoch_deinit(&node->epoch);
     gb_event_queue_deinit(&node->events);
@@ -199,6 +200,11 @@ static gb_err options_check(const gb_node_options *options, gb_err_info *info)
     if (gb_name_validate(gb_slice_from_str(options->name)) != GB_OK) {
         return gb_err_info_set(info, GB_ENAME, 0, "open node: invalid node name: %s",
                                gb_strerror(GB_ENAME));
+    }
+    if (options->has_detector && options->detector != NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "open node: has_detector and detector are both set; use either "
+                               "your own failure detector or the built-in one");
     }
     if (options->client_count_max > GB_CLIENTS_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "open node: client_count_max may be at most %d",
@@ -355,7 +361,7 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
             .generation = atomic_load(&node->generation),
             .instance = random_u64(),
             .seed = options->seed != 0 ? options->seed : random_u64(),
-            .has_detector = options->has_detector,
+            .has_detector = options->has_detector || node->detector != NULL,
             .participant_count_max = options->participant_count_max,
             .link_count_max = options->link_count_max,
             .addresses = lists[0].addresses,
@@ -372,6 +378,9 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     gb_free(node->allocator, lists);
     if (err == GB_OK) {
         node->map = gb_engine_map(node->engine);
+        if (node->detector != NULL) {
+            gb_engine_keep_no_config(node->engine);
+        }
         gb_node_secure_engine(node);
         gb_engine_set_strict_scope(node->engine, node->network.strict_scope);
         if (node->store != NULL) {
@@ -456,6 +465,9 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     if (err == GB_OK && options->network != NULL) {
         err = gb_options_copy(&node->network, sizeof node->network, options->network,
                               GB_SIZE_THROUGH(gb_network_options, strict_scope), "open node", info);
+    }
+    if (err == GB_OK) {
+        err = gb_node_open_detector(node, options, info);
     }
     if (err == GB_OK) {
         err = gb_node_open_security(node, options, info);

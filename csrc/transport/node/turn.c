@@ -196,6 +196,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         break;
     case GB_COMMAND_CONFIGURE:
         gb_engine_configure(node->engine, now, &command->as.settings);
+        if (node->detector != NULL) {
+            gb_detector_configure(node->detector, &command->as.settings);
+        }
         break;
     case GB_COMMAND_SET_SEEDS:
         node->seeds_are_own = true;
@@ -484,7 +487,9 @@ void gb_node_notify(gb_node *node, const gb_event *event)
         return;
     }
     uint64_t close_link = 0;
-    node_queue_event(node, event, &close_link);
+    if (node->detector == NULL || !gb_node_detect(node, event)) {
+        node_queue_event(node, event, &close_link);
+    }
     /* The event is lent until the engine's next call, which this may lead to. */
     node_observe(node, event);
     gb_conn *conn = close_link == 0 ? NULL : gb_conn_find(&node->net, close_link);
@@ -621,7 +626,8 @@ void gb_node_flush(gb_loop_task *task)
         while (gb_engine_effect_next(node->engine, &effect)) {
             node_effect(node, &effect);
         }
-        if (!node_write(node)) {
+        bool has_acted = node->detector != NULL && gb_node_run_detector(node, now);
+        if (!node_write(node) && !has_acted) {
             break;
         }
         now = gb_now();

@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* observers.c: which members observe a member, and which of them this node can hear. */
+#include "detector/state.h"
+
+#include <stdlib.h>
+
+static int compare_places(const void *left, const void *right)
+{
+    const gb_fd_place *a = left;
+    const gb_fd_place *b = right;
+    if (a->place != b->place) {
+        return a->place < b->place ? -1 : 1;
+    }
+    return gb_slice_compare(a->member->name, b->member->name);
+}
+
+static void sort_live_rings(gb_detector *d)
+{
+    if (!d->are_rings_stale) {
+        return;
+    }
+    d->are_rings_stale = false;
+    d->is_component_stale = true;
+    gb_fd_place *end = d->live.places;
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        gb_fd_place *first = end;
+        GB_LIST_EACH(at, &d->members)
+        {
+            gb_fd_member *m = GB_FD_MEMBER(at);
+            if (gb_fd_is_live(m) && m->has_detector) {
+                *end++ = (gb_fd_place){gb_ring_place(m->name, ring), m};
+            }
+        }
+        d->live.count = (uint32_t)(end - first);
+        qsort(first, d->live.count, sizeof *first, compare_places);
+    }
+}
+
+static bool contains(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (members[i] == m) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_once(gb_fd_group *group, gb_fd_member *m)
+{
+    if (!contains(group->members, group->count, m)) {
+        group->members[group->count++] = m;
+    }
+}
+
+/* The first position in `ring` that is not before `m`. */
+static uint32_t position(const gb_fd_rings *rings, uint32_t ring, const gb_fd_member *m)
+{
+    const gb_fd_place *places = rings->places + (size_t)ring * rings->count;
+    const gb_fd_place key = {gb_ring_place(m->name, ring), (gb_fd_member *)m};
+    uint32_t low = 0;
+    for (uint32_t high = rings->count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+        if (compare_places(&places[middle], &key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* The same members as gb_ring_neighbours gives, in O(log n). */
+static gb_fd_group neighbours_on(const gb_fd_rings *rings, const gb_fd_member *m)
+{
+    gb_fd_group group = {.count = 0};
+    uint32_t count = rings->count;
+    uint32_t first = position(rings, 0, m);
+    uint32_t own = first < count && rings->places[first].member == m ? 1 : 0;
+    if (count <= GB_FD_MESH_MAX - 1 + own) {
+        for (uint32_t i = 0; i < count; i++) {
+            if (rings->places[i].member != m) {
+                group.members[group.count++] = rings->places[i].member;
+            }
+        }
+        return group;
+    }
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        const gb_fd_place *places = rings->places + (size_t)ring * count;
+        uint32_t at = position(rings, ring, m);
+        add_once(&group, places[(at + own) % count].member);
+        add_once(&group, places[(at + count - 1) % count].member);
+    }
+    return group;
+}
+
+gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m)
+{
+    sort_live_rings(d);
+    return neighbours_on(&d->live, m);
+}
+
+gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m)
+{
+    return m->is_buried ? (gb_fd_group){.members = {d->self}, .count = 1}
+                        : neighbours_on(&d->component, m);
+}
+
+/* The component is this node, the members that it reaches, and every member that has a neighbour in
+ * the component which does not report it. A majority of all observers would wait for ever for
+ * reports from the other side of a partition. */
+static void find_component(gb_detector *d)
+{
+    uint32_t end = 0;
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER(at);
+        bool is_reached = (m->is_linked || m->reached_at != 0) && m->own_reason == 0;
+        m->is_in_component = m == d->self || (gb_fd_is_live(m) && is_reached);
+        if (m->is_in_component && m->has_detector) {
+            d->frontier[end++] = m;
+        }
+    }
+    for (uint32_t next = 0; next < end; next++) {
+        gb_fd_group group = neighbours_on(&d->live, d->frontier[next]);
+        for (uint32_t i = 0; i < group.count; i++) {
+            gb_fd_member *m = group.members[i];
+            if (!m->is_in_component && gb_fd_reason(d, m, d->frontier[next]) == 0) {
+                m->is_in_component = true;
+                d->frontier[end++] = m;
+            }
+        }
+    }
+    size_t kept = 0;
+    for (size_t i = 0; i < (size_t)d->live.count * GB_RING_COUNT; i++) {
+        if (d->live.places[i].member->is_in_component) {
+            d->component.places[kept++] = d->live.places[i];
+        }
+    }
+    d->component.count = (uint32_t)(kept / GB_RING_COUNT);
+}
+
+void gb_fd_observers_update(gb_detector *d)
+{
+    sort_live_rings(d);
+    if (!d->is_component_stale) {
+        return;
+    }
+    d->is_component_stale = false;
+    find_component(d);
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER(at);
+        gb_fd_group group = neighbours_on(&d->live, m);
+        m->is_watched = contains(group.members, group.count, d->self);
+        /* A member without a detector is on no ring, so the search has not visited it. */
+        for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
+            const gb_fd_member *by = group.members[i];
+            m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
+        }
+        if (m->is_buried || d->component.count != d->live.count) {
+            group = gb_fd_observers(d, m);
+        }
+        m->is_ours = contains(group.members, group.count, d->self);
+    }
+}
+
+static void offer_helper(gb_detector *d, gb_fd_member *helper, uint32_t most)
+{
+    if (d->helper_count < most && helper != d->self && helper != d->helped &&
+        gb_fd_is_live(helper) && helper->own_reason == 0 &&
+        gb_fd_reason(d, d->helped, helper) == 0 && !contains(d->helpers, d->helper_count, helper)) {
+        d->helpers[d->helper_count++] = helper;
+    }
+}
+
+void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
+{
+    d->helped = m;
+    d->helper_count = 0;
+    bool is_observer = m->is_ours || m->is_watched;
+    /* If nobody can dial the member, only a helper that has a link to it can reach it. */
+    bool asks_all = is_observer && !m->is_diallable && d->options.helper_count > 0;
+    uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
+    /* A helper without a link must be dialled first, and a first check has no time for that. */
+    bool may_dial = asks_all || (is_observer && m->check >= GB_FD_CHECK_AGAIN);
+    gb_fd_group group = gb_fd_neighbours(d, m);
+    uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX); /* varies the choice */
+    for (uint32_t i = 0; i < 2 * group.count; i++) {
+        gb_fd_member *helper = group.members[(first + i) % group.count];
+        if (i < group.count ? helper->is_linked : may_dial) {
+            offer_helper(d, helper, most);
+        }
+    }
+    if (asks_all) {
+        GB_LIST_EACH(at, &d->members)
+        {
+            if (GB_FD_MEMBER(at)->is_linked) {
+                offer_helper(d, GB_FD_MEMBER(at), most);
+            }
+        }
+    }
+}
