@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Adapters for cgo. They take Go strings and return results by value, so that a call allocates
+ * nothing and no Go pointer is stored in memory that C keeps. Only a cgo preamble can include this
+ * file, because cgo defines _GoString_. */
+#ifndef GOFERBROKE_GO_BRIDGE_H
+#define GOFERBROKE_GO_BRIDGE_H
+
+#include <goferbroke/goferbroke.h>
+#include <stdlib.h>
+
+static inline gb_slice bridge_slice(_GoString_ text)
+{
+    return gb_slice_make(text.p, (size_t)text.n);
+}
+
+/* The empty name means this node. */
+static inline gb_slice bridge_member(gb_node *node, _GoString_ name)
+{
+    return name.n == 0 ? gb_node_name(node) : bridge_slice(name);
+}
+
+/* A value that fits `bytes` is copied there. A larger one stays in `record`, which the caller
+ * releases after it has copied `large`. */
+typedef struct bridge_value {
+    gb_record *record;
+    const uint8_t *large;
+    uint64_t generation;
+    uint64_t version;
+    uint32_t size;
+    gb_err err;
+    uint8_t type;
+    uint8_t bytes[64];
+} bridge_value;
+
+static inline bridge_value bridge_get(gb_node *node, _GoString_ member, _GoString_ group,
+                                      _GoString_ key)
+{
+    bridge_value out = {0};
+    gb_record *record = NULL;
+    out.err = gb_node_get(node, bridge_member(node, member), GB_LANE_USER, bridge_slice(group),
+                          bridge_slice(key), &record, &out.generation);
+    if (out.err != GB_OK) {
+        return out;
+    }
+    gb_delta delta;
+    gb_record_view(record, &delta);
+    out.version = delta.version;
+    out.type = delta.type;
+    out.size = (uint32_t)delta.value.len;
+    if (delta.value.len > sizeof out.bytes) {
+        out.record = record;
+        out.large = delta.value.base;
+        return out;
+    }
+    if (delta.value.len > 0) {
+        memcpy(out.bytes, delta.value.base, delta.value.len);
+    }
+    gb_node_record_release(node, record);
+    return out;
+}
+
+static inline gb_err bridge_set(gb_node *node, _GoString_ group, _GoString_ key, uint8_t type,
+                                _GoString_ value, uint64_t ttl_ms)
+{
+    return gb_node_set(node, GB_LANE_USER, bridge_slice(group), bridge_slice(key), type,
+                       bridge_slice(value), ttl_ms);
+}
+
+static inline gb_err bridge_delete(gb_node *node, _GoString_ group, _GoString_ key)
+{
+    return gb_node_delete(node, GB_LANE_USER, bridge_slice(group), bridge_slice(key));
+}
+
+static inline gb_err bridge_set_tag(gb_node *node, _GoString_ key, _GoString_ value)
+{
+    return gb_node_set_tag(node, bridge_slice(key), bridge_slice(value));
+}
+
+static inline gb_err bridge_delete_tag(gb_node *node, _GoString_ key)
+{
+    return gb_node_delete_tag(node, bridge_slice(key));
+}
+
+static inline uint64_t bridge_watch_bit(_GoString_ group)
+{
+    return gb_watch_bit(GB_LANE_USER, bridge_slice(group));
+}
+
+static inline gb_err bridge_call(gb_node *node, gb_call call, _GoString_ payload, uint64_t *id,
+                                 gb_err_info *info)
+{
+    call.size = sizeof call;
+    call.payload = bridge_slice(payload);
+    return gb_node_call(node, &call, id, info);
+}
+
+static inline gb_err bridge_serve(gb_node *node, _GoString_ topic, bool is_served)
+{
+    return gb_node_serve(node, bridge_slice(topic), is_served);
+}
+
+static inline gb_err bridge_answer(gb_node *node, uint64_t id, gb_err code, _GoString_ payload)
+{
+    return gb_node_answer(node, id, code, bridge_slice(payload));
+}
+
+/* Releases `previous` (may be NULL) and takes the next event; NULL if none waits. */
+static inline const gb_event *bridge_next_event(gb_node *node, const gb_event *previous)
+{
+    const gb_event *event = NULL;
+    gb_event_release(node, previous);
+    return gb_node_event_next(node, &event) == GB_OK ? event : NULL;
+}
+
+/* In visit.go. `visitor` is a cgo.Handle. */
+void goferbrokeVisitRecord(uintptr_t visitor, gb_record *record);
+void goferbrokeVisitMember(uintptr_t visitor, gb_member *member);
+
+static inline bool bridge_visit_record(void *visitor, const gb_record *record)
+{
+    goferbrokeVisitRecord(*(uintptr_t *)visitor, (gb_record *)record);
+    return true;
+}
+
+static inline bool bridge_visit_member(void *visitor, const gb_member *member)
+{
+    goferbrokeVisitMember(*(uintptr_t *)visitor, (gb_member *)member);
+    return true;
+}
+
+static inline gb_err bridge_list(gb_node *node, _GoString_ member, gb_lane lane, uintptr_t visitor,
+                                 uint64_t *generation)
+{
+    return gb_node_list(node, bridge_member(node, member), lane, bridge_visit_record, &visitor,
+                        generation);
+}
+
+static inline void bridge_members(gb_node *node, uintptr_t visitor)
+{
+    gb_node_members(node, bridge_visit_member, &visitor);
+}
+
+#endif

@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+)
+
+// maxCallTime applies if a context has no earlier deadline.
+const maxCallTime = C.GB_CALL_TIMEOUT_MAX_US * time.Microsecond
+
+// A Target selects the live members that a call goes to. The zero Target selects all of them.
+type Target struct {
+	Names []string          // if not empty, only these members
+	Tags  map[string]string // only members with all of these tags
+	// Needed ends a query or a receipt as soon as so many members have succeeded. 0 means all.
+	Needed int
+}
+
+// An Answer is the outcome of a call for one member.
+type Answer struct {
+	Member  string
+	Payload []byte
+	Err     error
+}
+
+// Request asks the handler of one member and returns its answer. The request arrives at most once.
+// The handler's context gets the deadline of ctx, and is cancelled with it.
+func (n *Node) Request(ctx context.Context, member, topic string, payload []byte) ([]byte, error) {
+	answers, err := n.call(ctx, callSpec{
+		op: fmt.Sprintf("request %.64q to %.64q", topic, member), kind: C.GB_CALL_REQUEST, to: member, topic: topic, payload: payload,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return answers[0].Payload, nil
+}
+
+// Query asks the handlers of the selected members, this node included. It returns the answers in
+// the order of their arrival, also with an error. ErrIncomplete means that too few members
+// succeeded by the deadline of ctx; each Answer has its own error then.
+func (n *Node) Query(ctx context.Context, topic string, payload []byte, target Target) ([]Answer, error) {
+	return n.call(ctx, callSpec{op: "query", kind: C.GB_CALL_QUERY, topic: topic, payload: payload, target: target})
+}
+
+// SendEvent delivers EventUser to the selected members, this node included, and waits for their
+// acknowledgements. A member acknowledges it even if nothing listens there. Results are as for Query.
+func (n *Node) SendEvent(ctx context.Context, topic string, payload []byte, target Target) ([]Answer, error) {
+	return n.call(ctx, callSpec{op: "send event", kind: C.GB_CALL_EVENT, topic: topic, payload: payload, target: target})
+}
+
+// WaitReceipt waits until the selected other members have this node's latest change of a key, or a
+// later one. Results are as for Query. It returns ErrNotFound if the key was never written.
+func (n *Node) WaitReceipt(ctx context.Context, group, key string, target Target) ([]Answer, error) {
+	return n.call(ctx, callSpec{op: "receipt", kind: C.GB_CALL_RECEIPT, group: group, key: key, target: target})
+}
+
+type callSpec struct {
+	op                    string
+	kind                  C.uint8_t
+	to, topic, group, key string
+	payload               []byte
+	target                Target
+}
+
+// Node.mu guards answers and err.
+type pendingCall struct {
+	op        string
+	isRequest bool
+	answers   []Answer
+	err       error
+	done      chan struct{}
+}
+
+func (s *callSpec) toC(memory *arena, timeout time.Duration) C.gb_call {
+	var names []C.gb_slice
+	for _, name := range s.target.Names {
+		names = append(names, memory.slice(name))
+	}
+	var tags []C.gb_tag
+	for key, value := range s.target.Tags {
+		tags = append(tags, C.gb_tag{key: memory.slice(key), value: memory.slice(value)})
+	}
+	return C.gb_call{
+		kind:       s.kind,
+		timeout_us: C.uint64_t((timeout + time.Microsecond - 1) / time.Microsecond),
+		topic:      memory.slice(s.topic),
+		to:         memory.slice(s.to),
+		group:      memory.slice(s.group),
+		key:        memory.slice(s.key),
+		needed:     C.uint32_t(s.target.Needed),
+		filter: C.gb_member_filter{
+			name_count: C.uint32_t(len(names)),
+			names:      arenaArray(memory, names),
+			tag_count:  C.uint32_t(len(tags)),
+			tags:       arenaArray(memory, tags),
+		},
+	}
+}
+
+func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
+	if err := n.checkWait(ctx, spec.op); err != nil {
+		return nil, err
+	}
+	if spec.target.Needed < 0 || spec.target.Needed > math.MaxInt32 {
+		return nil, &Error{spec.op, ErrInvalid, fmt.Sprintf("Needed is %d; give a number of members, or 0 for all", spec.target.Needed)}
+	}
+	timeout := maxCallTime
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < timeout {
+		timeout = time.Until(deadline)
+	}
+	if timeout <= 0 {
+		return nil, &Error{Op: spec.op, Code: ErrTimeout}
+	}
+	pending := &pendingCall{op: spec.op, isRequest: spec.kind == C.GB_CALL_REQUEST, done: make(chan struct{})}
+	id, err := n.beginCall(&spec, timeout, pending)
+	if err != nil {
+		return nil, err
+	}
+	err = n.awaitCall(ctx, id, pending)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if _, isOpen := n.calls[id]; isOpen {
+		delete(n.calls, id)
+		return pending.answers, err
+	}
+	return pending.answers, pending.err
+}
+
+func (n *Node) beginCall(spec *callSpec, timeout time.Duration, pending *pendingCall) (C.uint64_t, error) {
+	if !n.enter() {
+		return 0, closedError(spec.op)
+	}
+	defer n.exit()
+	var memory arena
+	defer memory.free()
+	call := spec.toC(&memory, timeout)
+	var id C.uint64_t
+	var info C.gb_err_info
+	// The lock keeps the pump from seeing an answer before the call is registered.
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	err := checkInfo(spec.op, C.bridge_call(n.c, call, lend(spec.payload), &id, &info), &info)
+	if err == nil {
+		n.calls[id] = pending
+	}
+	return id, err
+}
+
+// awaitCall returns nil if the library ended the call, and otherwise why the wait ended.
+func (n *Node) awaitCall(ctx context.Context, id C.uint64_t, pending *pendingCall) error {
+	cancelled := ctx.Done()
+	for {
+		select {
+		case <-pending.done:
+			return nil
+		case <-n.life.Done():
+			return n.stoppedError(pending.op)
+		case <-cancelled:
+			if _, hasDeadline := ctx.Deadline(); hasDeadline && ctx.Err() == context.DeadlineExceeded {
+				// The library has the same deadline, and is about to report who did not answer.
+				cancelled = nil
+				continue
+			}
+			if n.enter() {
+				C.gb_node_cancel(n.c, id) // If this fails, the call ends at its timeout.
+				n.exit()
+			}
+			return contextError(ctx, pending.op)
+		}
+	}
+}
+
+func (n *Node) dispatchAnswer(e *C.gb_event) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	pending := n.calls[e.call]
+	if pending == nil {
+		return
+	}
+	answer := Answer{Member: goString(e.name)}
+	if e.code == C.GB_OK {
+		answer.Payload = clone(borrow(e.payload))
+	} else {
+		answer.Err = &Error{pending.op, Code(e.code), goString(e.payload)}
+	}
+	if e.kind == C.GB_EVENT_ANSWER || pending.isRequest {
+		pending.answers = append(pending.answers, answer)
+	}
+	if e.kind == C.GB_EVENT_CALL_DONE {
+		pending.err = answer.Err
+		delete(n.calls, e.call)
+		close(pending.done)
+	}
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"sort"
+	"strconv"
+	"strings"
+)
+
+// Config describes a node. Empty fields have the defaults of docs/CONFIGURATION.md, except Port.
+type Config struct {
+	Name               string   // unique in the cluster
+	ClusterName        string   // the same on all members
+	Host               string   // where to listen; loopback by default
+	Port               int      // 0 picks a free port
+	Seeds              []string // "host:port" of members to join; none starts a new cluster
+	AdvertiseAddresses []string // where others reach this node, if not at Host and Port
+	Tags               map[string]string
+	DataDirectory      string // keeps own values and known addresses across restarts
+	TLS                TLSConfig
+
+	// Settings sets any other key, such as "Cluster.PhiThreshold": "10". It overrides the fields above.
+	Settings map[string]string
+
+	// MaxHandlers limits the handlers that run at once; 0 means 64. Further calls wait for their turn.
+	MaxHandlers int
+
+	// OnEvent receives what Node.Events delivers, from the node's first event on. It runs on a
+	// goroutine of its own, one event at a time, and may still run after Close has returned.
+	OnEvent func(Event)
+}
+
+// TLSConfig names the files with a node's credentials: either ClusterKeyFile, or CAFile, CertFile
+// and KeyFile. With credentials, TLS is required. The node reads a file again when it changes.
+type TLSConfig struct {
+	ClusterKeyFile string // shared keys from `gofer keygen`
+	CAFile         string
+	CertFile       string
+	KeyFile        string
+	Identity       string // pattern for a name in a peer's certificate, with {name} and {cluster}
+}
+
+type setting struct{ key, value string }
+
+func sortedSettings(values map[string]string) []setting {
+	list := make([]setting, 0, len(values))
+	for key, value := range values {
+		list = append(list, setting{key, value})
+	}
+	sort.Slice(list, func(i, j int) bool { return list[i].key < list[j].key })
+	return list
+}
+
+func (c *Config) settings() []setting {
+	var list []setting
+	for _, s := range []setting{
+		{"Name", c.Name},
+		{"ClusterName", c.ClusterName},
+		{"Host", c.Host},
+		{"Port", strconv.Itoa(c.Port)},
+		{"Seeds", strings.Join(c.Seeds, ",")},
+		{"AdvertiseAddresses", strings.Join(c.AdvertiseAddresses, ",")},
+		{"DataDirectory", c.DataDirectory},
+		{"TLS.ClusterKeyFile", c.TLS.ClusterKeyFile},
+		{"TLS.CAFile", c.TLS.CAFile},
+		{"TLS.CertFile", c.TLS.CertFile},
+		{"TLS.KeyFile", c.TLS.KeyFile},
+		{"TLS.Identity", c.TLS.Identity},
+		{"DeltaEvents", "false"}, // Watch turns on the groups that it needs.
+	} {
+		if s.value != "" {
+			list = append(list, s)
+		}
+	}
+	return append(list, sortedSettings(c.Settings)...)
+}
+
+func (c *Config) start() (*C.gb_node, error) {
+	const op = "start"
+	if c.MaxHandlers < 0 {
+		return nil, &Error{op, ErrInvalid, "MaxHandlers must not be negative"}
+	}
+	var memory arena
+	defer memory.free()
+	config := C.gb_config_new()
+	defer C.gb_config_free(config)
+
+	// gb_node_start reports the first error of the setters again.
+	for _, s := range c.settings() {
+		if err := checkText(op, s.key, s.value); err != nil {
+			return nil, err
+		}
+		C.gb_config_set(config, memory.text(s.key), memory.text(s.value), nil)
+	}
+	for _, tag := range sortedSettings(c.Tags) {
+		if err := checkText(op, tag.key, tag.value); err != nil {
+			return nil, err
+		}
+		C.gb_config_set_tag(config, memory.text(tag.key), memory.text(tag.value), nil)
+	}
+	var node *C.gb_node
+	var info C.gb_err_info
+	err := checkInfo(op, C.gb_node_start(config, &node, &info), &info)
+	return node, err
+}

@@ -1,0 +1,304 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package goferbroke runs a member of a GoferBroke cluster inside a Go program. It uses the C
+// library through cgo; pkg-config must find "goferbroke".
+//
+// Every member writes its own values and reads everyone's from a local copy. All methods of Node
+// are safe for concurrent use. The package client talks to a separate `gofer node` without cgo.
+package goferbroke
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+)
+
+const (
+	defaultMaxHandlers = 64
+	// Each running Sync occupies a thread, also after its caller has given up.
+	maxSyncs = 16
+)
+
+// A Node is a running member. Create it with Start, and end it with Stop or Close.
+type Node struct {
+	c             *C.gb_node
+	name, cluster string
+	port          int
+
+	// Each use of c holds gate for reading. Close locks it and never unlocks it.
+	gate      sync.RWMutex
+	closeOnce sync.Once
+	eventFile *os.File
+	pumpDone  chan struct{}
+
+	joined       chan struct{}
+	life         context.Context // cancelled when the node stops
+	endLife      context.CancelFunc
+	handlerSlots chan struct{}
+	syncSlots    chan struct{}
+
+	serveMu sync.Mutex // keeps handlers consistent with the topics that the library serves
+
+	mu          sync.Mutex // guards the rest; never held while waiting or running user code
+	endErr      error
+	leaveErr    error
+	seedFailure string
+	calls       map[C.uint64_t]*pendingCall
+	handlers    map[string]Handler
+	running     map[C.uint64_t]context.CancelFunc
+	listeners   map[*queue[Event]]struct{}
+	watchers    map[*watcher]struct{}
+}
+
+// Start opens a node and begins to join its cluster. It does not wait for that; see WaitSynced.
+func Start(config Config) (*Node, error) {
+	c, err := config.start()
+	if err != nil {
+		return nil, err
+	}
+	eventFile, err := openEventFile(c)
+	if err != nil {
+		C.gb_node_close(c)
+		return nil, fmt.Errorf("goferbroke: start: %w", err)
+	}
+	if config.MaxHandlers == 0 {
+		config.MaxHandlers = defaultMaxHandlers
+	}
+	n := &Node{
+		c:            c,
+		name:         goString(C.gb_node_name(c)),
+		cluster:      goString(C.gb_node_cluster(c)),
+		port:         int(C.gb_node_port(c)),
+		eventFile:    eventFile,
+		pumpDone:     make(chan struct{}),
+		joined:       make(chan struct{}),
+		handlerSlots: make(chan struct{}, config.MaxHandlers),
+		syncSlots:    make(chan struct{}, maxSyncs),
+		calls:        map[C.uint64_t]*pendingCall{},
+		handlers:     map[string]Handler{},
+		running:      map[C.uint64_t]context.CancelFunc{},
+		listeners:    map[*queue[Event]]struct{}{},
+		watchers:     map[*watcher]struct{}{},
+	}
+	n.life, n.endLife = context.WithCancel(context.Background())
+	if config.OnEvent != nil {
+		events := newEventQueue()
+		n.listeners[events] = struct{}{}
+		go func() {
+			for event := range events.items {
+				config.OnEvent(event)
+			}
+		}()
+	}
+	go n.pump()
+	return n, nil
+}
+
+func (n *Node) isStarted() bool { return n != nil && n.c != nil }
+
+// enter reports whether n.c may be used, until exit. It never blocks, so calls can nest.
+func (n *Node) enter() bool { return n.isStarted() && n.gate.TryRLock() }
+
+func (n *Node) exit() { n.gate.RUnlock() }
+
+// checkWait checks the preconditions of a method that takes a context.
+func (n *Node) checkWait(ctx context.Context, op string) error {
+	switch {
+	case ctx == nil:
+		return &Error{op, ErrInvalid, "the context is nil"}
+	case n.Err() != nil:
+		return n.stoppedError(op)
+	case ctx.Err() != nil:
+		return contextError(ctx, op)
+	}
+	return nil
+}
+
+// stoppedError is ErrClosed, with the reason if the cluster stopped the node.
+func (n *Node) stoppedError(op string) error {
+	var reason *Error
+	if errors.As(n.Err(), &reason) {
+		return &Error{op, ErrClosed, fmt.Sprintf("the node has stopped: %v: %s", reason.Code, reason.Message)}
+	}
+	return closedError(op)
+}
+
+// Name returns the node's name.
+func (n *Node) Name() string {
+	if n == nil {
+		return ""
+	}
+	return n.name
+}
+
+// GetClusterName returns the cluster's name.
+func (n *Node) GetClusterName() string {
+	if n == nil {
+		return ""
+	}
+	return n.cluster
+}
+
+// Port returns the port that the node listens on.
+func (n *Node) Port() int {
+	if n == nil {
+		return 0
+	}
+	return n.port
+}
+
+// Done is closed when the node has stopped: it left, was closed, or was rejected or replaced by the
+// cluster. The node still needs Close then.
+func (n *Node) Done() <-chan struct{} {
+	if !n.isStarted() {
+		done := make(chan struct{})
+		close(done)
+		return done
+	}
+	return n.life.Done()
+}
+
+// Err returns nil while the node runs. Afterwards it returns ErrClosed, or why the cluster stopped
+// the node, such as ErrNameInUse or ErrReplaced.
+func (n *Node) Err() error {
+	if !n.isStarted() {
+		return ErrClosed
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.endErr
+}
+
+// WaitJoined waits until the node is part of a cluster. If the cluster rejects the node, it returns
+// the reason. If ctx ends first, the error also names the latest failure of a seed.
+func (n *Node) WaitJoined(ctx context.Context) error {
+	const op = "join"
+	if ctx == nil || !n.isStarted() {
+		return n.checkWait(ctx, op)
+	}
+	select {
+	case <-n.joined:
+	case <-n.life.Done():
+	case <-ctx.Done():
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.seedFailure != "" {
+			return fmt.Errorf("%w (%s)", contextError(ctx, op), n.seedFailure)
+		}
+		return contextError(ctx, op)
+	}
+	return n.Err()
+}
+
+// WaitSynced waits until the node has joined and holds the values that its peers held then.
+func (n *Node) WaitSynced(ctx context.Context) error {
+	if err := n.WaitJoined(ctx); err != nil {
+		return err
+	}
+	_, err := n.call(ctx, callSpec{op: "wait for sync", kind: C.GB_CALL_SYNC})
+	return err
+}
+
+// Sync waits until all earlier changes are on disk. Without a data directory it returns ErrInvalid.
+func (n *Node) Sync(ctx context.Context) error {
+	const op = "sync"
+	if err := n.checkWait(ctx, op); err != nil {
+		return err
+	}
+	select {
+	case n.syncSlots <- struct{}{}:
+	case <-ctx.Done():
+		return contextError(ctx, op)
+	}
+	result := make(chan error, 1)
+	go func() {
+		defer func() { <-n.syncSlots }()
+		if !n.enter() {
+			result <- closedError(op)
+			return
+		}
+		defer n.exit()
+		var info C.gb_err_info
+		result <- checkInfo(op, C.gb_node_sync(n.c, &info), &info)
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return contextError(ctx, op)
+	}
+}
+
+// Leave tells the cluster that this node leaves, and waits for that for at most "LeaveTimeout".
+// Values stay readable until Close. It may return ErrUndelivered.
+func (n *Node) Leave(ctx context.Context) error {
+	const op = "leave"
+	if err := n.checkWait(ctx, op); err != nil {
+		return err
+	}
+	if !n.enter() {
+		return closedError(op)
+	}
+	err := check(op, C.gb_node_leave(n.c))
+	n.exit()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-n.life.Done():
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.leaveErr
+	case <-ctx.Done():
+		return contextError(ctx, op)
+	}
+}
+
+// Stop is Leave and then Close. It closes the node even if leaving fails.
+func (n *Node) Stop(ctx context.Context) error {
+	leaveErr := n.Leave(ctx)
+	if err := n.Close(); err != nil || errors.Is(leaveErr, ErrClosed) {
+		return err
+	}
+	return leaveErr
+}
+
+// Close frees the node without leaving, so the other members will declare it dead. Waiting calls
+// return ErrClosed, channels are closed, and handlers are cancelled but not waited for. It returns
+// ErrStorage if the last changes could not be written, and ErrClosed the second time.
+func (n *Node) Close() error {
+	const op = "close"
+	err := closedError(op)
+	if !n.isStarted() {
+		return err
+	}
+	n.closeOnce.Do(func() {
+		n.end(ErrClosed, closedError("leave"))
+		n.eventFile.Close()
+		<-n.pumpDone
+		n.gate.Lock()
+		var info C.gb_err_info
+		err = checkInfo(op, C.gb_node_close_with_info(n.c, &info), &info)
+	})
+	return err
+}
+
+// end marks the node as stopped, and releases everything that waits for it. The first reason counts.
+func (n *Node) end(reason, leaveErr error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.endErr != nil {
+		return
+	}
+	n.endErr, n.leaveErr = reason, leaveErr
+	for listener := range n.listeners {
+		close(listener.items)
+		delete(n.listeners, listener)
+	}
+	n.endLife()
+}

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"runtime/cgo"
+	"sort"
+	"strings"
+	"time"
+	"unsafe"
+)
+
+const maxTTL = math.MaxUint32 * time.Millisecond
+
+// A Delta is one value of one member.
+type Delta struct {
+	Member     string
+	Generation uint64 // of the member
+	KeyGroup   string
+	Key        string
+	Version    uint64 // grows within a generation; 0 for an own change that has not been sent yet
+	ValueType  ValueType
+	Value      any // one of the types that Value lists
+}
+
+// A Selector chooses values. An empty field matches everything.
+type Selector struct {
+	Member    string
+	KeyGroup  string
+	Key       string
+	KeyPrefix string
+}
+
+func (s Selector) matches(member, group, key string) bool {
+	return (s.Member == "" || s.Member == member) && (s.KeyGroup == "" || s.KeyGroup == group) &&
+		(s.Key == "" || s.Key == key) && strings.HasPrefix(key, s.KeyPrefix)
+}
+
+func keyOp(verb, group, key string) string {
+	return fmt.Sprintf("%s %.64q in group %.64q", verb, key, group)
+}
+
+// Set stores a value of this node, and gossips it. Its type must be one that Value lists, and a
+// string must be UTF-8. Set does not wait for other members; see WaitReceipt.
+func (n *Node) Set(group, key string, value any) error { return n.SetWithTTL(group, key, value, 0) }
+
+// SetWithTTL is Set for a value that is deleted after ttl, at most 49 days. 0 means never.
+func (n *Node) SetWithTTL(group, key string, value any, ttl time.Duration) error {
+	valueType, data, ok := encode(value)
+	if !ok {
+		message := fmt.Sprintf("cannot store a %T; use one of %s", value, strings.Join(typeNames[:], ", "))
+		return &Error{keyOp("set", group, key), ErrType, message}
+	}
+	if ttl < 0 || ttl > maxTTL {
+		return &Error{keyOp("set", group, key), ErrInvalid, fmt.Sprintf("the TTL %v is not between 0 and %v", ttl, maxTTL)}
+	}
+	if err := checkText("set", group, key); err != nil {
+		return err
+	}
+	if !n.enter() {
+		return closedError("set")
+	}
+	defer n.exit()
+	milliseconds := (ttl + time.Millisecond - 1) / time.Millisecond // Rounding down could give "never".
+	if code := C.bridge_set(n.c, group, key, C.uint8_t(valueType), data, C.uint64_t(milliseconds)); code != C.GB_OK {
+		return check(keyOp("set", group, key), code)
+	}
+	return nil
+}
+
+// Delete removes a value of this node, or returns ErrNotFound.
+func (n *Node) Delete(group, key string) error {
+	if !n.enter() {
+		return closedError("delete")
+	}
+	defer n.exit()
+	if code := C.bridge_delete(n.c, group, key); code != C.GB_OK {
+		return check(keyOp("delete", group, key), code)
+	}
+	return nil
+}
+
+// read returns the bytes of a value, which may be part of out. A small value takes one cgo call.
+// Its errors are bare codes, because a missing key is common and should cost no allocation.
+func (n *Node) read(member, group, key string, out *C.bridge_value) ([]byte, error) {
+	if !n.enter() {
+		return nil, ErrClosed
+	}
+	defer n.exit()
+	*out = C.bridge_get(n.c, member, group, key)
+	switch {
+	case out.err == C.GB_ENOTFOUND:
+		return nil, ErrNotFound
+	case out.err != C.GB_OK:
+		return nil, Code(out.err)
+	case out.record == nil:
+		return (*[len(out.bytes)]byte)(unsafe.Pointer(&out.bytes))[:out.size], nil
+	}
+	data := C.GoBytes(unsafe.Pointer(out.large), C.int(out.size))
+	C.gb_node_record_release(n.c, out.record)
+	return data, nil
+}
+
+// Get returns the newest known value of a member, of any type. The empty name means this node.
+// It never waits for the network. It returns ErrUnknownMember or ErrNotFound if there is none.
+func (n *Node) Get(member, group, key string) (Delta, error) {
+	var raw C.bridge_value
+	data, err := n.read(member, group, key, &raw)
+	if err != nil {
+		return Delta{}, err
+	}
+	if member == "" {
+		member = n.name
+	}
+	valueType := ValueType(raw._type)
+	return Delta{member, uint64(raw.generation), group, key, uint64(raw.version), valueType, decodeAny(valueType, data)}, nil
+}
+
+// GetDeltaFromSelf is Get for this node.
+func (n *Node) GetDeltaFromSelf(group, key string) (Delta, error) { return n.Get("", group, key) }
+
+// GetParticipantDeltas returns all values of one member, sorted. The empty name means this node.
+func (n *Node) GetParticipantDeltas(member string) ([]Delta, error) {
+	if member == "" {
+		member = n.Name()
+	}
+	return n.list(member, C.GB_LANE_USER, Selector{})
+}
+
+// List returns the selected values, sorted by member, group and key. Members that are dead or have
+// left keep their values until they are forgotten. An unknown member has none.
+func (n *Node) List(selector Selector) ([]Delta, error) {
+	members := []Member{{Name: selector.Member}}
+	if selector.Member == "" {
+		var err error
+		if members, err = n.membersWithoutTags(); err != nil {
+			return nil, err
+		}
+	}
+	var all []Delta
+	for _, member := range members {
+		deltas, err := n.list(member.Name, C.GB_LANE_USER, selector)
+		if err != nil && !errors.Is(err, ErrUnknownMember) {
+			return nil, err
+		}
+		all = append(all, deltas...)
+	}
+	return all, nil
+}
+
+func (n *Node) list(member string, lane C.gb_lane, selector Selector) ([]Delta, error) {
+	const op = "list"
+	if !n.enter() {
+		return nil, closedError(op)
+	}
+	defer n.exit()
+	var deltas []Delta
+	var view C.gb_delta
+	visitor := cgo.NewHandle(func(record *C.gb_record) {
+		C.gb_record_view(record, &view)
+		if selector.matches(member, lend(borrow(view.group)), lend(borrow(view.key))) {
+			deltas = append(deltas, newDelta(member, &view))
+		}
+	})
+	defer visitor.Delete()
+	var generation C.uint64_t
+	if err := check(op, C.bridge_list(n.c, member, lane, C.uintptr_t(visitor), &generation)); err != nil {
+		return nil, err
+	}
+	for i := range deltas {
+		deltas[i].Generation = uint64(generation)
+	}
+	sort.Slice(deltas, func(i, j int) bool {
+		a, b := &deltas[i], &deltas[j]
+		return a.KeyGroup < b.KeyGroup || a.KeyGroup == b.KeyGroup && a.Key < b.Key
+	})
+	return deltas, nil
+}
+
+func newDelta(member string, view *C.gb_delta) Delta {
+	return Delta{
+		Member:    member,
+		KeyGroup:  goString(view.group),
+		Key:       goString(view.key),
+		Version:   uint64(view.version),
+		ValueType: ValueType(view._type),
+		Value:     decodeAny(ValueType(view._type), borrow(view.value)),
+	}
+}

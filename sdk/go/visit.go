@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+// #include <goferbroke/goferbroke.h>
+import "C"
+
+import "runtime/cgo"
+
+//export goferbrokeVisitRecord
+func goferbrokeVisitRecord(visitor C.uintptr_t, record *C.gb_record) {
+	cgo.Handle(visitor).Value().(func(*C.gb_record))(record)
+}
+
+//export goferbrokeVisitMember
+func goferbrokeVisitMember(visitor C.uintptr_t, member *C.gb_member) {
+	cgo.Handle(visitor).Value().(func(*C.gb_member))(member)
+}

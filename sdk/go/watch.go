@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"context"
+	"math"
+)
+
+// A ChangeKind says what to do with a copy of the watched values.
+type ChangeKind string
+
+// The kinds of changes.
+const (
+	ChangeSet     ChangeKind = "set"
+	ChangeDeleted ChangeKind = "deleted" // or expired; Delta is the last value
+	// ChangeReset means that changes were dropped. Discard the copy: all current values follow.
+	ChangeReset ChangeKind = "reset"
+)
+
+// A Change is one step of a watch.
+type Change struct {
+	Kind ChangeKind
+	Delta
+}
+
+type watcher struct {
+	selector Selector
+	changes  *queue[Change]
+}
+
+// Watch delivers the selected values, first the current ones and then their changes. Gossip may skip
+// intermediate values of a key. A consumer that falls 1,024 changes behind gets ChangeReset. The
+// channel is closed when ctx ends or the node stops.
+func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, error) {
+	const op = "watch"
+	if err := n.checkWait(ctx, op); err != nil {
+		return nil, err
+	}
+	w := &watcher{selector, newQueue(Change{Kind: ChangeReset})}
+	n.setWatching(w, true)
+	current, err := n.List(selector)
+	if err != nil {
+		n.setWatching(w, false)
+		return nil, err
+	}
+	out := make(chan Change)
+	go func() {
+		defer close(out)
+		defer n.setWatching(w, false)
+		n.forward(ctx, w, current, out)
+	}()
+	return out, nil
+}
+
+// setWatching also tells the library which groups need events.
+func (n *Node) setWatching(w *watcher, isWatching bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if isWatching {
+		n.watchers[w] = struct{}{}
+	} else {
+		delete(n.watchers, w)
+	}
+	var bits C.uint64_t
+	for other := range n.watchers {
+		if other.selector.KeyGroup == "" {
+			bits = math.MaxUint64
+		}
+		bits |= C.bridge_watch_bit(other.selector.KeyGroup)
+	}
+	if n.enter() {
+		C.gb_node_watch(n.c, bits)
+		n.exit()
+	}
+}
+
+// forward sends the current values and then the changes, until the watch ends.
+func (n *Node) forward(ctx context.Context, w *watcher, current []Delta, out chan<- Change) {
+	send := func(change Change) bool {
+		select {
+		case out <- change:
+			return true
+		case <-ctx.Done():
+		case <-n.life.Done():
+		}
+		return false
+	}
+	sent := snapshot{}
+	for {
+		for _, delta := range current {
+			sent.add(delta)
+			if !send(Change{ChangeSet, delta}) {
+				return
+			}
+		}
+		current = nil
+		select {
+		case change := <-w.changes.items:
+			if !sent.covers(change) && !send(change) {
+				return
+			}
+			if change.Kind == ChangeReset {
+				n.discardChanges(w)
+				sent = snapshot{}
+				var err error
+				if current, err = n.List(w.selector); err != nil {
+					return
+				}
+			}
+		case <-ctx.Done():
+			return
+		case <-n.life.Done():
+			return
+		}
+	}
+}
+
+// discardChanges empties the queue before a new snapshot, which includes those changes.
+func (n *Node) discardChanges(w *watcher) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for len(w.changes.items) > 0 {
+		<-w.changes.items
+	}
+}
+
+// A snapshot remembers the versions that a watch began with. Changes from before it can still be
+// queued, and must not take the consumer back in time.
+type snapshot map[valueID]valueVersion
+
+type valueID struct{ member, group, key string }
+
+type valueVersion struct{ generation, version uint64 }
+
+func (s snapshot) add(d Delta) {
+	s[valueID{d.Member, d.KeyGroup, d.Key}] = valueVersion{d.Generation, d.Version}
+}
+
+// covers reports whether the snapshot already includes the change.
+func (s snapshot) covers(c Change) bool {
+	id := valueID{c.Member, c.KeyGroup, c.Key}
+	seen, ok := s[id]
+	if !ok {
+		return false
+	}
+	if c.Generation == seen.generation && (c.Version < seen.version || c.Version == seen.version && c.Kind == ChangeSet) {
+		return true
+	}
+	delete(s, id)
+	return false
+}
+
+func (n *Node) dispatchDelta(e *C.gb_event) {
+	kind, record := ChangeSet, e.record
+	if record == nil {
+		kind, record = ChangeDeleted, e.before
+	}
+	if e.lane != C.GB_LANE_USER || record == nil {
+		return
+	}
+	var view C.gb_delta
+	C.gb_record_view(record, &view)
+	member := goString(e.name)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for w := range n.watchers {
+		if w.selector.matches(member, lend(borrow(view.group)), lend(borrow(view.key))) {
+			delta := newDelta(member, &view)
+			delta.Generation = uint64(e.generation)
+			w.changes.push(Change{kind, delta})
+		}
+	}
+}
+
+func (n *Node) resetWatchers() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for w := range n.watchers {
+		w.changes.push(Change{Kind: ChangeReset})
+	}
+}
