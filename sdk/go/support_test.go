@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+)
+
+const patience = 60 * time.Second
+
+func testContext(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func start(t testing.TB, config Config) *Node {
+	t.Helper()
+	config.Host = "127.0.0.1"
+	if config.ClusterName == "" {
+		config.ClusterName = "test"
+	}
+	n, err := Start(config)
+	must(t, err)
+	t.Cleanup(func() { n.Close() })
+	return n
+}
+
+func seeds(n *Node) []string { return []string{fmt.Sprint("127.0.0.1:", n.Port())} }
+
+// join starts a node and waits until it and the seed know each other.
+func join(t testing.TB, seed *Node, config Config) *Node {
+	t.Helper()
+	config.Seeds = seeds(seed)
+	n := start(t, config)
+	must(t, n.WaitSynced(testContext(t)))
+	eventually(t, "the seed knows the new member", func() bool { return member(t, seed, config.Name).Status == Alive })
+	return n
+}
+
+func pair(t testing.TB) (a, b *Node) {
+	a = start(t, Config{Name: "a"})
+	return a, join(t, a, Config{Name: "b"})
+}
+
+func member(t testing.TB, n *Node, name string) Member {
+	members, err := n.Members()
+	must(t, err)
+	for _, m := range members {
+		if m.Name == name {
+			return m
+		}
+	}
+	return Member{}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t testing.TB, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Errorf("got error %v, want %v", err, want)
+	}
+}
+
+func equal(t testing.TB, got, want any) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func eventually(t testing.TB, what string, condition func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); !condition(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("timed out waiting until " + what)
+		}
+	}
+}
+
+func receive[T any](t testing.TB, channel <-chan T) T {
+	t.Helper()
+	select {
+	case item, isOpen := <-channel:
+		if !isOpen {
+			t.Fatal("the channel was closed")
+		}
+		return item
+	case <-time.After(patience):
+		t.Fatal("timed out waiting for a channel")
+	}
+	panic("unreachable")
+}
+
+func waitClosed[T any](t testing.TB, channel <-chan T) {
+	t.Helper()
+	eventually(t, "the channel is closed", func() bool {
+		select {
+		case _, isOpen := <-channel:
+			return !isOpen
+		default:
+			return false
+		}
+	})
+}
+
+func subscribe(t testing.TB, n *Node) <-chan Event {
+	events, err := n.Events(testContext(t))
+	must(t, err)
+	return events
+}
+
+func nextEvent(t testing.TB, events <-chan Event, kind EventKind) Event {
+	t.Helper()
+	for {
+		if event := receive(t, events); event.Kind == kind {
+			return event
+		}
+	}
+}

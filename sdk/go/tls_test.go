@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package goferbroke
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"math/big"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// newCA returns a function that issues credentials for a member.
+func newCA(t *testing.T) func(name string) TLSConfig {
+	directory := t.TempDir()
+	write := func(name, kind string, der []byte) string {
+		path := filepath.Join(directory, name)
+		must(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		return path
+	}
+	template := func(name string) (*x509.Certificate, *ecdsa.PrivateKey) {
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		must(t, err)
+		return &x509.Certificate{
+			SerialNumber:          big.NewInt(time.Now().UnixNano()),
+			Subject:               pkix.Name{CommonName: name},
+			DNSNames:              []string{name},
+			NotBefore:             time.Now().Add(-time.Hour),
+			NotAfter:              time.Now().Add(time.Hour),
+			BasicConstraintsValid: true,
+		}, key
+	}
+	ca, caKey := template("ca")
+	ca.IsCA, ca.KeyUsage = true, x509.KeyUsageCertSign
+	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, caKey.Public(), caKey)
+	must(t, err)
+	ca, err = x509.ParseCertificate(caDER)
+	must(t, err)
+	caFile := write("ca.pem", "CERTIFICATE", caDER)
+	return func(name string) TLSConfig {
+		certificate, key := template(name)
+		der, err := x509.CreateCertificate(rand.Reader, certificate, ca, key.Public(), caKey)
+		must(t, err)
+		keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+		must(t, err)
+		return TLSConfig{
+			CAFile:   caFile,
+			CertFile: write(name+".pem", "CERTIFICATE", der),
+			KeyFile:  write(name+".key", "PRIVATE KEY", keyDER),
+			Identity: "{name}",
+		}
+	}
+}
+
+func TestMutualTLS(t *testing.T) {
+	issue := newCA(t)
+	a := start(t, Config{Name: "a", TLS: issue("a")})
+	must(t, a.Set("g", "k", 1))
+	b := join(t, a, Config{Name: "b", TLS: issue("b")})
+	must(t, errorOf(b.Get("a", "g", "k")))
+
+	failures := make(chan Event, queueLength)
+	outsider := start(t, Config{Name: "c", Seeds: seeds(a), TLS: newCA(t)("c"), OnEvent: func(e Event) { failures <- e }})
+	wantError(t, nextEvent(t, failures, EventSeedFailed).Err, ErrTLS)
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	wantError(t, outsider.WaitJoined(ctx), context.Canceled)
+	eventually(t, "the error names the seed", func() bool {
+		return strings.Contains(outsider.WaitJoined(ctx).Error(), seeds(a)[0])
+	})
+	must(t, outsider.Stop(testContext(t)))
+
+	missing := TLSConfig{ClusterKeyFile: filepath.Join(t.TempDir(), "missing")}
+	if _, err := Start(Config{Name: "d", ClusterName: "test", TLS: missing}); err == nil || !strings.Contains(err.Error(), "missing") {
+		t.Errorf("got %v, want an error that names the file", err)
+	}
+}
