@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* host_facts.c: what libuv knows of this machine. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* sched_getaffinity */
-#endif
 #include <goferbroke/node.h>
 
 #include "transport/cgroup.h"
+#include "transport/loop/os.h"
 
-#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <uv.h>
@@ -38,11 +35,6 @@ void gb_host_facts_read(gb_host_facts *out)
     /* Free memory alone would call a machine full whose memory holds files; where the system tells
      * what is available, libuv gives that. */
     out->memory_available = uv_get_free_memory();
-    /* The affinity mask reflects the cpuset controller. */
-    cpu_set_t allowed;
-    if (sched_getaffinity(0, sizeof allowed, &allowed) == 0 &&
-        (uint32_t)CPU_COUNT(&allowed) < out->core_count) {
-        out->core_count = (uint32_t)CPU_COUNT(&allowed);
-    }
+    out->core_count = gb_os_usable_cores(out->core_count);
     gb_cgroup_limit_facts("/proc/self/cgroup", "/sys/fs/cgroup", out);
 }

@@ -4,6 +4,7 @@
 
 #include "platform/err_info.h"
 #include "platform/limits.h"
+#include "transport/loop/os.h"
 #include "transport/net/address.h"
 
 #include <errno.h>
@@ -65,15 +66,11 @@ gb_err gb_socket_wait(int fd, short events, uint64_t deadline)
 static gb_err connect_at(int family, const struct sockaddr *address, socklen_t size,
                          uint64_t deadline, int *out, int *code)
 {
-    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = gb_os_socket(family, SOCK_STREAM);
     if (fd < 0) {
         *code = errno;
         return gb_err_from_errno(*code);
     }
-#ifdef SO_NOSIGPIPE
-    int on = 1;
-    (void)setsockopt(fd, SOL_SOCKET, SO_NOSIGPIPE, &on, sizeof on);
-#endif
     *code = connect(fd, address, size) == 0 ? 0 : errno;
     if (*code == EINPROGRESS || *code == EINTR) {
         gb_err err = gb_socket_wait(fd, POLLOUT, deadline);
@@ -95,12 +92,7 @@ static gb_err connect_at(int family, const struct sockaddr *address, socklen_t s
         int nodelay = 1;
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &nodelay, sizeof nodelay);
         /* Streams may be quiet for days: a host that has gone without a word is found out. */
-        int on = 1;
-        int idle = KEEPALIVE_S;
-        int interval = KEEPALIVE_S / 6;
-        (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof idle);
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof interval);
+        gb_os_keep_alive(fd, KEEPALIVE_S, KEEPALIVE_S / 6);
     }
     *out = fd;
     return GB_OK;

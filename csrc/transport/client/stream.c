@@ -2,6 +2,7 @@
 #include "transport/client/stream.h"
 
 #include "transport/client/socket.h"
+#include "transport/loop/os.h"
 #include "transport/net/first_bytes.h"
 
 #include <errno.h>
@@ -9,10 +10,6 @@
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0 /* where it is missing, SO_NOSIGPIPE is set instead */
-#endif
 
 void gb_stream_init(gb_stream *stream, const gb_allocator *allocator)
 {
@@ -32,7 +29,7 @@ void gb_stream_deinit(gb_stream *stream)
 static gb_err send_all(int fd, gb_slice bytes, uint64_t deadline)
 {
     while (bytes.len > 0) {
-        ssize_t sent = send(fd, bytes.base, bytes.len, MSG_NOSIGNAL);
+        ssize_t sent = gb_os_send(fd, bytes.base, bytes.len);
         if (sent >= 0) {
             bytes.base += sent;
             bytes.len -= (size_t)sent;

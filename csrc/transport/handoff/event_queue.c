@@ -8,14 +8,11 @@
 #include "platform/assert.h"
 #include "platform/list.h"
 #include "state/record.h"
+#include "transport/loop/os.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
-#ifdef __linux__
-#include <sys/eventfd.h>
-#endif
 
 struct gb_queued_event {
     gb_event event; /* what the host holds */
@@ -29,23 +26,7 @@ struct gb_queued_event {
 
 static gb_err queue_open_descriptor(gb_event_queue *queue)
 {
-#ifdef __linux__
-    queue->read_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    queue->write_fd = queue->read_fd;
-    return queue->read_fd < 0 ? GB_EIO : GB_OK;
-#else
-    int ends[2];
-    if (pipe(ends) != 0) {
-        return GB_EIO;
-    }
-    for (int i = 0; i < 2; i++) {
-        (void)fcntl(ends[i], F_SETFD, FD_CLOEXEC);
-        (void)fcntl(ends[i], F_SETFL, O_NONBLOCK);
-    }
-    queue->read_fd = ends[0];
-    queue->write_fd = ends[1];
-    return GB_OK;
-#endif
+    return gb_os_wakeup_open(&queue->read_fd, &queue->write_fd) == 0 ? GB_OK : GB_EIO;
 }
 
 /* A write of 8 bytes suits an eventfd and a pipe alike. A full pipe is readable already. */
@@ -70,10 +51,10 @@ static void queue_clear_signal(gb_event_queue *queue)
     if (queue->entry != NULL) {
         return; /* it was when the node was returned */
     }
-    uint64_t value;
+    uint64_t values[8]; /* a pipe keeps each write, where an eventfd adds them up */
     ssize_t got;
     do {
-        got = read(queue->read_fd, &value, sizeof value);
+        got = read(queue->read_fd, values, sizeof values);
     } while (got < 0 && errno == EINTR);
     atomic_store(&queue->is_signalled, false);
 }

@@ -5,11 +5,11 @@
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/os.h"
 
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 #define TIMER_SLACK_MS 64
@@ -228,7 +228,7 @@ static int check_resources(void)
 {
     int descriptors[DESCRIPTORS_NEEDED];
     int count = 0;
-    while (count < DESCRIPTORS_NEEDED && (descriptors[count] = eventfd(0, EFD_CLOEXEC)) >= 0) {
+    while (count < DESCRIPTORS_NEEDED && (descriptors[count] = gb_os_spare_descriptor()) >= 0) {
         count++;
     }
     int code = count < DESCRIPTORS_NEEDED ? errno : 0;

@@ -12,6 +12,7 @@
 #include "platform/heap.h"
 #include "platform/limits.h"
 #include "platform/list.h"
+#include "transport/loop/os.h"
 #include "transport/loop/timer.h"
 
 #include <stdatomic.h>
@@ -83,7 +84,7 @@ struct gb_loop {
 static inline gb_time_us gb_now(void)
 {
     struct timespec now;
-    (void)clock_gettime(CLOCK_BOOTTIME, &now);
+    (void)clock_gettime(GB_OS_CLOCK, &now);
     return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 

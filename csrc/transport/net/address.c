@@ -7,6 +7,7 @@
 
 #include "platform/err_info.h"
 #include "platform/limits.h"
+#include "transport/loop/os.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -214,7 +215,7 @@ bool gb_host_is_wildcard(const char *host)
 /* 0, or an errno; `*fd` is then closed. */
 static int listen_at(const struct addrinfo *address, int *out)
 {
-    int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = gb_os_socket(address->ai_family, SOCK_STREAM);
     if (fd < 0) {
         return errno == EAFNOSUPPORT ? EADDRNOTAVAIL : errno;
     }
@@ -278,7 +279,7 @@ static int unix_greet(int fd)
         .protocol_min = GB_PROTOCOL_MIN, .protocol_max = GB_PROTOCOL_MAX, .role = GB_ROLE_CLIENT};
     int code = ENOMEM;
     if (gb_hello_encode(&out, GB_FRAME_HELLO, 0, &hello) == GB_OK) {
-        bool is_sent = send(fd, out.base, out.len, MSG_NOSIGNAL) == (ssize_t)out.len;
+        bool is_sent = gb_os_send(fd, out.base, out.len) == (ssize_t)out.len;
         struct pollfd answer = {.fd = fd, .events = POLLIN};
         code = is_sent && poll(&answer, 1, KNOCK_TIMEOUT_MS) == 1 ? 0 : ECONNREFUSED;
     }
@@ -289,7 +290,7 @@ static int unix_greet(int fd)
 /* Does anybody answer? 0: yes; else the errno of trying, ECONNREFUSED where nobody does. */
 static int unix_knock(const struct sockaddr_un *address)
 {
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = gb_os_socket(AF_UNIX, SOCK_STREAM);
     if (fd < 0) {
         return errno;
     }
@@ -347,7 +348,7 @@ gb_err gb_listen_unix(const char *path, int *out, uint64_t *device, uint64_t *in
     if (err != GB_OK) {
         return err;
     }
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = gb_os_socket(AF_UNIX, SOCK_STREAM);
     int code = fd < 0 ? errno : 0;
     if (code == 0) {
         /* Nobody can connect before listen, so the mode stands in time, whatever the umask. */

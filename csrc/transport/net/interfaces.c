@@ -2,6 +2,7 @@
 /* interfaces.c: this host's addresses and routes. */
 #include "transport/net/interfaces.h"
 
+#include "transport/loop/os.h"
 #include "transport/net/address.h"
 
 #include <net/if.h>
@@ -96,7 +97,7 @@ static void add_route_source(const char *target, bool with_v6, gb_ip_list *list)
     if (!gb_sockaddr_parse(target, 9, &address)) {
         return;
     }
-    int fd = socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    int fd = gb_os_socket(address.ss_family, SOCK_DGRAM);
     if (fd < 0) {
         return;
     }

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* listener.c: accepting. With a poll handle instead of uv_listen, because a door must be able to
  * pause: without descriptors it would be called again and again. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* accept4 */
-#endif
 #include "transport/net/listener.h"
 
+#include "transport/loop/os.h"
 #include "transport/net/conn.h"
 #include "transport/loop/descriptors.h"
 
@@ -58,9 +56,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     gb_fd_guard_standard();
     for (int i = 0; i < GB_ACCEPTS_PER_TURN_MAX; i++) {
         struct sockaddr_storage address;
-        socklen_t size = sizeof address;
         memset(&address, 0, sizeof address);
-        int fd = accept4(listener->fd, (struct sockaddr *)&address, &size, SOCK_CLOEXEC);
+        int fd = gb_os_accept(listener->fd, &address);
         if (fd < 0) {
             if (errno == EINTR || errno == ECONNABORTED) {
                 continue;

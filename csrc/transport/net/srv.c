@@ -7,7 +7,6 @@
 #include "transport/loop/loop.h"
 #include "transport/net/address.h"
 
-#include <arpa/nameser.h>
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -20,6 +19,10 @@
 /* c-ares 1.18 lacks the replacements of the functions that later versions deprecate. */
 #define CARES_NO_DEPRECATED
 #include <ares.h>
+
+/* From RFC 1035 and RFC 2782. Not every toolchain for macOS has <arpa/nameser.h>. */
+#define DNS_CLASS_IN 1
+#define DNS_TYPE_SRV 33
 
 /* For each name server. c-ares doubles the timeout on the second try. */
 #define SRV_TIMEOUT_MS 2000
@@ -173,7 +176,7 @@ static void channel_turn(ares_channel channel)
 static srv_query channel_search(ares_channel channel, const char *name)
 {
     srv_query query = {0};
-    ares_search(channel, name, ns_c_in, ns_t_srv, on_answer, &query);
+    ares_search(channel, name, DNS_CLASS_IN, DNS_TYPE_SRV, on_answer, &query);
     while (!query.is_done) {
         channel_turn(channel);
     }

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* authorize.c: decides whether a connection's credentials allow what its HELLO claims. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* struct ucred */
-#endif
 #include "transport/node/node.h"
 
 #include "engine/driver.h"
+#include "transport/loop/os.h"
 #include "transport/net/guard.h"
 
 #include <stdio.h>
@@ -80,21 +78,7 @@ static gb_err check_client(const gb_conn *conn, gb_slice token, gb_access *acces
 static bool read_peer_user(const gb_conn *conn, uid_t *out)
 {
     uv_os_fd_t fd;
-    if (uv_fileno(&conn->uv.handle, &fd) != 0) {
-        return false;
-    }
-#ifdef SO_PEERCRED
-    struct ucred peer;
-    socklen_t size = sizeof peer;
-    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
-        return false;
-    }
-    *out = peer.uid;
-    return true;
-#else
-    gid_t group;
-    return getpeereid(fd, out, &group) == 0;
-#endif
+    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_os_peer_user(fd, out) == 0;
 }
 
 static bool user_is_allowed(const gb_node *node, uid_t user)
@@ -111,7 +95,7 @@ static bool user_is_allowed(const gb_node *node, uid_t user)
     /* The inode must match, or a user could put a file of their own at the path. */
     struct stat file;
     return lstat(node->socket_path, &file) == 0 && S_ISSOCK(file.st_mode) && file.st_uid == user &&
-           file.st_ino == node->socket_inode && file.st_dev == node->socket_device;
+           file.st_ino == node->socket_inode && (uint64_t)file.st_dev == node->socket_device;
 }
 
 static gb_err check_local_client(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)

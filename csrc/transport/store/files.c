@@ -5,6 +5,7 @@
 #include "platform/bytes.h"
 #include "platform/crc32c.h"
 #include "platform/err_info.h"
+#include "transport/loop/os.h"
 #include "transport/net/address.h"
 
 #include <errno.h>
@@ -170,7 +171,7 @@ int gb_directory_write(const gb_directory *directory, const char *name, gb_slice
         return -errno;
     }
     int status = gb_write_all(fd, bytes);
-    if (status == 0 && fsync(fd) != 0) {
+    if (status == 0 && gb_os_sync(fd) != 0) {
         status = -errno;
     }
     if (close(fd) != 0 && status == 0) {
@@ -179,7 +180,7 @@ int gb_directory_write(const gb_directory *directory, const char *name, gb_slice
     if (status == 0 && renameat(directory->fd, beside, directory->fd, name) != 0) {
         status = -errno;
     }
-    if (status == 0 && fsync(directory->fd) != 0) {
+    if (status == 0 && gb_os_sync(directory->fd) != 0) {
         status = -errno;
     }
     return status;

@@ -3,6 +3,7 @@
 #include "transport/store/job.h"
 
 #include "platform/alloc.h"
+#include "transport/loop/os.h"
 #include "transport/store/backlog.h"
 
 #include <errno.h>
@@ -68,7 +69,7 @@ static int job_write_entries(gb_store *store, store_job *job, bool keeps_part)
         size = job_written_size(store, job);
         size = journal_truncate(store, job->journal_size + size) == 0 ? size : 0;
     }
-    if (size > 0 && fdatasync(store->journal_fd) != 0) {
+    if (size > 0 && gb_os_sync_data(store->journal_fd) != 0) {
         status = -errno;
         size = 0;
     }
@@ -147,7 +148,7 @@ static int job_rewrite(gb_store *store, store_job *job)
         return -errno;
     }
     int status = job_write_deltas(store, job, fd);
-    if (status == 0 && fsync(fd) != 0) {
+    if (status == 0 && gb_os_sync(fd) != 0) {
         status = -errno;
     }
     if (status == 0 && renameat(dir, "journal.new", dir, "journal") != 0) {
@@ -160,7 +161,7 @@ static int job_rewrite(gb_store *store, store_job *job)
         return status;
     }
     job->new_fd = fd;
-    return fsync(dir) == 0 ? 0 : -errno;
+    return gb_os_sync(dir) == 0 ? 0 : -errno;
 }
 
 void gb_store_job_run(void *user)

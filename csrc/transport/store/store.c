@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "transport/loop/os.h"
 #include "transport/store/backlog.h"
 #include "transport/store/job.h"
 
@@ -118,7 +119,7 @@ static gb_err store_open_journal(gb_store *store, gb_err_info *info)
     int status = store->journal_fd < 0 ? -errno : 0;
     if (status == 0 && store->loaded.torn_size > 0 &&
         (ftruncate(store->journal_fd, (off_t)store->journal_size) != 0 ||
-         fsync(store->journal_fd) != 0)) {
+         gb_os_sync(store->journal_fd) != 0)) {
         status = -errno;
     }
     return status == 0 ? GB_OK

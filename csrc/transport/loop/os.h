@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* os.h: the system calls that differ between Linux and macOS. Any thread.
+ *
+ * Each function fails like the call that it replaces: it returns -1 and sets errno. New descriptors
+ * are closed on exec. Define GB_PORTABLE to use the POSIX fallbacks on Linux, which tests them. */
+#ifndef GB_TRANSPORT_LOOP_OS_H
+#define GB_TRANSPORT_LOOP_OS_H
+
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
+#include <sys/types.h>
+#include <time.h>
+
+/* A clock that never jumps and that counts time in suspend. On macOS, CLOCK_MONOTONIC does. */
+#ifdef __linux__
+#define GB_OS_CLOCK CLOCK_BOOTTIME
+#else
+#define GB_OS_CLOCK CLOCK_MONOTONIC
+#endif
+
+/* Returns a new non-blocking socket. `type` is SOCK_STREAM or SOCK_DGRAM. */
+int gb_os_socket(int family, int type);
+/* Returns the next connection of a listening socket. The caller must set its blocking mode. */
+int gb_os_accept(int listener, struct sockaddr_storage *address);
+/* Like send, but never raises SIGPIPE. The socket must come from one of the two functions above. */
+ssize_t gb_os_send(int fd, const void *bytes, size_t size);
+/* Turns on TCP keepalive, as far as the system allows. Both times are in seconds. */
+void gb_os_keep_alive(int fd, int idle, int interval);
+/* Reads the user of the process at the other end of a Unix socket. */
+int gb_os_peer_user(int fd, uid_t *out);
+
+/* Opens a non-blocking channel that becomes readable when 8 bytes are written to it. The two
+ * descriptors may be the same one. */
+int gb_os_wakeup_open(int *read_fd, int *write_fd);
+/* Returns a descriptor whose only use is to show that one could be opened. */
+int gb_os_spare_descriptor(void);
+
+/* Waits until a file or directory is on the disk, and not just in the drive's cache. */
+int gb_os_sync(int fd);
+/* Like gb_os_sync, but may skip metadata that is not needed to read the data back. */
+int gb_os_sync_data(int fd);
+
+/* How many of the machine's `core_count` cores this process may run on. */
+uint32_t gb_os_usable_cores(uint32_t core_count);
+
+#endif
