@@ -1,0 +1,130 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The asyncio API."""
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+
+from ._base import BaseNode
+from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call
+from ._serving import Job
+from ._types import Report, Request
+from ._values import Payload
+
+
+class AsyncNode(BaseNode):
+    """A member of a cluster, for asyncio. Create it in a running event loop, which then reads the node's event descriptor.
+
+    The methods mean the same as those of Node. Cancelling a task cancels its call, also on the members that work on it.
+    """
+
+    def _attach(self, descriptor: int) -> Callable[[], None]:
+        loop = self._loop = asyncio.get_running_loop()
+        self._tasks: set[asyncio.Task[Payload | None]] = set()
+        # The loop reads a duplicate, because another thread closes the original.
+        events = os.dup(descriptor)
+        loop.add_reader(events, self._take_events)
+
+        def remove() -> None:
+            loop.remove_reader(events)
+            os.close(events)
+
+        def detach() -> None:
+            if loop.is_running():
+                loop.call_soon_threadsafe(remove)
+            else:
+                remove()
+
+        return detach
+
+    def _is_on_loop(self) -> bool:
+        try:
+            return asyncio.get_running_loop() is self._loop
+        except RuntimeError:
+            return False
+
+    def _check_blocking(self) -> None:
+        if self._is_on_loop() or self._loop.is_closed():
+            raise RuntimeError("this would block for ever; read an AsyncNode's stream with `async for` or get_async() in its event loop")
+
+    def _check_loop(self) -> None:
+        self._handle.check()
+        if not self._is_on_loop():
+            raise RuntimeError("an AsyncNode must be awaited in the event loop that created it")
+
+    async def __aenter__(self) -> "AsyncNode":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self, *, leave: bool = True) -> None:
+        """See Node.close. The node closes even if the calling task is cancelled."""
+        if self._process == os.getpid():
+            await asyncio.shield(asyncio.get_running_loop().run_in_executor(None, self._close, leave))
+
+    async def leave(self) -> bool:
+        """See Node.leave."""
+        self._check_loop()
+        return await self._begin_leave().wait_async()
+
+    async def wait_joined(self, timeout: float | None = None) -> None:
+        """See Node.wait_joined."""
+        self._check_loop()
+        await self._joined.wait_async(timeout)
+
+    async def wait_synced(self, timeout: float = 30) -> None:
+        """See Node.wait_synced."""
+        await self._run(Call(SYNC, timeout))
+
+    async def flush(self) -> None:
+        """See Node.flush."""
+        self._handle.check()
+        await asyncio.to_thread(self._handle.flush)
+
+    async def wait_receipt(
+        self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5,
+    ) -> Report:
+        """See Node.wait_receipt."""
+        return await self._run(Call(RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
+
+    async def request(
+        self, member: str, topic: str, payload: Payload = b"", *, timeout: float = 5, context: Payload = b"", bulk: bool = False
+    ) -> bytes:
+        """See Node.request."""
+        return (await self._run(Call(REQUEST, timeout, topic, payload, context, to=member, bulk=bulk))).answers[member]
+
+    async def query(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5, context: Payload = b"",
+    ) -> Report:
+        """See Node.query."""
+        return await self._run(Call(QUERY, timeout, topic, payload, context, members=members, tags=tags, needed=needed))
+
+    async def send_event(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        timeout: float = 5, context: Payload = b"",
+    ) -> Report:
+        """See Node.send_event."""
+        return await self._run(Call(EVENT, timeout, topic, payload, context, members=members, tags=tags))
+
+    def serve(self, topic: str, handler: Callable[[Request], Awaitable[Payload | None]], *, concurrency: int = 16) -> None:
+        """As Node.serve, but each request is a task, which is cancelled when the caller gives up or this node stops."""
+
+        async def run(request: Request) -> Payload | None:
+            return await handler(request)
+
+        def launch(job: Job) -> None:
+            task = self._loop.create_task(run(job.request), name=f"goferbroke handler of {topic}")
+            self._tasks.add(task)  # The loop holds only a weak reference.
+            task.add_done_callback(self._tasks.discard)
+            task.add_done_callback(lambda _: self._server.finish(job, task.result))
+            job.interrupt = lambda: self._loop.call_soon_threadsafe(task.cancel)
+
+        self._server.serve(topic, handler, launch, concurrency)
+
+    async def _run(self, call: Call) -> Report:
+        self._check_loop()
+        with self._calls.start(call) as outcome:
+            return await outcome.wait_async()

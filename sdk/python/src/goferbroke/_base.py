@@ -1,0 +1,324 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What Node and AsyncNode share: every method that does not wait, and the handling of events."""
+
+import atexit
+import contextlib
+import dataclasses
+import os
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, TypeVar
+
+from ._calls import Calls
+from ._errors import ECLOSED, EREPLACED, ClosedError, Error, UnknownMemberError, error_for
+from ._events import Kind, RawEvent, log, log_event
+from ._native import Handle, watch_bit
+from ._serving import Server
+from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, Status, UserEvent
+from ._values import Payload, Value, ValueType, decode, encode, ticks
+from ._waiting import Buffer, Outcome, Stream
+
+T = TypeVar("T")
+_LANE_MEMBERSHIP, _LANE_USER = 0, 3
+_MEMBER_IS_SELF, _MEMBER_MAY_HAVE_TAGS = 0x04, 0x100
+_LEFT_UNDELIVERED = 0x01
+_TTL_SECONDS_MAX = (2**32 - 1) // 1000
+# Bounds the time for which a busy node holds up the other tasks of an event loop.
+_EVENTS_PER_TURN = 256
+
+_open_nodes: set["BaseNode"] = set()
+os.register_at_fork(after_in_child=_open_nodes.clear)
+
+
+@atexit.register
+def _close_open_nodes() -> None:
+    for node in _open_nodes.copy():
+        try:
+            node._close(leave=True)
+        except Error as error:
+            log.error("cannot close the node cleanly node=%r cause=%r", node.name, str(error))
+
+
+def _setting_text(key: str, value: object) -> str:
+    if not isinstance(value, str | int | float | os.PathLike):
+        raise TypeError(f"setting {key} must be a str, number, bool or path, not {type(value).__name__}")
+    return os.fsdecode(value) if isinstance(value, os.PathLike) else str(value)
+
+
+class BaseNode:
+    """The common part of Node and AsyncNode. Any thread may call these methods. After close they raise ClosedError."""
+
+    name: str
+    cluster: str
+    port: int
+    """The gossip port that the node listens on."""
+
+    def __init__(
+        self,
+        name: str,
+        *,
+        cluster: str | None = None,
+        host: str | None = None,
+        port: int | None = None,
+        seeds: str | Iterable[str] = (),
+        tags: Mapping[str, str] | None = None,
+        data_directory: Path | None = None,
+        tls: TLS | None = None,
+        settings: Mapping[str, Path | int | float | bool] | None = None,
+    ) -> None:
+        """Starts a node, which begins to join through `seeds` ("HOST:PORT"). Without seeds it starts a cluster.
+
+        The defaults are cluster "default", host "localhost" and port 8081; port 0 picks a free one. `settings` takes the keys of
+        docs/CONFIGURATION.md, such as {"Cluster.HeartbeatInterval": "500ms"}. The named arguments take precedence over it.
+        """
+        named: dict[str, object] = {"ClusterName": cluster, "Host": host, "Port": port, "DataDirectory": data_directory}
+        named["Seeds"] = (seeds if isinstance(seeds, str) else ",".join(seeds)) or None
+        if tls is not None:
+            named |= {f"TLS.{key}": value for key, value in dataclasses.asdict(tls).items()}
+        pairs = [*(settings or {}).items(), ("Name", name), *(pair for pair in named.items() if pair[1] is not None)]
+        self._handle = Handle(tuple((key, _setting_text(key, value)) for key, value in pairs), tuple((tags or {}).items()))
+        self._handle.watch(0)
+        self.name, self.cluster, self.port, descriptor = self._handle.describe()
+        self._process = os.getpid()
+        # Both locks are reentrant, because a signal handler may call close() on a thread that holds one.
+        self._lock = threading.RLock()
+        self._close_lock = threading.RLock()
+        self._is_closed = False
+        self._stop_error: Error | None = None
+        # By event kind; each buffer has its watch bits.
+        self._buffers: dict[int, dict[Buffer[Any], int]] = {Kind.DELTA: {}, Kind.MEMBER: {}, Kind.USER: {}}
+        self._joined: Outcome[None] = Outcome("the node has not joined a cluster yet")
+        self._left: Outcome[bool] = Outcome("the node has not left yet")
+        self._calls = Calls(self._handle)
+        self._server = Server(self._handle)
+        try:
+            self._detach = self._attach(descriptor)
+        except BaseException:
+            self._handle.close(False)
+            raise
+        _open_nodes.add(self)
+
+    def _attach(self, descriptor: int) -> Callable[[], None]:
+        """Arranges for _take_events to run while the descriptor is readable. Returns the function that ends this."""
+        raise NotImplementedError("use goferbroke.Node or goferbroke.AsyncNode")
+
+    def _check_blocking(self) -> None:
+        """Raises an error if blocking this thread would keep the node's events from being taken."""
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name!r} of {self.cluster!r} on port {self.port}{', closed' if self._is_closed else ''}>"
+
+    # Values
+
+    def set(self, group: str, key: str, value: Value | Payload, *, type: ValueType | None = None, ttl: float | None = None) -> None:
+        """Sets one of this node's values, for `ttl` seconds or until it is deleted. It does not wait for other members.
+
+        Without `type`, a str, bytes, int, float or bool becomes STRING, BYTES, INT, FLOAT64 or BOOL.
+        """
+        kind, data = encode(value, type)
+        self._handle.set(group, key, kind, data, 0 if ttl is None else ticks("ttl", ttl, 1000, _TTL_SECONDS_MAX))
+
+    def delete(self, group: str, key: str) -> bool:
+        """Deletes one of this node's values, and returns whether it existed."""
+        return self._handle.delete(group, key)
+
+    def get(self, group: str, key: str, *, member: str | None = None) -> Value | None:
+        """Returns the newest known value of `member` (default: this node), or None if the key or the member is unknown."""
+        found = self._handle.get(self.name if member is None else member, group, key)
+        return None if isinstance(found, int) else decode(*found)
+
+    def entry(self, group: str, key: str, *, member: str | None = None) -> Entry:
+        """As get(), but with the value's type. Raises NotFoundError or its subclass UnknownMemberError."""
+        owner = self.name if member is None else member
+        found = self._handle.get(owner, group, key)
+        if isinstance(found, int):
+            raise error_for(found, about=f"{group}/{key} of {owner!r}")
+        return Entry(owner, group, key, decode(*found), ValueType(found[0]))
+
+    def entries(self, group: str | None = None, *, member: str | None = None) -> list[Entry]:
+        """Lists the values of `member` (default: this node), sorted by group and key. Raises UnknownMemberError."""
+        owner = self.name if member is None else member
+        records = sorted(self._handle.records(owner, _LANE_USER, group))
+        return [Entry(owner, its_group, key, decode(kind, data), ValueType(kind)) for its_group, key, kind, data in records]
+
+    # Members
+
+    def members(self) -> list[Member]:
+        """Lists all known members by name, including this node and those that are dead or have left."""
+        return [self._member(*fields) for fields in sorted(self._handle.members())]
+
+    def _member(self, name: str, generation: int, status: int, flags: int, host: str, port: int) -> Member:
+        tags = {}
+        if flags & _MEMBER_MAY_HAVE_TAGS:
+            with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
+                tags = {key: data.decode(errors="replace") for _, key, _, data in self._handle.records(name, _LANE_MEMBERSHIP, "tag")}
+        return Member(name, generation, Status(status), host, port, bool(flags & _MEMBER_IS_SELF), tags)
+
+    def set_tag(self, key: str, value: str) -> None:
+        """Adds or replaces one of this node's tags."""
+        self._handle.set_tag(key, value)
+
+    def delete_tag(self, key: str) -> bool:
+        """Deletes one of this node's tags, and returns whether it existed."""
+        return self._handle.delete_tag(key)
+
+    def stop_serving(self, topic: str) -> None:
+        """Removes a topic's handler. Requests that have arrived already are still answered."""
+        self._server.stop_serving(topic)
+
+    # Streams. Each buffers at most `buffer` items and 64 MiB.
+
+    def watch(self, group: str | None = None, key: str | None = None, *, member: str | None = None, buffer: int = 1024) -> Stream[Change]:
+        """Streams later changes of values; None matches everything. To miss nothing, watch first and then read the current values."""
+        _check_filters(group, key, member)
+
+        def wants(change: Change) -> bool:
+            return group in (None, change.group) and key in (None, change.key) and member in (None, change.member)
+
+        return self._subscribe(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(group))
+
+    def member_events(self, *, buffer: int = 1024) -> Stream[MemberEvent]:
+        """Streams later changes of members. To miss nothing, call this first and then members()."""
+        return self._subscribe(Kind.MEMBER, Buffer(buffer, lambda _: True))
+
+    def user_events(self, topic: str | None = None, *, buffer: int = 1024) -> Stream[UserEvent]:
+        """Streams the user events that arrive from now on; None matches every topic."""
+        _check_filters(topic)
+
+        def wants(event: UserEvent) -> bool:
+            return topic in (None, event.topic)
+
+        return self._subscribe(Kind.USER, Buffer(buffer, wants))
+
+    def _subscribe(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
+        def unsubscribe() -> None:
+            with contextlib.suppress(ClosedError):
+                self._handle.check()
+                with self._lock:
+                    self._buffers[kind].pop(buffer, None)
+                    self._update_watch()
+
+        self._handle.check()
+        with self._lock:
+            self._buffers[kind][buffer] = bits
+            self._update_watch()
+            if self._stop_error is not None:
+                buffer.fail(self._stop_error)
+        return Stream(buffer, unsubscribe, self._check_blocking)
+
+    def _update_watch(self) -> None:
+        wanted = 0
+        for bits in self._buffers[Kind.DELTA].values():
+            wanted |= bits
+        self._handle.watch(wanted)
+
+    def _publish(self, kind: int, item: object, size: int = 0) -> None:
+        for buffer in self._buffers[kind].copy():
+            buffer.put(item, size)
+
+    # Events
+
+    def _take_events(self) -> None:
+        for _ in range(_EVENTS_PER_TURN):
+            fields = self._handle.next_event()
+            if fields is None:
+                return
+            try:
+                self._on_event(RawEvent._make(fields))
+            except ClosedError:
+                return
+            except Exception:
+                log.exception("cannot process an event node=%r kind=%d", self.name, fields[0])
+
+    def _on_event(self, event: RawEvent) -> None:
+        match event.kind:
+            case Kind.DELTA:
+                self._on_delta(event)
+            case Kind.ANSWER | Kind.CALL_DONE:
+                self._calls.on_event(event)
+            case Kind.CALL:
+                self._server.on_call(event)
+            case Kind.CALL_CANCELLED:
+                self._server.cancel(event.call)
+            case Kind.USER:
+                self._publish(Kind.USER, UserEvent(event.name, event.text, event.payload, event.context), len(event.payload))
+            case Kind.MEMBER:
+                self._on_member(event)
+            case _:
+                log_event(self.name, event)
+                self._on_node_event(event)
+
+    def _on_delta(self, event: RawEvent) -> None:
+        if event.lane != _LANE_USER:
+            return
+        if event.record is not None:
+            group, key, kind, data = event.record
+            self._publish(Kind.DELTA, Change(event.name, group, key, decode(kind, data), ValueType(kind)), len(data))
+        elif event.before is not None:
+            self._publish(Kind.DELTA, Change(event.name, event.before[0], event.before[1], None, None))
+
+    def _on_member(self, event: RawEvent) -> None:
+        change = MemberChange(event.change)
+        if change is not MemberChange.UPDATED:
+            status = Status(event.status)
+            log.info("a member changed node=%r member=%r change=%s status=%s", self.name, event.name, change.name, status.name)
+        if self._buffers[Kind.MEMBER]:
+            member = self._member(event.name, event.generation, event.status, event.flags, event.host, event.port)
+            self._publish(Kind.MEMBER, MemberEvent(change, member))
+
+    def _on_node_event(self, event: RawEvent) -> None:
+        match event.kind:
+            case Kind.JOINED:
+                self._joined.succeed(None)
+            case Kind.SEED_FAILED:
+                self._joined.timeout_message = f"the node has not joined a cluster yet; seed {event.host}:{event.port}: {event.text}"
+            case Kind.LAGGED:
+                for kind in self._buffers:
+                    self._publish(kind, Lagged(event.number))
+            case Kind.LEFT:
+                self._left.succeed(not event.flags & _LEFT_UNDELIVERED)
+                self._stop(error_for(ECLOSED, "the node has left the cluster"))
+            case Kind.REJECTED:
+                self._stop(error_for(event.code, event.text))
+            case Kind.REPLACED:
+                self._stop(error_for(EREPLACED, event.text))
+
+    # Stopping
+
+    def _begin_leave(self) -> Outcome[bool]:
+        self._handle.check()
+        with contextlib.suppress(ClosedError):  # The node has stopped already, and the outcome says why.
+            self._handle.leave()
+        return self._left
+
+    def _stop(self, error: Error) -> None:
+        with self._lock:
+            error = self._stop_error = self._stop_error or error
+        self._joined.fail(error)
+        self._left.fail(error)
+        for buffers in self._buffers.values():
+            for buffer in buffers.copy():
+                buffer.fail(error)
+        self._server.stop()
+
+    def _close(self, leave: bool) -> None:
+        if self._process != os.getpid():
+            return
+        with self._close_lock:
+            if self._is_closed:
+                return
+            self._is_closed = True
+            try:
+                self._detach()
+                self._handle.close(bool(leave))
+            finally:
+                error = error_for(ECLOSED, "the node is closed")
+                self._calls.fail_all(error)
+                self._stop(error)
+                _open_nodes.discard(self)
+
+
+def _check_filters(*filters: str | None) -> None:
+    for text in filters:
+        if text is not None and not isinstance(text, str):
+            raise TypeError(f"a filter must be a str or None, not {type(text).__name__}")

@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The blocking API."""
+
+import os
+import select
+import threading
+from collections.abc import Callable, Iterable, Mapping
+
+from ._base import BaseNode
+from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call
+from ._serving import Job
+from ._types import Report, Request
+from ._values import Payload
+
+
+class Node(BaseNode):
+    """A member of a cluster, for programs with threads. It runs until close(), the end of its `with` block, or the program's exit.
+
+    Timeouts are in seconds. `members` and `tags` select the members that a call goes to; by default all live ones. With `needed`,
+    a call ends as soon as so many have succeeded. `context` is passed to the receiver, for tracing.
+    """
+
+    def _attach(self, descriptor: int) -> Callable[[], None]:
+        # The thread polls a duplicate, because the library closes the original while the thread may still run.
+        events = open(os.dup(descriptor), "rb", buffering=0)
+        stop_reader, stop_writer = (open(end, mode, buffering=0) for end, mode in zip(os.pipe(), ("rb", "wb"), strict=True))
+
+        def run() -> None:
+            with events, stop_reader:
+                poller = select.poll()
+                poller.register(events, select.POLLIN)
+                poller.register(stop_reader, select.POLLIN)
+                while all(ready != stop_reader.fileno() for ready, _ in poller.poll()):
+                    self._take_events()
+
+        def detach() -> None:
+            # Closing alone would not wake the thread if a forked child holds this end too.
+            with stop_writer:
+                stop_writer.write(b"x")
+
+        threading.Thread(target=run, name=f"goferbroke events of {self.name}", daemon=True).start()
+        return detach
+
+    def __enter__(self) -> "Node":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self, *, leave: bool = True) -> None:
+        """Leaves the cluster (for at most LeaveTimeout) and frees the node. Without `leave`, the others will consider it dead.
+
+        Waiting calls raise ClosedError. Running handlers are cancelled, but not waited for. Closing again does nothing.
+        Raises StorageError if the last values could not be written; the node is closed all the same.
+        """
+        self._close(leave)
+
+    def leave(self) -> bool:
+        """Leaves the cluster; values can be read until close(). Returns False if no peer confirmed this node's last changes."""
+        return self._begin_leave().wait()
+
+    def wait_joined(self, timeout: float | None = None) -> None:
+        """Waits until the node is part of a cluster. Raises TimedOutError, which names the last failed seed, or RejectedError."""
+        self._handle.check()
+        self._joined.wait(timeout)
+
+    def wait_synced(self, timeout: float = 30) -> None:
+        """Waits until the node has joined and holds everything that its peers held then. Raises TimedOutError."""
+        self._run(Call(SYNC, timeout))
+
+    def flush(self) -> None:
+        """Waits until this node's values are in the data directory (fsync). Raises StorageError."""
+        self._handle.flush()
+
+    def wait_receipt(
+        self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5,
+    ) -> Report:
+        """Waits until the other members have this node's latest change of a key. Raises IncompleteError if too few confirm."""
+        return self._run(Call(RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
+
+    def request(
+        self, member: str, topic: str, payload: Payload = b"", *, timeout: float = 5, context: Payload = b"", bulk: bool = False
+    ) -> bytes:
+        """Asks one member and returns its answer. `bulk` uses a connection apart from gossip, for large payloads.
+
+        Raises a CallError, UnknownMemberError, LimitError or TimedOutError. The handler runs at most once.
+        """
+        return self._run(Call(REQUEST, timeout, topic, payload, context, to=member, bulk=bulk)).answers[member]
+
+    def query(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5, context: Payload = b"",
+    ) -> Report:
+        """Asks the selected members, including this node. The report has an answer or an error for each."""
+        return self._run(Call(QUERY, timeout, topic, payload, context, members=members, tags=tags, needed=needed))
+
+    def send_event(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        timeout: float = 5, context: Payload = b"",
+    ) -> Report:
+        """Sends a user event to the selected members, including this node. The report says which of them received it."""
+        return self._run(Call(EVENT, timeout, topic, payload, context, members=members, tags=tags))
+
+    def serve(self, topic: str, handler: Callable[[Request], Payload | None], *, concurrency: int = 16) -> None:
+        """Answers requests and queries with this topic; "*" serves all topics that have no handler of their own.
+
+        The handler runs on at most `concurrency` threads, and further requests wait. If it raises, the caller gets HandlerError.
+        A slow handler should check `request.cancelled`.
+        """
+
+        def launch(job: Job) -> None:
+            arguments = (job, lambda: handler(job.request))
+            threading.Thread(target=self._server.finish, args=arguments, name=f"goferbroke handler of {topic}", daemon=True).start()
+
+        self._server.serve(topic, handler, launch, concurrency)
+
+    def _run(self, call: Call) -> Report:
+        with self._calls.start(call) as outcome:
+            return outcome.wait()

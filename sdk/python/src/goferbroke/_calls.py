@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: Apache-2.0
+"""This node's own calls: requests, queries, user events, receipts and waiting for sync."""
+
+import contextlib
+import threading
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+
+from ._errors import EINCOMPLETE, EINVAL, Error, IncompleteError, error_for
+from ._events import Kind, RawEvent
+from ._native import Handle
+from ._types import Report
+from ._values import Payload, payload_bytes, ticks
+from ._waiting import Outcome
+
+REQUEST, QUERY, EVENT, RECEIPT, SYNC = range(1, 6)
+
+
+@dataclass
+class Call:
+    """The fields of gb_call."""
+
+    kind: int
+    timeout: float
+    topic: str = ""
+    payload: Payload = b""
+    context: Payload = b""
+    to: str = ""
+    members: Iterable[str] | None = None
+    tags: Mapping[str, str] | None = None
+    needed: int | None = None
+    group: str = ""
+    key: str = ""
+    bulk: bool = False
+
+    def start(self, handle: Handle) -> int:
+        names = (self.members,) if isinstance(self.members, str) else tuple(self.members or ())
+        if self.members is not None and not names:
+            raise error_for(EINVAL, "members is empty; pass None to select every member")
+        if self.needed is not None and not 1 <= self.needed < 2**32:
+            raise error_for(EINVAL, f"needed must be a number of members from 1 up, or None for all, not {self.needed}")
+        tags = tuple(text for pair in (self.tags or {}).items() for text in pair)
+        timeout_us = ticks("timeout", self.timeout, 1_000_000, 86_400)
+        payload, context = payload_bytes(self.payload), payload_bytes(self.context)
+        return handle.call(
+            self.kind, bool(self.bulk), timeout_us, self.topic, payload, context, self.to, names, tags, self.group, self.key,
+            self.needed or 0,
+        )
+
+
+class OpenCall(Outcome[Report]):
+    """Collects a call's events. The answer to a request is in the report under the name that was asked."""
+
+    def __init__(self, call: Call) -> None:
+        super().__init__("the call did not end in time")
+        self._call = call
+        self._answers: dict[str, bytes] = {}
+        self._errors: dict[str, Error] = {}
+
+    def on_event(self, event: RawEvent) -> None:
+        if event.kind == Kind.CALL_DONE:
+            self._finish(event)
+        elif event.code == 0:
+            self._answers[event.name] = event.payload
+        else:
+            self._errors[event.name] = error_for(event.code, event.payload)
+
+    def _finish(self, event: RawEvent) -> None:
+        call = self._call
+        report = Report(event.code == 0, {call.to: event.payload} if call.kind == REQUEST else self._answers, self._errors)
+        if event.code == 0 or (event.code == EINCOMPLETE and call.kind in (QUERY, EVENT)):
+            self.succeed(report)
+            return
+        about = {REQUEST: f"request {call.topic!r} to {call.to!r}", RECEIPT: f"receipt for {call.group}/{call.key}", SYNC: "sync"}
+        error = error_for(event.code, event.payload, about="" if event.payload else about.get(call.kind, call.topic))
+        if isinstance(error, IncompleteError):
+            error.report = report
+        self.fail(error)
+
+
+class Calls:
+    def __init__(self, handle: Handle) -> None:
+        self._handle = handle
+        self._lock = threading.RLock()
+        self._open: dict[int, OpenCall] = {}
+
+    @contextlib.contextmanager
+    def start(self, call: Call) -> Iterator[OpenCall]:
+        """Starts a call, and cancels it if the block is left early, as by Ctrl-C or a cancelled task."""
+        self._handle.check()
+        outcome = OpenCall(call)
+        number = 0
+        try:
+            # The lock keeps the call's first event waiting until the call is in the table.
+            with self._lock:
+                number = call.start(self._handle)
+                self._open[number] = outcome
+            self._handle.check()  # A signal handler may have closed the node before the call was in the table.
+            yield outcome
+        finally:
+            if self._open.pop(number, None) is not None:
+                with contextlib.suppress(Error):
+                    self._handle.cancel(number)
+
+    def on_event(self, event: RawEvent) -> None:
+        with self._lock:
+            outcome = self._open.pop(event.call, None) if event.kind == Kind.CALL_DONE else self._open.get(event.call)
+        if outcome is not None:
+            outcome.on_event(event)
+
+    def fail_all(self, error: Error) -> None:
+        """Call it after the handle is closed, so that no call can start afterwards."""
+        with self._lock:
+            outcomes = self._open.copy()
+        for outcome in outcomes.values():
+            outcome.fail(error)

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The events of event.h as native.c returns them, and their log lines."""
+
+import enum
+import logging
+from typing import NamedTuple
+
+log = logging.getLogger("goferbroke")
+
+
+class Kind(enum.IntEnum):
+    JOINED = 1
+    SEED_FAILED = 2
+    REJECTED = 3
+    REPLACED = 4
+    LEFT = 5
+    MEMBER = 7
+    DELTA = 8
+    LAGGED = 9
+    LIMIT = 11
+    REFUSED = 14
+    SECURITY = 15
+    LINK_STALLED = 16
+    CALL = 50
+    CALL_CANCELLED = 51
+    USER = 52
+    ANSWER = 53
+    CALL_DONE = 54
+
+
+class RawEvent(NamedTuple):
+    kind: int
+    name: str
+    generation: int
+    status: int
+    change: int
+    lane: int
+    flags: int
+    duration_us: int
+    number: int  # gb_event.count
+    code: int
+    text: str
+    host: str
+    port: int
+    payload: bytes
+    record: tuple[str, str, int, bytes] | None
+    before: tuple[str, str, int, bytes] | None
+    call: int
+    context: bytes
+
+
+_LINES: dict[int, tuple[int, str]] = {
+    Kind.JOINED: (logging.INFO, "joined the cluster"),
+    Kind.SEED_FAILED: (logging.WARNING, "cannot join through a seed; retrying"),
+    Kind.REJECTED: (logging.ERROR, "the cluster refused this node; it has stopped"),
+    Kind.REPLACED: (logging.ERROR, "a newer process with the same name took over; this node has stopped"),
+    Kind.LEFT: (logging.INFO, "left the cluster"),
+    Kind.LAGGED: (logging.WARNING, "events were dropped because the process read them too slowly"),
+    Kind.LIMIT: (logging.WARNING, "a limit was reached"),
+    Kind.REFUSED: (logging.WARNING, "a connection was refused"),
+    Kind.SECURITY: (logging.WARNING, "cannot reload the TLS credentials; the previous ones stay in use"),
+    Kind.LINK_STALLED: (logging.WARNING, "links to a member open and then stall; check the MTU"),
+}
+
+
+def log_event(node: str, event: RawEvent) -> None:
+    line = (logging.INFO, "reloaded the TLS credentials") if event.kind == Kind.SECURITY and event.code == 0 else _LINES.get(event.kind)
+    if line is None:
+        return
+    level, message = line
+    if event.kind == Kind.SEED_FAILED and event.number > 1:
+        level = logging.DEBUG
+    details = {"node": node, "member": event.name, "address": event.host and f"{event.host}:{event.port}", "cause": event.text}
+    log.log(level, "%s %s", message, " ".join(f"{key}={value!r}" for key, value in details.items() if value))

@@ -1,0 +1,130 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The plain data that the API takes and returns."""
+
+import enum
+import os
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TypeAlias
+
+from ._errors import Error
+from ._values import Value, ValueType
+
+Path: TypeAlias = str | os.PathLike[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class TLS:
+    """Credentials: either `cluster_key_file`, or `ca_file`, `cert_file` and `key_file`. See docs/SECURITY.md."""
+
+    cluster_key_file: Path | None = None
+    ca_file: Path | None = None
+    cert_file: Path | None = None
+    key_file: Path | None = None
+    key_password_file: Path | None = None
+    crl_file: Path | None = None
+    identity: str | None = None
+    mode: str = "require"
+
+
+class Status(enum.Enum):
+    ALIVE = 0
+    SUSPECT = 1
+    DEAD = 2
+    LEFT = 3
+
+
+@dataclass(frozen=True)
+class Member:
+    """A snapshot of a member. `generation` grows each time that it restarts, and `host` is empty if no address is known."""
+
+    name: str
+    generation: int
+    status: Status
+    host: str
+    port: int
+    is_self: bool
+    tags: Mapping[str, str] = field(hash=False)
+
+
+class MemberChange(enum.Enum):
+    JOINED = 1
+    RESTARTED = 2
+    UPDATED = 3  # its address or tags
+    STATUS = 4
+    FORGOTTEN = 5
+
+
+@dataclass(frozen=True)
+class MemberEvent:
+    change: MemberChange
+    member: Member
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A value with its owner and its type on the wire."""
+
+    member: str
+    group: str
+    key: str
+    value: Value
+    type: ValueType
+
+
+@dataclass(frozen=True)
+class Change:
+    """A changed value. `value` and `type` are None if it was deleted or has expired."""
+
+    member: str
+    group: str
+    key: str
+    value: Value | None
+    type: ValueType | None
+
+
+@dataclass(frozen=True)
+class UserEvent:
+    sender: str
+    topic: str
+    payload: bytes
+    context: bytes
+
+
+@dataclass(frozen=True)
+class Lagged:
+    """A stream lost items here, because they were read too slowly. Read the current state again.
+
+    `count` is the number of dropped items. If the node's own queue overflowed, it counts events of all streams, and can be 0.
+    """
+
+    count: int
+
+
+@dataclass(frozen=True)
+class Request:
+    """A request or query for a handler.
+
+    `deadline` is on the clock of time.monotonic(). `cancelled` is set when the caller has given up or this node stops.
+    """
+
+    sender: str
+    topic: str
+    payload: bytes
+    context: bytes
+    is_query: bool
+    deadline: float
+    cancelled: threading.Event = field(default_factory=threading.Event, repr=False, compare=False)
+
+
+@dataclass(frozen=True)
+class Report:
+    """The outcome of a query, user event or receipt, by member name. Only queries have payloads in `answers`.
+
+    `is_complete` says whether `needed` members succeeded, or without `needed`, all that run a release with calls.
+    """
+
+    is_complete: bool
+    answers: dict[str, bytes]
+    errors: dict[str, Error]

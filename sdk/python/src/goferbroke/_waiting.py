@@ -1,0 +1,204 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Things to wait for, and the two ways to wait: blocking and with asyncio."""
+
+import asyncio
+import contextlib
+import copy
+import os
+import queue
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+from ._errors import ECLOSED, EINVAL, ETIMEDOUT, ClosedError, Error, RejectedError, error_for
+from ._types import Lagged
+
+T = TypeVar("T")
+_BUFFER_BYTES_MAX = 64 << 20
+
+
+class Source(Generic[T]):
+    """Any thread may complete a source, and any number of threads and tasks may wait for it."""
+
+    def __init__(self, timeout_message: str) -> None:
+        self.timeout_message = timeout_message
+        self._error: Error | None = None
+        self._wakers: set[Callable[[], None]] = set()
+        self._process = os.getpid()
+
+    def _take(self) -> tuple[T] | None:
+        raise NotImplementedError
+
+    def _wake(self) -> None:
+        for wake in self._wakers.copy():
+            wake()
+
+    def fail(self, error: Error) -> None:
+        self._error = self._error or error
+        self._wake()
+
+    def _poll(self) -> tuple[T] | None:
+        if self._process != os.getpid():
+            raise error_for(ECLOSED, "the node belongs to the parent process; open nodes after fork")
+        error = self._error  # Read first: items that came before the error must not be missed.
+        result = self._take()
+        if result is None and error is not None:
+            raise copy.copy(error)
+        return result
+
+    def _time_left(self, deadline: float | None) -> float | None:
+        if deadline is None:
+            return None
+        left = deadline - time.monotonic()
+        if not left > 0:
+            raise error_for(ETIMEDOUT, self.timeout_message)
+        return min(left, 86_400)
+
+    def wait(self, timeout: float | None = None) -> T:
+        deadline = None if timeout is None else time.monotonic() + timeout
+        # Unlike threading.Event, SimpleQueue is safe if a signal handler closes the node on the waiting thread.
+        wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+        def wake() -> None:
+            if wakeups.empty():
+                wakeups.put(None)
+
+        try:
+            self._wakers.add(wake)
+            while (result := self._poll()) is None:
+                with contextlib.suppress(queue.Empty):
+                    wakeups.get(timeout=self._time_left(deadline))
+            return result[0]
+        finally:
+            self._wakers.discard(wake)
+
+    async def wait_async(self, timeout: float | None = None) -> T:
+        deadline = None if timeout is None else time.monotonic() + timeout
+        loop = asyncio.get_running_loop()
+        woken = asyncio.Event()
+
+        def wake() -> None:
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
+                loop.call_soon_threadsafe(woken.set)
+
+        try:
+            self._wakers.add(wake)
+            while (result := self._poll()) is None:
+                left = self._time_left(deadline)
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(left):
+                        await woken.wait()
+                woken.clear()
+            return result[0]
+        finally:
+            self._wakers.discard(wake)
+
+
+class Outcome(Source[T]):
+    """One result, which every waiter gets."""
+
+    _result: tuple[T] | None = None
+
+    def _take(self) -> tuple[T] | None:
+        return self._result
+
+    def succeed(self, result: T) -> None:
+        self._result = (result,)
+        self._wake()
+
+
+class Buffer(Source[T | Lagged]):
+    """A bounded queue. When it is full it drops the oldest items, and the reader gets Lagged in their place."""
+
+    def __init__(self, capacity: int, wants: Callable[[T], bool]) -> None:
+        super().__init__("nothing arrived in time")
+        if not capacity >= 1:
+            raise error_for(EINVAL, f"buffer must be at least 1, not {capacity}")
+        self._capacity = capacity
+        self._wants = wants
+        self._lock = threading.RLock()
+        self._items: deque[tuple[T | Lagged, int]] = deque()
+        self._bytes = 0
+        self._lag: Lagged | None = None
+
+    def put(self, item: T | Lagged, size: int = 0) -> None:
+        if not isinstance(item, Lagged) and not self._wants(item):
+            return
+        with self._lock:
+            self._items.append((item, size))
+            self._bytes += size
+            while len(self._items) > self._capacity or self._bytes > _BUFFER_BYTES_MAX:
+                dropped = self._pop()
+                self._lag = Lagged((self._lag.count if self._lag else 0) + (dropped.count if isinstance(dropped, Lagged) else 1))
+        self._wake()
+
+    def _pop(self) -> T | Lagged:
+        item, size = self._items.popleft()
+        self._bytes -= size
+        return item
+
+    def _take(self) -> tuple[T | Lagged] | None:
+        with self._lock:
+            lag, self._lag = self._lag, None
+            if lag is not None:
+                return (lag,)
+            return (self._pop(),) if self._items else None
+
+
+class Stream(Generic[T]):
+    """Items from the moment that the stream was made. Read it with `for` or get(), or with `async for` or get_async().
+
+    A reader that falls behind gets Lagged. Iteration ends after the stream or its node is closed and the buffered items are read.
+    It raises RejectedError if the cluster has refused or replaced the node. Close a stream when done, or use it in `with`.
+    """
+
+    def __init__(self, buffer: Buffer[T], unsubscribe: Callable[[], None], check_blocking: Callable[[], None]) -> None:
+        self._buffer = buffer
+        self._unsubscribe = unsubscribe
+        self._check_blocking = check_blocking
+
+    def get(self, timeout: float | None = None) -> T | Lagged:
+        """Waits for the next item. Raises TimedOutError after `timeout` seconds, and ClosedError at the end."""
+        self._check_blocking()
+        return self._buffer.wait(timeout)
+
+    async def get_async(self, timeout: float | None = None) -> T | Lagged:
+        """As get(). Cancelling it loses no item."""
+        return await self._buffer.wait_async(timeout)
+
+    def close(self) -> None:
+        self._unsubscribe()
+        self._buffer.fail(error_for(ECLOSED, "the stream is closed"))
+
+    def _is_ordinary_end(self, error: ClosedError) -> bool:
+        return not isinstance(error, RejectedError) and self._buffer._process == os.getpid()
+
+    def __enter__(self) -> "Stream[T]":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> "Stream[T]":
+        return self
+
+    def __next__(self) -> T | Lagged:
+        try:
+            return self.get()
+        except ClosedError as error:
+            if self._is_ordinary_end(error):
+                raise StopIteration from None
+            raise
+
+    def __aiter__(self) -> "Stream[T]":
+        return self
+
+    async def __anext__(self) -> T | Lagged:
+        try:
+            return await self.get_async()
+        except ClosedError as error:
+            if self._is_ordinary_end(error):
+                raise StopAsyncIteration from None
+            raise

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+import queue
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import goferbroke as gb
+from support import PATIENCE, NodeTest
+
+
+class Calls(NodeTest):
+    def test_requests(self):
+        a, b = self.pair()
+        a.serve("echo", lambda r: f"{r.sender} {r.topic} {r.is_query} ".encode() + r.context + r.payload)
+        for bulk in (False, True):
+            self.assertEqual(b.request("a", "echo", b"\0x", context="c", bulk=bulk, timeout=PATIENCE), b"b echo False c\0x")
+        self.assertRaisesRegex(gb.Error, "GB_EBUSY", a.serve, "echo", print)
+        a.stop_serving("echo")
+        self.assertRaises(gb.NoHandlerError, b.request, "a", "echo", timeout=PATIENCE)
+        self.assertRaises(gb.UnknownMemberError, b.request, "nobody", "echo", timeout=PATIENCE)
+        a.serve("*", lambda _: None)
+        self.assertEqual(b.request("a", "echo", timeout=PATIENCE), b"")
+
+    def test_a_failing_handler_gives_an_error_answer_and_frees_its_slot(self):
+        a, b = self.pair()
+        results = {b"raise": lambda: 1 / 0, b"type": lambda: 5, b"exit": sys.exit, b"size": lambda: bytes(5 << 20)}
+        a.serve("t", lambda request: results[request.payload](), concurrency=1)
+        for payload, message in [("raise", "ZeroDivisionError"), ("type", "not int"), ("exit", "SystemExit"), ("size", "")]:
+            self.assertRaisesRegex(gb.HandlerError, message, b.request, "a", "t", payload, timeout=PATIENCE)
+
+    def test_concurrency_is_bounded(self):
+        a, b = self.pair()
+        started, release = queue.Queue(), threading.Event()
+        self.addCleanup(release.set)
+        a.serve("t", lambda request: started.put(1) or release.wait() and request.payload, concurrency=2)
+        with ThreadPoolExecutor(5) as pool:
+            calls = [pool.submit(b.request, "a", "t", str(number), timeout=PATIENCE) for number in range(5)]
+            self.until(lambda: len(a._server._jobs) == 5 and started.qsize() >= 2)
+            running = started.qsize()
+            release.set()
+        self.assertEqual(running, 2)
+        self.assertEqual([call.result() for call in calls], [b"0", b"1", b"2", b"3", b"4"])
+
+    def test_a_timeout_cancels_the_handler(self):
+        a = self.node("a")
+        seen = queue.Queue()
+        a.serve("t", lambda request: seen.put(request.cancelled.wait(PATIENCE)) or threading.Event().wait(1) or None)
+        self.assertRaises(gb.TimedOutError, a.request, "a", "t", timeout=0.5)
+        self.assertTrue(seen.get(timeout=PATIENCE))
+
+    def test_queries(self):
+        a, b = self.pair()
+        a.serve("who", lambda request: f"a {request.is_query}")
+        report = b.query("who", timeout=PATIENCE)
+        self.assertEqual((report.is_complete, report.answers), (False, {"a": b"a True"}))
+        self.assertIsInstance(report.errors["b"], gb.NoHandlerError)
+        self.assertTrue(b.query("who", needed=1, timeout=PATIENCE).is_complete)
+        a.set_tag("role", "db")
+        self.until(lambda: b.members()[0].tags)
+        for selection in ({"tags": {"role": "db"}}, {"members": ["a"]}):
+            self.assertEqual(b.query("who", timeout=PATIENCE, **selection), gb.Report(True, {"a": b"a True"}, {}))
+
+    def test_user_events(self):
+        a, b = self.pair()
+        deploys = b.user_events("deploy")
+        a.send_event("other", timeout=PATIENCE)
+        self.assertEqual(set(a.send_event("deploy", "v2", context="c", timeout=PATIENCE).answers), {"a", "b"})
+        self.assertEqual(deploys.get(PATIENCE), gb.UserEvent("a", "deploy", b"v2", b"c"))
+
+    def test_a_receipt_names_the_members_that_did_not_confirm(self):
+        a, _ = self.pair()
+        self.assertRaises(gb.NotFoundError, a.wait_receipt, "g", "k", timeout=PATIENCE)
+        a.set("g", "k", 1)
+        with self.assertRaises(gb.IncompleteError) as caught:
+            a.wait_receipt("g", "k", members=["b", "nobody"], timeout=PATIENCE)
+        self.assertIsInstance(caught.exception.report.errors["nobody"], gb.UnknownMemberError)
+
+    def test_bad_arguments(self):
+        a = self.node("a")
+        for bad in ({"timeout": 0}, {"timeout": 1e30}, {"needed": -1}, {"needed": 2**32}, {"members": []}, {"members": ["a\0"]}):
+            with self.subTest(bad):
+                self.assertRaises(gb.InvalidArgumentError, a.query, "t", **bad)
+        for bad in ({"payload": 5}, {"members": [1]}, {"tags": {"k": None}}):
+            self.assertRaises(TypeError, a.query, "t", **bad)
+        self.assertRaisesRegex(gb.InvalidArgumentError, "GB_ENAME", a.serve, "t\0", print)
+        self.assertRaises(TypeError, a.serve, "t", None)
+        self.assertRaises(gb.InvalidArgumentError, a.serve, "t", print, concurrency=0)

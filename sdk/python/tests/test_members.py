@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: Apache-2.0
+import base64
+import os
+import socket
+
+import goferbroke as gb
+from support import PATIENCE, NodeTest, next_where
+
+
+class Members(NodeTest):
+    def test_members_tags_and_leaving(self):
+        a = self.node("a", cluster="shop")
+        events = a.member_events()
+        b = self.node("b", a, cluster="shop", tags={"role": "api"})
+        b.wait_joined(PATIENCE)
+        member = next_where(events, lambda event: event.member.tags == {"role": "api"}).member
+        self.assertEqual((member.name, member.status, member.port, member.is_self), ("b", gb.Status.ALIVE, b.port, False))
+        b.set_tag("zone", "1")
+        self.assertTrue(b.delete_tag("role"))
+        self.assertFalse(b.delete_tag("role"))
+        next_where(events, lambda event: event.member.tags == {"zone": "1"})
+        self.assertEqual([(m.name, m.is_self, m.tags) for m in a.members()], [("a", True, {}), ("b", False, {"zone": "1"})])
+        self.assertTrue(b.leave())
+        self.assertTrue(b.leave())
+        self.assertRaises(gb.ClosedError, b.set, "g", "k", 1)
+        self.assertEqual(next_where(events, lambda event: event.change is gb.MemberChange.STATUS).member.status, gb.Status.LEFT)
+
+    def test_a_failed_seed_is_logged_and_named(self):
+        unused = self.enterContext(socket.socket())
+        unused.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{unused.getsockname()[1]}"
+        with self.assertLogs("goferbroke", "WARNING") as logs:
+            a = self.node("a", seeds=address)
+            self.until(lambda: logs.output)
+        self.assertIn(address, logs.output[0])
+        self.assertRaisesRegex(gb.TimedOutError, address, a.wait_joined, 0.01)
+        self.assertRaises(gb.TimedOutError, a.wait_synced, 0.01)
+
+    def test_another_cluster_rejects_the_node(self):
+        b = self.node("b", self.node("a"), cluster="other")
+        self.assertRaisesRegex(gb.RejectedError, "GB_EREJECTED_CLUSTER", b.wait_joined, PATIENCE)
+        self.assertRaises(gb.RejectedError, list, b.watch())
+
+    def test_tls_admits_only_members_with_the_key(self):
+        path = self.folder() / "cluster.key"
+        self.assertRaises(gb.SecurityError, self.node, "a", tls=gb.TLS(cluster_key_file=path))
+        path.touch(0o600)
+        path.write_bytes(base64.b64encode(os.urandom(32)) + b"\n")
+        a, _ = self.pair(tls=gb.TLS(cluster_key_file=path))
+        with self.assertLogs("goferbroke", "WARNING") as logs:
+            self.node("plain", a)
+            self.until(lambda: any("a connection was refused node='a'" in line for line in logs.output))
+        self.assertEqual([member.name for member in a.members()], ["a", "b"])
+
+    def test_bad_settings_are_named(self):
+        self.assertRaisesRegex(gb.InvalidArgumentError, "Nonsense", self.node, "a", settings={"Nonsense": 1})
+        self.assertRaisesRegex(gb.InvalidArgumentError, "Port", self.node, "a", port=70_000)
+        self.assertRaisesRegex(gb.NetworkError, "GB_EADDRINUSE", self.node, "b", port=self.node("a").port)
+        self.assertRaisesRegex(ValueError, "null", self.node, "a\0b")
+        self.assertRaises(TypeError, self.node, None)
+        self.assertRaises(TypeError, self.node, "a", tags={"k": 1})
+        self.assertRaises(gb.InvalidArgumentError, self.node("a", settings={"Detector": False}).set_tag, "k\0", "v")

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: Apache-2.0
+import itertools
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import goferbroke as gb
+from support import PATIENCE, NodeTest
+
+
+def operations(node):
+    return [
+        lambda: node.set("g", "k", 1),
+        lambda: node.get("g", "k"),
+        lambda: node.delete("g", "k"),
+        lambda: node.set_tag("k", "v"),
+        lambda: node.query("t", timeout=PATIENCE),
+        lambda: node.watch().close(),
+        lambda: node.stop_serving("other"),
+        node.entries,
+        node.members,
+        node.wait_joined,
+        node.wait_synced,
+        node.flush,
+    ]
+
+
+class Misuse(NodeTest):
+    def test_a_closed_node_raises(self):
+        a = self.node("a")
+        a.close()
+        a.close()
+        for operation in [*operations(a), a.leave, lambda: a.serve("t", print)]:
+            self.assertRaisesRegex(gb.ClosedError, "GB_ECLOSED", operation)
+
+    def test_close_while_many_threads_call(self):
+        def repeat(operation, running):
+            with self.assertRaises(gb.ClosedError):
+                for turn in itertools.count():
+                    try:
+                        operation()
+                    finally:
+                        if turn == 0:
+                            running.release()
+
+        for leave in (True, False) * 2:
+            a = self.node("a", data_directory=self.folder())
+            a.serve("t", lambda _: b"")
+            running = threading.Semaphore(0)
+            with ThreadPoolExecutor(16) as pool:
+                work = [pool.submit(repeat, operation, running) for operation in operations(a)]
+                for _ in work:
+                    running.acquire(timeout=PATIENCE)
+                work += [pool.submit(a.close, leave=leave) for _ in range(3)]
+            for future in work:
+                future.result()
+
+    def test_a_handler_can_close_its_node(self):
+        a = self.node("a")
+        closed = threading.Event()
+        a.serve("quit", lambda _: a.close() or closed.set())
+        self.assertRaises(gb.ClosedError, a.request, "a", "quit", timeout=PATIENCE)
+        self.assertTrue(closed.wait(PATIENCE))
+
+    def test_close_frees_descriptors_and_threads(self):
+        def resources():
+            return len(os.listdir("/proc/self/fd")), len(os.listdir("/proc/self/task"))
+
+        self.node("first").close()  # libuv keeps a few descriptors for the whole process.
+        before = resources()
+        for _ in range(5):
+            self.node("a").close()
+        self.until(lambda: all(now <= then for now, then in zip(resources(), before, strict=True)))
+
+    def test_a_forked_child_gets_errors_and_can_open_its_own_node(self):
+        output = self.run_program("""
+            import os, sys, goferbroke as gb
+            with gb.Node("a", port=0) as a:
+                a.wait_synced()
+                changes = a.watch()
+                if os.fork() == 0:
+                    for use in (a.members, a.wait_joined, a.wait_synced, a.watch, a.leave, changes.get, lambda: list(changes)):
+                        try:
+                            use()
+                        except gb.ClosedError as error:
+                            print("parent process" in str(error))
+                    with gb.Node("child", port=0, seeds=f"localhost:{a.port}") as child:
+                        child.wait_synced()
+                    sys.exit(0)
+                print(os.wait()[1], [member.name for member in a.members()])
+        """)
+        self.assertEqual(output, "True\n" * 7 + "0 ['a', 'child']\n")
+
+    def test_open_nodes_leave_when_the_interpreter_exits(self):
+        a = self.node("a")
+        self.run_program(f"""
+            import asyncio, threading, goferbroke as gb
+            b = gb.Node("b", port=0, seeds="127.0.0.1:{a.port}")
+            b.wait_synced()
+            started = threading.Event()
+            b.serve("t", lambda _: started.set() or threading.Event().wait())
+            def ask():
+                try:
+                    b.request("b", "t", timeout=600)
+                except gb.ClosedError:
+                    pass
+            threading.Thread(target=ask, daemon=True).start()
+            started.wait()
+            async def main():
+                await gb.AsyncNode("c", port=0, seeds="127.0.0.1:{a.port}").wait_synced()
+            asyncio.run(main())
+        """)
+        self.until(lambda: [member.status for member in a.members()] == [gb.Status.ALIVE, gb.Status.LEFT, gb.Status.LEFT])
+
+    def test_signals_interrupt_a_wait(self):
+        output = self.run_program("""
+            import os, signal, threading, goferbroke as gb
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            a = gb.Node("a", port=0)
+            signal.signal(signal.SIGTERM, lambda *_: a.close())
+            cancelled = threading.Event()
+            def handler(request):
+                os.kill(os.getpid(), int(request.payload))
+                request.cancelled.wait()
+                cancelled.set()
+                threading.Event().wait()
+            a.serve("t", handler)
+            for number in (signal.SIGINT, signal.SIGTERM):
+                try:
+                    a.request("a", "t", str(int(number)), timeout=600)
+                except (KeyboardInterrupt, gb.ClosedError) as error:
+                    print(type(error).__name__, cancelled.wait())
+                    cancelled.clear()
+        """)
+        self.assertEqual(output, "KeyboardInterrupt True\nClosedError True\n")
