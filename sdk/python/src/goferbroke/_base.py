@@ -20,7 +20,7 @@ from ._waiting import Buffer, Outcome, Stream
 
 T = TypeVar("T")
 _LANE_MEMBERSHIP, _LANE_USER = 0, 3
-_MEMBER_IS_SELF, _MEMBER_MAY_HAVE_TAGS = 0x04, 0x100
+_MEMBER_IS_SELF = 0x04
 _LEFT_UNDELIVERED = 0x01
 _TTL_SECONDS_MAX = (2**32 - 1) // 1000
 # Bounds the time for which a busy node holds up the other tasks of an event loop.
@@ -149,9 +149,8 @@ class BaseNode:
 
     def _member(self, name: str, generation: int, status: int, flags: int, host: str, port: int) -> Member:
         tags = {}
-        if flags & _MEMBER_MAY_HAVE_TAGS:
-            with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
-                tags = {key: data.decode(errors="replace") for _, key, _, data in self._handle.records(name, _LANE_MEMBERSHIP, "tag")}
+        with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
+            tags = {key: data.decode(errors="replace") for _, key, _, data in self._handle.records(name, _LANE_MEMBERSHIP, "tag")}
         return Member(name, generation, Status(status), host, port, bool(flags & _MEMBER_IS_SELF), tags)
 
     def set_tag(self, key: str, value: str) -> None:
