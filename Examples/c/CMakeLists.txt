@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Builds the example against an installed library:
+# Builds the examples against an installed library:
 #   cmake -S cmake -B build && cmake --build build && cmake --install build --prefix PREFIX
 #   cmake -S Examples/c -B build-example -DCMAKE_PREFIX_PATH=PREFIX && cmake --build build-example
 cmake_minimum_required(VERSION 3.22)
@@ -10,6 +10,8 @@ set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 
-add_executable(node node.c detector.c)
-target_compile_options(node PRIVATE -Wall -Wextra -Wpedantic -Wshadow -Wconversion)
-target_link_libraries(node PRIVATE GoferBroke::goferbroke)
+foreach(example member node)
+    add_executable(${example} ${example}.c)
+    target_compile_options(${example} PRIVATE -Wall -Wextra -Wpedantic -Wshadow -Wconversion)
+    target_link_libraries(${example} PRIVATE GoferBroke::goferbroke)
+endforeach()

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node.c: a member of a cluster in C: joins, sets, reads, watches.
+/* node.c: a member on the low-level entry point, gb_node_open. member.c shows the short way.
  *
  *   node --cluster CLUSTER --name NAME [--listen HOST:PORT] [--seed HOST:PORT]...
  *
@@ -14,8 +14,6 @@
  * and prints what happens, a line each. Exit: 0 left, 1 failed, 3 replaced by a later life of this
  * name, 64 wrong command line. */
 #define _POSIX_C_SOURCE 200809L
-
-#include "detector.h"
 
 #include <goferbroke/goferbroke.h>
 
@@ -32,8 +30,6 @@
 #define SEEDS_MAX 16
 #define HOST_SIZE 256
 #define LINE_MAX_BYTES 65536
-#define SILENCE_US UINT64_C(6000000)
-#define SUSPICION_US UINT64_C(3000000)
 
 typedef struct arguments {
     const char *cluster;
@@ -46,7 +42,6 @@ typedef struct arguments {
 
 typedef struct program {
     gb_node *node;
-    detector *detector;
     char line[LINE_MAX_BYTES];
     size_t line_len;
     bool is_input_over;
@@ -322,13 +317,6 @@ static void read_input(program *p)
 
 /* ---- Events ---------------------------------------------------------------------------------- */
 
-static void on_action(void *user, const gb_action *action)
-{
-    program *p = user;
-    /* A node that is closing has nobody to act for it. */
-    (void)gb_node_act(p->node, action);
-}
-
 static void finish(program *p, const char *word, gb_slice text, int exit_code)
 {
     fputs(word, stdout);
@@ -343,7 +331,6 @@ static void finish(program *p, const char *word, gb_slice text, int exit_code)
 
 static void handle_event(program *p, const gb_event *event)
 {
-    detector_handle(p->detector, event);
     switch (event->kind) {
     case GB_EVENT_JOINED:
         printf("joined %" PRIu64 "\n", event->count);
@@ -422,6 +409,7 @@ static void run(program *p)
 
 static int run_node(const arguments *a, gb_loop *loop)
 {
+    gb_detector_options detector = {.size = sizeof detector}; /* zeros mean defaults */
     gb_node_options options = {
         .size = sizeof options,
         .cluster = a->cluster,
@@ -429,7 +417,7 @@ static int run_node(const arguments *a, gb_loop *loop)
         .listen = a->listen,
         .seeds = a->seeds,
         .seed_count = a->seed_count,
-        .has_detector = true,
+        .detector = &detector,
     };
     static program p;
     gb_err_info info = {0};
@@ -437,17 +425,15 @@ static int run_node(const arguments *a, gb_loop *loop)
         fprintf(stderr, "node: %s\n", info.text);
         return 1;
     }
-    p.detector = detector_open(SILENCE_US, SUSPICION_US, on_action, &p);
     printf("listening %s:%u\n", a->listen.host == NULL ? "127.0.0.1" : a->listen.host,
            (unsigned)gb_node_port(p.node));
-    if (p.detector == NULL || gb_node_join(p.node) != GB_OK) {
+    if (gb_node_join(p.node) != GB_OK) {
         fputs("node: out of memory\n", stderr);
         p.exit_code = 1;
     } else {
         run(&p);
     }
     gb_node_close(p.node);
-    detector_close(p.detector);
     return p.exit_code;
 }
 

@@ -17,6 +17,7 @@ import unittest
 from support import ROOT, Case, alive, interrupt, wait_until
 
 C_NODE = [os.environ.get("C_NODE", "")]
+C_MEMBER = os.path.join(os.path.dirname(C_NODE[0]), "member")
 PYTHON_NODE = [sys.executable, str(ROOT / "Examples/python/node.py")]
 TEN_LINES = os.environ.get("TEN_LINES", "")
 
@@ -158,6 +159,65 @@ class LineNodes:
 @unittest.skipUnless(C_NODE[0], "C_NODE is not set")
 class CTests(LineNodes, Case):
     program = C_NODE
+
+
+@unittest.skipUnless(C_NODE[0], "C_NODE is not set")
+class CMemberTests(Case):
+    """Examples/c/member.c, which uses gb_node_start."""
+
+    def launch_member(self, name, seed, *settings):
+        return self.place.run([C_MEMBER, "Name", name, "Port", "0", "Seeds", seed, *settings])
+
+    def test_it_has_at_most_30_lines_and_the_manual_shows_them(self):
+        lines = (ROOT / "Examples/c/member.c").read_text().splitlines(keepends=True)
+        self.assertLessEqual(len(lines), 30)
+        self.assertIn("".join(lines[1:]), (ROOT / "docs/C-API.md").read_text())
+
+    def test_it_joins_a_default_gofer_node_and_notices_its_death(self):
+        first = self.place.found("n1", cluster="default")
+        member = self.launch_member("c", first.address, "Tags", "zone=eu-1")
+        member.expect(r"^n1: alive$")
+        wait_until(lambda: first.ask("get", "c", "shop", "role").output == "web\n", "n1 has the value")
+        self.assertEqual(first.members()["c"]["tags"], {"zone": "eu-1"})
+        self.assertTrue(first.members()["c"]["detector"])
+        first.kill()
+        member.expect(r"^n1: dead$")
+
+    def test_it_ends_if_its_name_is_in_use(self):
+        first, _ = self.place.cluster(2)
+        member = self.launch_member("n2", first.address, "ClusterName", "test")
+        self.assertEqual(member.end(), 1)
+        self.assertIn("stopped: a node with this name is already in the cluster", member.text)
+
+    def test_it_reports_a_wrong_setting(self):
+        member = self.launch_member("c", "", "Seed", "a")
+        self.assertEqual(member.end(), 1)
+        self.assertIn('unknown setting "Seed"; did you mean Seeds?', member.text)
+
+    def five_nodes(self):
+        """The first is the other example, because that one prints its port."""
+        first = self.place.run([*C_NODE, "--cluster", "default", "--name", "a"], stdin=subprocess.PIPE)
+        address = first.expect(r"^listening (\S+)")[1][1]
+        nodes = [first, *(self.launch_member(name, address) for name in "bcde")]
+        for node in nodes:
+            for name in "abcde":
+                node.expect(rf"^(member {name}|{name}:) alive")
+        return nodes
+
+    def assert_all_notice(self, number):
+        *others, last = self.five_nodes()
+        sent = time.monotonic()
+        last.send(number)
+        seconds = max(node.expect(r"^(member e|e:) dead", after=sent, seconds=60)[0] for node in others) - sent
+        print(f"five C nodes: all knew of the death {seconds:.3f} s after {number.name}", file=sys.stderr)
+        for node in others:
+            self.assertIsNone(node.find(r"^(member [a-d]|[a-d]:) dead"), node.text)
+
+    def test_five_c_nodes_alone_notice_a_killed_one(self):
+        self.assert_all_notice(signal.SIGKILL)
+
+    def test_five_c_nodes_alone_notice_a_frozen_one(self):
+        self.assert_all_notice(signal.SIGSTOP)
 
 
 @unittest.skipUnless(os.environ.get("GOFERBROKE_LIBRARY"), "GOFERBROKE_LIBRARY is not set")

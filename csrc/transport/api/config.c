@@ -132,6 +132,7 @@ static gb_err set_list(const gb_config_key *key, void *field, gb_slice text, gb_
         gb_endpoint_list endpoints;
         gb_tag_list tags;
     } list;
+    memset(&list, 0, sizeof list);
     gb_err err = key->form == GB_FORM_TAGS ? gb_tag_list_read(text, &list.tags, info)
                                            : gb_endpoint_list_read(text, key->form == GB_FORM_SEEDS,
                                                                    &list.endpoints, info);
