@@ -1,0 +1,291 @@
+// Package client talks to a running GoferBroke node (`gofer node`) through its Unix socket or its client port.
+// It is pure Go and needs only the standard library.
+//
+// A Client is one connection, and any number of goroutines may share it. Every call takes a context, which
+// cancels the request or the stream. Cancelling never undoes a change. A Client does not reconnect: when Done is
+// closed, dial again.
+package client
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+)
+
+// A class is a kind of request with its own limit, so that calls that wait cannot hold up reads and answers.
+type class int
+
+const (
+	classPlain class = iota
+	classCall
+	classQuery
+	classStream
+	classCount
+)
+
+// The most unanswered requests of each class. Further ones wait in the client. The node refuses a 17th stream
+// itself, and the sum is far below the 1,024 at which it closes the connection.
+var classLimits = [classCount]int{classPlain: 32, classCall: 256, classQuery: 8, classStream: 32}
+
+var (
+	errNilContext = failure(ErrBadRequest, "the context is nil")
+	errNotDialled = failure(ErrClosed, "the client does not come from Dial")
+)
+
+// Client is a connection to one node. Get one from Dial, and Close it.
+type Client struct {
+	options       Options
+	cluster, node string
+	socket        net.Conn
+	conn          net.Conn // the socket, or TLS over it
+
+	slots  [classCount]chan struct{}
+	out    chan frame
+	opened chan struct{} // wakes a reader that waits for a full stream
+	done   chan struct{}
+
+	mu     sync.Mutex
+	open   map[uint32]*exchange
+	lastID uint32
+	err    error
+}
+
+func newClient(socket net.Conn, options Options) *Client {
+	c := &Client{
+		options: options, socket: socket, conn: socket,
+		out: make(chan frame), opened: make(chan struct{}, 1), done: make(chan struct{}),
+		open: map[uint32]*exchange{},
+	}
+	for i, limit := range classLimits {
+		c.slots[i] = make(chan struct{}, limit)
+	}
+	return c
+}
+
+func (c *Client) dialled() bool { return c != nil && c.done != nil }
+
+// Node returns the name of the node.
+func (c *Client) Node() string {
+	if c == nil {
+		return ""
+	}
+	return c.node
+}
+
+// Cluster returns the name of the node's cluster.
+func (c *Client) Cluster() string {
+	if c == nil {
+		return ""
+	}
+	return c.cluster
+}
+
+// Done returns a channel that is closed when the connection has ended. Err then says why.
+func (c *Client) Done() <-chan struct{} {
+	if !c.dialled() {
+		closed := make(chan struct{})
+		close(closed)
+		return closed
+	}
+	return c.done
+}
+
+// Err returns nil while the connection is open, and afterwards the error that every call returns.
+func (c *Client) Err() error {
+	if !c.dialled() {
+		return errNotDialled
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
+
+// Close ends the connection. Open requests and streams fail with ErrClosed, and the node keeps running.
+// Close always returns nil, and may be called again.
+func (c *Client) Close() error {
+	if c.dialled() {
+		c.shutdown(failure(ErrClosed, "the client is closed"))
+	}
+	return nil
+}
+
+func (c *Client) shutdown(reason error) {
+	c.mu.Lock()
+	if c.err != nil {
+		c.mu.Unlock()
+		return
+	}
+	c.err = reason
+	open := c.open
+	c.open = nil
+	close(c.done)
+	c.mu.Unlock()
+	// Closing the TLS layer instead could block on a peer that does not read.
+	c.socket.Close()
+	for _, x := range open {
+		x.finish(nil, reason)
+	}
+}
+
+// start sends a frame that the node will answer. It waits while the class is at its limit.
+func (c *Client) start(ctx context.Context, class class, kind byte, payload []byte) (*exchange, error) {
+	if ctx == nil {
+		return nil, errNilContext
+	}
+	if err := c.Err(); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	select {
+	case c.slots[class] <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-c.done:
+		return nil, c.Err()
+	}
+	x := newExchange(c, class)
+	if err := c.register(x); err != nil {
+		return nil, err
+	}
+	select {
+	case c.out <- frame{kind: kind, id: x.id, payload: payload}:
+		return x, nil
+	case <-ctx.Done():
+		c.release(x.id)
+		return nil, ctx.Err()
+	case <-c.done:
+		return nil, c.Err()
+	}
+}
+
+func (c *Client) register(x *exchange) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		return c.err
+	}
+	for c.lastID++; c.lastID == 0 || c.open[c.lastID] != nil; {
+		c.lastID++
+	}
+	x.id = c.lastID
+	c.open[x.id] = x
+	signal(c.opened)
+	return nil
+}
+
+// release frees an id and its slot. A cancelled request keeps both until the node has answered it.
+func (c *Client) release(id uint32) *exchange {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	x := c.open[id]
+	if x != nil {
+		delete(c.open, id)
+		<-c.slots[x.class]
+	}
+	return x
+}
+
+func (c *Client) lookup(id uint32) (x *exchange, open int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.open[id], len(c.open)
+}
+
+// writeLoop does all the writing, so that a cancelled caller never leaves half a frame on the connection.
+func (c *Client) writeLoop() {
+	for {
+		select {
+		case f := <-c.out:
+			if _, err := c.conn.Write(f.encode()); err != nil {
+				// The reader first gets a moment for the node's last answers and its reason for closing.
+				select {
+				case <-c.done:
+				case <-time.After(time.Second):
+					c.shutdown(wrap(ErrDisconnected, "cannot write to the node", err))
+				}
+				return
+			}
+		case <-c.done:
+			return
+		}
+	}
+}
+
+func (c *Client) readLoop() {
+	reader := bufio.NewReaderSize(c.conn, 64<<10)
+	for {
+		f, err := readFrame(reader, maxPayload)
+		if err == nil {
+			err = c.dispatch(f)
+		} else if !errors.Is(err, ErrProtocol) {
+			// The cause is not wrapped, because io.EOF would look like the normal end of a stream.
+			err = failure(ErrDisconnected, "the connection to the node ended: %v", err)
+		}
+		if err != nil {
+			c.shutdown(err)
+			return
+		}
+	}
+}
+
+func (c *Client) dispatch(f frame) error {
+	switch f.kind {
+	case typeResponse, typePong:
+		if x := c.release(f.id); x != nil {
+			x.finish(f.payload, nil)
+		}
+	case typeItem:
+		if x, _ := c.lookup(f.id); x != nil && (x.class == classStream || x.class == classQuery) {
+			c.waitForRoom(x)
+			x.push(f.payload)
+		} else if x != nil {
+			x.abandon(failure(ErrBadRequest, "the verb answers with a stream; use CallStream"))
+		}
+	case typeBye, typeError:
+		return closingError(ErrDisconnected, f.payload)
+	default:
+		if !f.optional {
+			return failure(ErrProtocol, "the node sent a frame of the unexpected type %d", f.kind)
+		}
+	}
+	return nil
+}
+
+// waitForRoom stops reading while a stream is full, which is the only way to slow the node down. That also delays
+// everything else on the connection, so the wait has a limit as soon as anything else is open. It lasts until the
+// stream is half empty, because otherwise a slow consumer could delay the others again for each element.
+func (c *Client) waitForRoom(x *exchange) {
+	if x.unread() < c.options.StreamBuffer {
+		return
+	}
+	var expired <-chan time.Time
+	for x.unread() > c.options.StreamBuffer/2 {
+		if _, open := c.lookup(x.id); open > 1 && expired == nil {
+			timer := time.NewTimer(c.options.StallTimeout)
+			defer timer.Stop()
+			expired = timer.C
+		}
+		select {
+		case <-x.taken:
+		case <-c.opened:
+		case <-x.ended:
+			return
+		case <-expired:
+			x.abandon(failure(ErrSlowConsumer,
+				"a stream with %d unread bytes delayed other requests; read faster, or give it its own client", x.unread()))
+			return
+		}
+	}
+}
+
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

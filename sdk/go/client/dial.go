@@ -1,0 +1,129 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"strings"
+	"time"
+)
+
+const dialTimeout = 30 * time.Second
+
+// Options are the settings of a connection. The zero value suits a Unix socket and an open client port.
+type Options struct {
+	// Token is a token of the node's ClientTokenFile. Without TLS it crosses the network unencrypted.
+	// A Unix socket does not use it.
+	Token string
+	// TLS turns TLS on for HOST:PORT. Certificates of `gofer cert` have no host name, so use LoadTLS for them.
+	// Dial sets the TLS version and the ALPN protocol in a copy. A Unix socket does not use it.
+	TLS *tls.Config
+	// StreamBuffer is the number of unread bytes at which a stream is full. The default is 16 MiB.
+	StreamBuffer int
+	// StallTimeout is how long a full stream may delay other requests and streams. A stream that is not half
+	// empty by then ends with ErrSlowConsumer. The default is 2 seconds.
+	StallTimeout time.Duration
+}
+
+// Dial connects to a node. The target is one of:
+//
+//   - the path of a Unix socket (anything with a "/"),
+//   - HOST:PORT of a client port,
+//   - the name of a node that this user runs on this machine,
+//   - "", for $GOFER_NODE or else the only such node.
+//
+// The options may be nil. The context limits only the dialling, which takes at most 30 seconds.
+func Dial(ctx context.Context, target string, options *Options) (*Client, error) {
+	var o Options
+	if options != nil {
+		o = *options
+	}
+	switch {
+	case ctx == nil:
+		return nil, errNilContext
+	case len(o.Token) > maxToken:
+		return nil, failure(ErrBadRequest, "the token has %d bytes, and the limit is %d", len(o.Token), maxToken)
+	case o.StreamBuffer < 0 || o.StallTimeout < 0:
+		return nil, failure(ErrBadRequest, "StreamBuffer and StallTimeout must not be negative")
+	}
+	if o.StreamBuffer == 0 {
+		o.StreamBuffer = 16 << 20
+	}
+	if o.StallTimeout == 0 {
+		o.StallTimeout = 2 * time.Second
+	}
+	if target == "" {
+		target = os.Getenv("GOFER_NODE")
+	}
+
+	limited, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	var c *Client
+	var err error
+	if strings.Contains(target, "/") {
+		c, err = connect(limited, "unix", target, o)
+	} else if _, _, notAddress := net.SplitHostPort(target); notAddress == nil {
+		c, err = connect(limited, "tcp", target, o)
+	} else {
+		c, err = findNode(limited, socketFolders(), target, o)
+	}
+	if err != nil && ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return c, err
+}
+
+func connect(ctx context.Context, network, address string, o Options) (*Client, error) {
+	if network == "unix" {
+		o.Token, o.TLS = "", nil
+	}
+	socket, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, wrap(ErrNoNode, "no node answers", err)
+	}
+	c := newClient(socket, o)
+	result := make(chan error, 1)
+	go func() { result <- c.handshake(address) }()
+	select {
+	case err = <-result:
+	case <-ctx.Done():
+		err = wrap(ErrNoNode, address+" did not answer the handshake", ctx.Err())
+	}
+	if err != nil {
+		socket.Close()
+		return nil, err
+	}
+	go c.readLoop()
+	go c.writeLoop()
+	return c, nil
+}
+
+func (c *Client) handshake(address string) error {
+	if c.options.TLS != nil {
+		secured := tls.Client(c.socket, tlsFor(c.options.TLS, address))
+		if err := secured.Handshake(); err != nil {
+			return wrap(ErrTLS, "the TLS handshake with "+address+" failed", err)
+		}
+		c.conn = secured
+	}
+	// If the write fails, the read has the better explanation: the node's TLS alert or its REJECT.
+	_, _ = c.conn.Write(frame{kind: typeHello, payload: helloPayload(c.options.Token)}.encode())
+	answer, err := readFrame(c.conn, maxHandshakePayload)
+	switch {
+	case errors.Is(err, ErrProtocol):
+		return err
+	case err != nil && c.options.TLS != nil:
+		// In TLS 1.3, a client learns only at its first read that its certificate was refused.
+		return wrap(ErrTLS, address+" ended the TLS connection; check the client's certificate", err)
+	case err != nil:
+		return wrap(ErrNoNode, address+" closed the connection; check that it serves clients and needs no TLS", err)
+	case answer.kind == typeReject || answer.kind == typeError || answer.kind == typeBye:
+		return closingError(ErrNoNode, answer.payload)
+	case answer.kind != typeWelcome:
+		return failure(ErrProtocol, "%s answered HELLO with a frame of type %d", address, answer.kind)
+	}
+	c.cluster, c.node, err = parseWelcome(answer.payload)
+	return err
+}

@@ -1,0 +1,130 @@
+package client
+
+import (
+	"crypto/tls"
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+const (
+	writerToken = "writer-0123456789abcdef"
+	readerToken = "reader-0123456789abcdef"
+	tokenFile   = writerToken + "\n" + readerToken + " read-only\n"
+)
+
+func TestTokensWithASharedKey(t *testing.T) {
+	t.Parallel()
+	p, ctx := newPlace(t), testContext(t)
+	p.write("tokens", tokenFile)
+	p.run("keygen", "--out", "key")
+	node := p.start("a", "--client-token-file", "tokens", "--cluster-key-file", "key")
+	check(t, errorOf(dial(t, node.clientPort, &Options{Token: writerToken}).Set(ctx, "g", "k", 1, nil)))
+	reader := dial(t, node.clientPort, &Options{Token: readerToken})
+	check(t, errorOf(reader.Get(ctx, "", "g", "k")))
+	fails(t, errorOf(reader.Set(ctx, "g", "k", 2, nil)), ErrForbidden)
+	fails(t, errorOf(Dial(ctx, node.clientPort, nil)), ErrUnauthorized)
+	_, err := Dial(ctx, node.clientPort, &Options{Token: "wrong-0123456789abcdef"})
+	if typed := new(Error); !errors.As(err, &typed) || typed.WireCode != -401 {
+		t.Errorf("got %v", err)
+	}
+	fails(t, errorOf(Dial(ctx, node.clientPort, &Options{Token: strings.Repeat("x", 256)})), ErrBadRequest)
+}
+
+func TestTLS(t *testing.T) {
+	t.Parallel()
+	p, ctx := newPlace(t), testContext(t)
+	p.write("tokens", tokenFile)
+	p.run("cert", "init", "--cluster", "shop", "--dir", "ca")
+	p.run("cert", "issue", "a", "--dir", "ca")
+	p.run("cert", "client", "alice", "--dir", "ca")
+	p.run("cert", "client", "viewer", "--read-only", "--dir", "ca")
+	p.run("cert", "init", "--cluster", "shop", "--dir", "other")
+	p.run("cert", "client", "eve", "--dir", "other")
+	credentials := []string{"--tls-ca", "ca/ca.crt", "--tls-cert", "ca/a.crt", "--tls-key", "ca/a.key"}
+	node := p.start("a", append(credentials, "--client-token-file", "tokens")...)
+	load := func(ca, client, identity string) *tls.Config {
+		files := TLSFiles{CA: p.path(ca + "/ca.crt"), Identity: identity}
+		if client != "" {
+			files.Cert, files.Key = p.path(client+".crt"), p.path(client+".key")
+		}
+		config, err := LoadTLS(files)
+		check(t, err)
+		return config
+	}
+	for name, test := range map[string]struct {
+		options Options
+		want    error
+	}{
+		"certificate":        {Options{TLS: load("ca", "ca/alice", "")}, nil},
+		"identity":           {Options{TLS: load("ca", "ca/alice", "gofer://shop/a")}, nil},
+		"token inside TLS":   {Options{TLS: load("ca", "", ""), Token: writerToken}, nil},
+		"read-only":          {Options{TLS: load("ca", "ca/viewer", "")}, ErrForbidden},
+		"no credentials":     {Options{TLS: load("ca", "", "")}, ErrUnauthorized},
+		"token without TLS":  {Options{Token: writerToken}, ErrTLS},
+		"wrong identity":     {Options{TLS: load("ca", "ca/alice", "gofer://shop/b")}, ErrTLS},
+		"node of another CA": {Options{TLS: load("other", "ca/alice", "")}, ErrTLS},
+		"client of other CA": {Options{TLS: load("ca", "other/eve", "")}, ErrTLS},
+		"Go's default check": {Options{TLS: &tls.Config{}}, ErrTLS},
+	} {
+		c, err := Dial(ctx, node.clientPort, &test.options)
+		if err == nil {
+			_, err = c.Set(ctx, "g", "k", 1, nil)
+			c.Close()
+		}
+		if !errors.Is(err, test.want) {
+			t.Errorf("%s: got %v, want %v", name, err, test.want)
+		}
+	}
+	fails(t, errorOf(LoadTLS(TLSFiles{CA: p.path("absent")})), os.ErrNotExist)
+	fails(t, errorOf(LoadTLS(TLSFiles{CA: p.path("tokens")})), ErrTLS)
+
+	// A client of the same CA must not be able to pose as a node.
+	pair := load("ca", "ca/alice", "").Certificates
+	impostor := fakeListener(t, &tls.Config{Certificates: pair}, nil)
+	fails(t, errorOf(Dial(ctx, impostor, &Options{TLS: load("ca", "", "")})), ErrTLS)
+}
+
+func TestFindByName(t *testing.T) {
+	t.Parallel()
+	p, ctx := newPlace(t), testContext(t)
+	find := func(name string) (string, error) {
+		c, err := findNode(ctx, []string{p.path("absent"), p.path("goferbroke")}, name, Options{})
+		defer c.Close()
+		return c.Node(), err
+	}
+	node := p.start("x.web")
+	name, err := find("")
+	check(t, err)
+	equal(t, name, "x.web")
+	p.start("caf\u00e9 1") // Its socket is named by a hash.
+	for _, want := range []string{"x.web", "caf\u00e9 1"} {
+		name, err := find(want)
+		check(t, err)
+		equal(t, name, want)
+	}
+	fails(t, errorOf(find("web")), ErrNoNode)
+	fails(t, errorOf(find("")), ErrNoNode)
+	check(t, os.Chmod(p.path("goferbroke"), 0o777))
+	fails(t, errorOf(find("x.web")), ErrNoNode)
+	fails(t, errorOf(Dial(ctx, p.path("absent.sock"), nil)), ErrNoNode)
+	fails(t, errorOf(Dial(ctx, node.gossip, nil)), ErrNoNode)
+}
+
+func TestReadmeExample(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	readme, err := os.ReadFile("README.md")
+	check(t, err)
+	_, example, _ := strings.Cut(string(readme), "```go\n")
+	example, _, _ = strings.Cut(example, "```")
+	p.write("main.go", example)
+	p.start("web-1")
+	command := exec.Command("go", "run", p.path("main.go"))
+	command.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+p.folder)
+	output, err := command.CombinedOutput()
+	equal(t, string(output), "1000 <nil>\n")
+	check(t, err)
+}

@@ -1,0 +1,98 @@
+package client
+
+import (
+	"context"
+	"fmt"
+)
+
+// Error is a failure that the node or this package reports. Match it with errors.Is and one of the Err values,
+// or read its code with errors.As. A cancelled or expired context gives the context's own error instead.
+type Error struct {
+	// Code is a code of docs/CLIENT.md, such as "not_found", or that of an Err value. Later nodes may add codes.
+	Code string `json:"code"`
+	// Message is for people. Its wording may change.
+	Message string `json:"message"`
+	// WireCode is the negative code (docs/WIRE.md, section 10) with which the node closed the connection, or 0.
+	WireCode int `json:"-"`
+
+	cause error
+}
+
+func (e *Error) Error() string {
+	if e.Message == "" {
+		return "goferbroke: " + e.Code
+	}
+	return "goferbroke: " + e.Message + " (" + e.Code + ")"
+}
+
+// Is compares codes. ErrTimedOut also matches context.DeadlineExceeded, because the node's timeout usually comes
+// from the context's deadline, and either may expire first.
+func (e *Error) Is(target error) bool {
+	if other, ok := target.(*Error); ok {
+		return other != nil && other.Code == e.Code
+	}
+	return target == context.DeadlineExceeded && e.Code == ErrTimedOut.Code
+}
+
+// Unwrap returns the network, TLS or file error behind e, if there is one.
+func (e *Error) Unwrap() error { return e.cause }
+
+// Errors that the node reports. docs/CLIENT.md says when.
+var (
+	ErrNotFound      = &Error{Code: "not_found"}
+	ErrUnknownNode   = &Error{Code: "unknown_node"}
+	ErrConfiguration = &Error{Code: "configuration"}
+	ErrUnauthorized  = &Error{Code: "unauthorized"}
+	ErrForbidden     = &Error{Code: "forbidden"}
+	ErrTimedOut      = &Error{Code: "timed_out"}
+	ErrInvalidName   = &Error{Code: "invalid_name"}
+	ErrBadRequest    = &Error{Code: "bad_request"}
+	ErrUnknownVerb   = &Error{Code: "unknown_verb"}
+	ErrWrongType     = &Error{Code: "wrong_type"}
+	ErrBusy          = &Error{Code: "busy"}
+	ErrNotJoined     = &Error{Code: "not_joined"}
+	ErrGroupSize     = &Error{Code: "group_size"}
+	ErrKeySize       = &Error{Code: "key_size"}
+	ErrValueSize     = &Error{Code: "value_size"}
+	ErrTooManyKeys   = &Error{Code: "too_many_keys"}
+	ErrQueueFull     = &Error{Code: "queue_full"}
+	ErrDiskFull      = &Error{Code: "disk_full"}
+	ErrDataDirectory = &Error{Code: "data_directory"}
+	ErrCancelled     = &Error{Code: "cancelled"}
+)
+
+// Errors that say why a member gave no answer. The handler has not run after the first three.
+var (
+	ErrPeerTooOld    = &Error{Code: "peer_too_old"}
+	ErrNoHandler     = &Error{Code: "no_handler"}
+	ErrOverloaded    = &Error{Code: "overloaded"}
+	ErrHandlerFailed = &Error{Code: "handler_failed"}
+	ErrMemberDied    = &Error{Code: "member_died"}
+	ErrAnswerLost    = &Error{Code: "answer_lost"}
+)
+
+// Errors that this package reports.
+var (
+	// ErrNoNode means that Dial reached no node, or that the node refused clients at that address.
+	ErrNoNode = &Error{Code: "no_node"}
+	// ErrTLS means that TLS failed, or that its files cannot be used.
+	ErrTLS = &Error{Code: "tls"}
+	// ErrClosed means that the client or the stream was closed, or that the node is stopping.
+	ErrClosed = &Error{Code: "closed"}
+	// ErrDisconnected means that the connection ended. A change that was in flight may have been made.
+	ErrDisconnected = &Error{Code: "disconnected"}
+	// ErrProtocol means that the peer sent something that the protocol does not allow.
+	ErrProtocol = &Error{Code: "protocol"}
+	// ErrSlowConsumer ends a stream whose full buffer delayed other requests for Options.StallTimeout.
+	ErrSlowConsumer = &Error{Code: "slow_consumer"}
+	// ErrIncomplete comes with a Receipt that lacks required members. The change or event is not undone.
+	ErrIncomplete = &Error{Code: "incomplete"}
+)
+
+func failure(kind *Error, format string, arguments ...any) *Error {
+	return &Error{Code: kind.Code, Message: fmt.Sprintf(format, arguments...)}
+}
+
+func wrap(kind *Error, what string, cause error) *Error {
+	return &Error{Code: kind.Code, Message: what + ": " + cause.Error(), cause: cause}
+}

@@ -1,0 +1,214 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// Entry is one value of one node.
+type Entry struct {
+	// Node is the owner. Group and Key may hold any bytes.
+	Node, Group, Key string
+	// Type is the name of the type in the cluster, such as "int64" or "bytes".
+	Type string
+	// Value has one of the types of the constraint Value. It is []byte if the type is unknown or the bytes are
+	// invalid for it, and nil if Deleted is true.
+	Value any
+	// Version grows with each change of the owner. After Set, it is 0 while flow control delays the change.
+	Version uint64
+	// Generation identifies the owner's process.
+	Generation uint64
+	// TTL is the remaining time to live, or 0 if the value does not expire.
+	TTL time.Duration
+	// OwnerStatus is Dead or Left if the owner is gone, and otherwise empty. Watch does not report it.
+	OwnerStatus Status
+	// Deleted is true if Watch reports that the key is gone.
+	Deleted bool
+	// Receipt is set only in the result of a change with WriteOptions.Wait.
+	Receipt *Receipt
+}
+
+// UnmarshalJSON reads the node's form of a value.
+func (e *Entry) UnmarshalJSON(data []byte) error {
+	var w struct {
+		Event, Node, Type   string
+		Group, Key          blob
+		Value               json.RawMessage
+		Version, Generation uint64
+		TTL                 uint32 `json:"ttl_ms"`
+		OwnerStatus         Status `json:"owner_status"`
+		Receipt             *Receipt
+	}
+	err := json.Unmarshal(data, &w)
+	*e = Entry{
+		Node: w.Node, Group: string(w.Group), Key: string(w.Key), Type: w.Type,
+		Version: w.Version, Generation: w.Generation, TTL: time.Duration(w.TTL) * time.Millisecond,
+		OwnerStatus: w.OwnerStatus, Deleted: w.Event == "deleted", Receipt: w.Receipt,
+	}
+	if err == nil && len(w.Value) > 0 {
+		e.Value, err = decodeValue(w.Type, w.Value)
+	}
+	return err
+}
+
+// Receipt says which members have a change or a user event.
+type Receipt struct {
+	// Complete is true if the required members have confirmed.
+	Complete  bool     `json:"complete"`
+	Confirmed []string `json:"confirmed"`
+	// TooOld lists the members of release 0.1, which cannot confirm.
+	TooOld []string `json:"too_old"`
+	// Missing has the error code of each other member, such as "timed_out".
+	Missing map[string]string `json:"missing"`
+}
+
+func (r *Receipt) err() error {
+	if r == nil {
+		return failure(ErrProtocol, "the node's answer has no receipt")
+	}
+	if !r.Complete {
+		return failure(ErrIncomplete, "too few members confirmed: confirmed %v, missing %v", r.Confirmed, r.Missing)
+	}
+	return nil
+}
+
+// AllMembers as WriteOptions.Wait means every other member that is alive or suspect.
+const AllMembers = -1
+
+// WriteOptions are the options of Set and Delete. They may be nil.
+type WriteOptions struct {
+	// TTL deletes the value after this time, which is at most 49 days. Only for Set.
+	TTL time.Duration
+	// Sync waits until the change is on the node's disk. The node needs a data directory.
+	Sync bool
+	// Ordered makes a member that sees this value also see the node's earlier changes. Only for Set.
+	Ordered bool
+	// Wait is the number of other members that must have the change, or AllMembers. If too few confirm, the
+	// result with its Receipt comes together with ErrIncomplete. The change is in effect and keeps spreading.
+	Wait int
+	// Timeout limits Wait, as CallOptions.Timeout does.
+	Timeout time.Duration
+}
+
+func (c *Client) write(ctx context.Context, verb string, fields request, o *WriteOptions) (Entry, error) {
+	if o == nil {
+		o = &WriteOptions{}
+	}
+	if o.TTL != 0 {
+		fields["ttl_ms"] = milliseconds(o.TTL)
+	}
+	if o.Sync {
+		fields["sync"] = true
+	}
+	if o.Ordered {
+		fields["ordered"] = true
+	}
+	if o.Wait == 0 {
+		if o.Timeout != 0 {
+			return Entry{}, failure(ErrBadRequest, "WriteOptions.Timeout needs Wait; use the context to limit a request")
+		}
+		return ask[Entry](ctx, c, classPlain, verb, fields)
+	}
+	fields["wait"] = o.Wait
+	if o.Wait == AllMembers {
+		fields["wait"] = "all"
+	}
+	entry, err := ask[Entry](ctx, c, classCall, verb, fields.withTimeout(ctx, o.Timeout))
+	if err == nil {
+		err = entry.Receipt.err()
+	}
+	return entry, err
+}
+
+func keyFields(group, key string) request {
+	return request{"group": textOrBlob(group), "key": textOrBlob(key)}
+}
+
+// Set sets one of the node's own values. A type outside the constraint Value gives ErrWrongType.
+func (c *Client) Set(ctx context.Context, group, key string, value any, options *WriteOptions) (Entry, error) {
+	typeName, encoded, err := encodeValue(value)
+	if err != nil {
+		return Entry{}, err
+	}
+	fields := keyFields(group, key)
+	fields["type"], fields["value"] = typeName, encoded
+	return c.write(ctx, "set", fields, options)
+}
+
+// Delete deletes one of the node's own values.
+func (c *Client) Delete(ctx context.Context, group, key string, options *WriteOptions) (Entry, error) {
+	entry, err := c.write(ctx, "delete", keyFields(group, key), options)
+	entry.Deleted = entry.Node != ""
+	return entry, err
+}
+
+// Get reads a value of a member, or of the node itself if node is "". It fails with ErrNotFound or ErrUnknownNode.
+func (c *Client) Get(ctx context.Context, node, group, key string) (Entry, error) {
+	fields := keyFields(group, key)
+	if node != "" {
+		fields["node"] = node
+	}
+	return ask[Entry](ctx, c, classPlain, "get", fields)
+}
+
+// Set is Client.Set with a type that the compiler checks.
+func Set[T Value](ctx context.Context, c *Client, group, key string, value T, options *WriteOptions) (Entry, error) {
+	return c.Set(ctx, group, key, value, options)
+}
+
+// Get is Client.Get followed by As.
+func Get[T Value](ctx context.Context, c *Client, node, group, key string) (T, error) {
+	entry, err := c.Get(ctx, node, group, key)
+	if err != nil {
+		var zero T
+		return zero, err
+	}
+	return As[T](entry)
+}
+
+// As returns the value of an entry. It never converts: another type gives ErrWrongType, and a deleted entry
+// gives ErrNotFound.
+func As[T Value](entry Entry) (T, error) {
+	value, ok := entry.Value.(T)
+	if entry.Deleted {
+		return value, failure(ErrNotFound, "the key %q in group %q is deleted", entry.Key, entry.Group)
+	}
+	if !ok {
+		return value, failure(ErrWrongType, "the key %q in group %q holds %T, not %T",
+			entry.Key, entry.Group, entry.Value, value)
+	}
+	return value, nil
+}
+
+// Filter selects values. An empty field matches everything, and Key needs Group.
+type Filter struct {
+	Group, Key string
+	// Node is the owner. Only for List.
+	Node string
+}
+
+func (f Filter) fields() request {
+	fields := request{}
+	if f.Group != "" {
+		fields["group"] = textOrBlob(f.Group)
+	}
+	if f.Key != "" {
+		fields["key"] = textOrBlob(f.Key)
+	}
+	if f.Node != "" {
+		fields["node"] = f.Node
+	}
+	return fields
+}
+
+// List streams the current values of all members, sorted by group, key and owner, and then ends.
+func (c *Client) List(ctx context.Context, filter Filter) (*Stream[Entry], error) {
+	return openStream[Entry](ctx, c, classStream, "list", filter.fields())
+}
+
+// Watch streams the current values of all members, and then each change. The node skips intermediate values for
+// a slow reader, but always sends the newest value of each key. It sends nothing when an owner dies.
+func (c *Client) Watch(ctx context.Context, filter Filter) (*Stream[Entry], error) {
+	return openStream[Entry](ctx, c, classStream, "watch", filter.fields())
+}
