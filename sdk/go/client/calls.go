@@ -13,7 +13,8 @@ type CallOptions struct {
 	Timeout time.Duration
 	// Tags selects the members that have all of these tags. Not for Request.
 	Tags map[string]string
-	// Nodes selects the members with these names. Empty means any name. Not for Request.
+	// Nodes selects the members with these names. Nil means any name, and an empty slice selects nobody.
+	// Not for Request.
 	Nodes []string
 	// Bulk uses a separate connection between the nodes, so that a large transfer does not delay gossip.
 	// Only for Request.
@@ -28,7 +29,7 @@ func callFields(ctx context.Context, name string, payload []byte, o *CallOptions
 	if len(o.Tags) > 0 {
 		fields["tags"] = o.Tags
 	}
-	if len(o.Nodes) > 0 {
+	if o.Nodes != nil {
 		fields["nodes"] = o.Nodes
 	}
 	if o.Bulk {

@@ -83,6 +83,10 @@ func TestRequestsQueriesAndUserEvents(t *testing.T) {
 	check(t, err)
 	equal(t, answers, map[string]Answer{"b": {Node: "b", Payload: []byte("x")}})
 
+	answers, err = queryAll(ctx, a, "work", "", &CallOptions{Nodes: []string{}})
+	check(t, err)
+	equal(t, len(answers), 0)
+
 	check(t, server.Close())
 	fails(t, server.Wait(), ErrClosed)
 	fails(t, errorOf(a.Request(ctx, "b", "work", nil, nil)), ErrNoHandler)
@@ -157,4 +161,15 @@ func TestKilledNode(t *testing.T) {
 	fails(t, errorOf(watch.All()), ErrDisconnected)
 	fails(t, server.Wait(), ErrDisconnected)
 	equal(t, until(t, events, func(e Event) bool { return e.Kind == "member_dead" }).Member.Name, "b")
+}
+
+// Streams and Call are not sent again after `busy`, so a burst of calls must not fill the node's queue.
+func TestBurstOfCallsLeavesRoomForAStream(t *testing.T) {
+	ctx, c, _ := oneNode(t)
+	concurrently(t, 250, func(i int) error {
+		if i%50 == 49 {
+			return errorOf(c.UserEvents(ctx, ""))
+		}
+		return c.Call(ctx, "wait_synced", map[string]any{"timeout_ms": 60000}, nil)
+	})
 }

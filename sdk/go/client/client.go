@@ -30,6 +30,9 @@ const (
 // itself, and the sum is far below the 1,024 at which it closes the connection.
 var classLimits = [classCount]int{classPlain: 32, classCall: 256, classQuery: 8, classStream: 32}
 
+// maxUnconfirmed is the most calls and streams that may be in the node's queue of 64, beside the plain requests.
+const maxUnconfirmed = 24
+
 var (
 	errNilContext = failure(ErrBadRequest, "the context is nil")
 	errNotDialled = failure(ErrClosed, "the client does not come from Dial")
@@ -47,6 +50,9 @@ type Client struct {
 	opened chan struct{} // wakes a reader that waits for a full stream
 	done   chan struct{}
 
+	gate        chan struct{} // held while a call or a stream is sent; it guards unconfirmed
+	unconfirmed int
+
 	mu     sync.Mutex
 	open   map[uint32]*exchange
 	lastID uint32
@@ -57,7 +63,7 @@ func newClient(socket net.Conn, options Options) *Client {
 	c := &Client{
 		options: options, socket: socket, conn: socket,
 		out: make(chan frame), opened: make(chan struct{}, 1), done: make(chan struct{}),
-		open: map[uint32]*exchange{},
+		gate: make(chan struct{}, 1), open: map[uint32]*exchange{},
 	}
 	for i, limit := range classLimits {
 		c.slots[i] = make(chan struct{}, limit)
@@ -141,12 +147,19 @@ func (c *Client) start(ctx context.Context, class class, kind byte, payload []by
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	select {
-	case c.slots[class] <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-c.done:
-		return nil, c.Err()
+	if err := c.acquire(ctx, c.slots[class]); err != nil {
+		return nil, err
+	}
+	if class != classPlain {
+		err := c.acquire(ctx, c.gate)
+		if err == nil {
+			defer func() { <-c.gate }()
+			err = c.makeRoomInQueue(ctx)
+		}
+		if err != nil {
+			<-c.slots[class]
+			return nil, err
+		}
 	}
 	x := newExchange(c, class)
 	if err := c.register(x); err != nil {
@@ -161,6 +174,34 @@ func (c *Client) start(ctx context.Context, class class, kind byte, payload []by
 	case <-c.done:
 		return nil, c.Err()
 	}
+}
+
+func (c *Client) acquire(ctx context.Context, semaphore chan struct{}) error {
+	select {
+	case semaphore <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.done:
+		return c.Err()
+	}
+}
+
+// makeRoomInQueue keeps a burst of calls from filling the node's queue. A client does not see when a call leaves that
+// queue, but the node works in order, so the answer to a later plain request proves it.
+func (c *Client) makeRoomInQueue(ctx context.Context) error {
+	if open := len(c.slots[classCall]) + len(c.slots[classQuery]) + len(c.slots[classStream]); open < c.unconfirmed {
+		c.unconfirmed = open
+	}
+	if c.unconfirmed >= maxUnconfirmed {
+		_, _ = c.Get(ctx, "", "system", "") // Any answer will do.
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		c.unconfirmed = 0
+	}
+	c.unconfirmed++
+	return nil
 }
 
 func (c *Client) register(x *exchange) error {

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,6 +36,14 @@ func (b *blob) UnmarshalJSON(data []byte) error {
 		err := json.Unmarshal(data, &text)
 		*b = blob(text)
 		return err
+	}
+	// The usual form needs no further pass of the JSON parser. Any other form is not valid base64 here.
+	const prefix, suffix = `{"base64":"`, `"}`
+	if len(data) >= len(prefix+suffix) && bytes.HasPrefix(data, []byte(prefix)) {
+		if decoded, err := base64.StdEncoding.DecodeString(string(data[len(prefix) : len(data)-len(suffix)])); err == nil {
+			*b = decoded
+			return nil
+		}
 	}
 	var object base64Object
 	if err := json.Unmarshal(data, &object); err != nil {

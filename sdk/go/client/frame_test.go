@@ -122,7 +122,7 @@ func TestWhatALaterNodeMaySend(t *testing.T) {
 	ctx := testContext(t)
 	skipped := append(frame{kind: 200, optional: true}.encode(), response(99, "{}")...)
 	c := fakeNode(t,
-		append(skipped, response(1, `{"type":"decimal","value":{"base64":"AQ=="},"new":1}`)...),
+		append(skipped, response(1, `{"type":"decimal","value":{"base64":"AQ==","new":"x"},"new":1}`)...),
 		response(2, `{"error":{"code":"busy"}}`),
 		response(3, `{"members":[{"name":"n","phi":"Infinity"}]}`))
 	entry, err := c.Get(ctx, "", "g", "k")

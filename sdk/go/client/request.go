@@ -75,6 +75,10 @@ func unmarshal(payload []byte, result any) error {
 
 // decodeAnswer returns the error that a last answer holds, or else decodes it into result, which may be nil.
 func decodeAnswer(payload []byte, result any) error {
+	// An answer may have megabytes, so it is parsed twice only if it may be an error.
+	if result != nil && !bytes.Contains(payload, []byte(`"error"`)) {
+		return unmarshal(payload, result)
+	}
 	var answer struct{ Error *Error }
 	if err := unmarshal(payload, &answer); err != nil {
 		return err
@@ -101,8 +105,8 @@ func (c *Client) roundTrip(ctx context.Context, class class, payload []byte, res
 }
 
 // do runs a verb for which `busy` means only that the node's queue for this connection was full. The node has done
-// nothing then, so the request is sent again. The limits of the classes cannot prevent this, because a client does
-// not see when a call leaves that queue.
+// nothing then, so the request is sent again. The client limits the number of requests in that queue, but
+// large ones can still exceed its 16 MiB.
 func (c *Client) do(ctx context.Context, class class, verb string, fields request, result any) error {
 	payload, err := encodeRequest(verb, fields)
 	if err != nil {

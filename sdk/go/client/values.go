@@ -136,7 +136,7 @@ func (c *Client) Set(ctx context.Context, group, key string, value any, options 
 	return c.write(ctx, "set", fields, options)
 }
 
-// Delete deletes one of the node's own values.
+// Delete deletes one of the node's own values. A key that does not exist gives ErrNotFound.
 func (c *Client) Delete(ctx context.Context, group, key string, options *WriteOptions) (Entry, error) {
 	entry, err := c.write(ctx, "delete", keyFields(group, key), options)
 	entry.Deleted = entry.Node != ""
