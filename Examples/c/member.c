@@ -12,7 +12,7 @@ int main(int argc, char **argv)
     gb_node *node;
     gb_err_info info;
     if (gb_node_start(config, &node, &info) != GB_OK) {
-        fprintf(stderr, "%s\n", info.text);
+        (void)fprintf(stderr, "%s\n", info.text);
         return 1;
     }
     gb_config_free(config);
@@ -20,9 +20,9 @@ int main(int argc, char **argv)
     for (const gb_event *e; gb_node_event_wait(node, -1, &e) == GB_OK; gb_event_release(node, e)) {
         if (e->kind == GB_EVENT_MEMBER && e->change != GB_CHANGE_UPDATED) {
             const char *status[] = {"alive", "suspect", "dead", "left"};
-            fprintf(stderr, "%.*s: %s\n", (int)e->name.len, e->name.base, status[e->status]);
+            (void)fprintf(stderr, "%.*s: %s\n", (int)e->name.len, e->name.base, status[e->status]);
         } else if (e->kind == GB_EVENT_REJECTED || e->kind == GB_EVENT_REPLACED) {
-            fprintf(stderr, "stopped: %.*s\n", (int)e->text.len, e->text.base);
+            (void)fprintf(stderr, "stopped: %.*s\n", (int)e->text.len, e->text.base);
             return 1;
         }
     }

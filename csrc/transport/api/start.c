@@ -120,6 +120,11 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
     }
     gb_start_options options;
     gb_start_options_make(config, &options);
+    if (strlen(options.name) > GB_NAME_SIZE_MAX) {
+        return gb_err_info_set(info, GB_ENAME, 0,
+                               "Name and Id give a node name of %zu bytes; the limit is %d",
+                               strlen(options.name), GB_NAME_SIZE_MAX);
+    }
     gb_loop_options loop_options = {.size = sizeof loop_options, .allocator = config->allocator};
     gb_loop *loop;
     gb_err err = gb_loop_open(&loop_options, &loop, info);

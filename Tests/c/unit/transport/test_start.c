@@ -80,6 +80,11 @@ GB_TEST(start, reports_the_first_error_and_leaves_nothing_behind)
     gb_node *node = NULL;
     gb_err_info info;
     expect_err(gb_node_start(config, &node, &info), GB_EADDRINUSE);
+    char id[GB_NAME_SIZE_MAX] = "";
+    memset(id, 'x', sizeof id - 1);
+    expect_ok(gb_config_set(config, "Id", id, NULL));
+    expect_err(gb_node_start(config, &node, &info), GB_ENAME);
+    expect_str(info.text, "Name and Id give a node name of 256 bytes; the limit is 255");
     expect_err(gb_config_set(config, "Port", "x", NULL), GB_EINVAL);
     expect_err(gb_config_set(config, "Relay", "x", NULL), GB_EINVAL);
     expect_ok(gb_config_set(config, "Port", "0", NULL));
