@@ -43,10 +43,12 @@ class Calls(NodeTest):
 
     def test_a_timeout_cancels_the_handler(self):
         a = self.node("a")
-        seen = queue.Queue()
-        a.serve("t", lambda request: seen.put(request.cancelled.wait(PATIENCE)) or threading.Event().wait(1) or None)
-        self.assertRaises(gb.TimedOutError, a.request, "a", "t", timeout=0.5)
-        self.assertTrue(seen.get(timeout=PATIENCE))
+        requests, release = [], threading.Event()
+        self.addCleanup(release.set)
+        a.serve("t", lambda request: requests.append(request) or release.wait())
+        # On a busy machine a request can time out before its handler starts.
+        self.until(lambda: self.assertRaises(gb.TimedOutError, a.request, "a", "t", timeout=0.05) or requests)
+        self.assertTrue(requests[0].cancelled.wait(PATIENCE))
 
     def test_queries(self):
         a, b = self.pair()

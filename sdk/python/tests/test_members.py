@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 import base64
 import os
+import shutil
 import socket
+import subprocess
+import unittest
 
 import goferbroke as gb
 from support import PATIENCE, NodeTest, next_where
@@ -51,6 +54,25 @@ class Members(NodeTest):
             self.node("plain", a)
             self.until(lambda: any("a connection was refused node='a'" in line for line in logs.output))
         self.assertEqual([member.name for member in a.members()], ["a", "b"])
+
+    @unittest.skipUnless(shutil.which("openssl"), "needs the openssl program")
+    def test_mutual_tls_with_certificates(self):
+        folder = self.folder()
+        create = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2".split()
+        signed = "-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:".split()
+        for name in ("ca", "a", "b"):
+            more = [] if name == "ca" else [*signed[:-1], signed[-1] + name]
+            files = ["-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem"]
+            subprocess.run(create + files + more, cwd=folder, check=True, capture_output=True)
+
+        def tls(name):
+            return gb.TLS(ca_file=folder / "ca.pem", cert_file=folder / f"{name}.pem", key_file=folder / f"{name}.key", identity="{name}")
+
+        a = self.node("a", tls=tls("a"))
+        a.set("g", "k", "secret")
+        b = self.node("b", a, tls=tls("b"))
+        b.wait_synced(PATIENCE)
+        self.assertEqual(b.get("g", "k", member="a"), "secret")
 
     def test_bad_settings_are_named(self):
         self.assertRaisesRegex(gb.InvalidArgumentError, "Nonsense", self.node, "a", settings={"Nonsense": 1})
