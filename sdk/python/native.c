@@ -37,8 +37,8 @@ static PyObject *fail(gb_err code, const char *text)
     if (errors == NULL) {
         return NULL;
     }
-    PyObject *error = PyObject_CallMethod(errors, "error_for", "iy#", (int)code, text,
-                                          (Py_ssize_t)message.len);
+    PyObject *error =
+        PyObject_CallMethod(errors, "error_for", "iy#", (int)code, text, (Py_ssize_t)message.len);
     Py_DECREF(errors);
     if (error != NULL) {
         PyErr_SetObject((PyObject *)Py_TYPE(error), error);
@@ -336,10 +336,10 @@ static PyObject *handle_records(handle *self, PyObject *args)
 
 static bool visit_member(void *members, const gb_member *member)
 {
-    return append(members, Py_BuildValue("NKiINi", to_text(member->name),
-                                         (unsigned long long)member->generation,
-                                         (int)member->status, (unsigned)member->flags,
-                                         to_text(member->host), (int)member->port));
+    return append(members,
+                  Py_BuildValue("NKiINi", to_text(member->name),
+                                (unsigned long long)member->generation, (int)member->status,
+                                (unsigned)member->flags, to_text(member->host), (int)member->port));
 }
 
 static PyObject *handle_members(handle *self, PyObject *unused)
