@@ -1,34 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
 """The examples join clusters of `gofer` nodes, set, read and watch; three C nodes alone are a cluster too.
 
-Where they are: C_NODE, TEN_LINES, and GOFERBROKE_LIBRARY for Python (scripts/test builds and names them).
+Where they are: C_NODE, with `member` beside it, and TEN_LINES (scripts/test builds and names them).
 """
 
-import ctypes
 import os
 import re
 import signal
 import subprocess
 import sys
 import time
-import types
 import unittest
 
 from support import ROOT, Case, alive, interrupt, wait_until
 
 C_NODE = [os.environ.get("C_NODE", "")]
 C_MEMBER = os.path.join(os.path.dirname(C_NODE[0]), "member")
-PYTHON_NODE = [sys.executable, str(ROOT / "Examples/python/node.py")]
 TEN_LINES = os.environ.get("TEN_LINES", "")
 
 
-class LineNodes:
-    """What the C and the Python example share: commands on standard input, lines on standard output."""
-
-    program = ()
+@unittest.skipUnless(C_NODE[0], "C_NODE is not set")
+class CTests(Case):
+    """Examples/c/node.c: commands on standard input, lines on standard output."""
 
     def launch_example(self, name, *seeds, cluster="test"):
-        words = [*self.program, "--cluster", cluster, "--name", name]
+        words = [*C_NODE, "--cluster", cluster, "--name", name]
         for seed in seeds:
             words += ["--seed", seed]
         node = self.place.run(words, stdin=subprocess.PIPE)
@@ -152,13 +148,8 @@ class LineNodes:
 
     def test_wrong_command_lines(self):
         for words in (["--cluster", "test"], ["--seed", "nowhere"], ["--colour", "red"]):
-            node = self.place.run([*self.program, *words])
+            node = self.place.run([*C_NODE, *words])
             self.assertEqual(node.end(), 64, node.text)
-
-
-@unittest.skipUnless(C_NODE[0], "C_NODE is not set")
-class CTests(LineNodes, Case):
-    program = C_NODE
 
 
 @unittest.skipUnless(C_NODE[0], "C_NODE is not set")
@@ -218,69 +209,6 @@ class CMemberTests(Case):
 
     def test_five_c_nodes_alone_notice_a_frozen_one(self):
         self.assert_all_notice(signal.SIGSTOP)
-
-
-@unittest.skipUnless(os.environ.get("GOFERBROKE_LIBRARY"), "GOFERBROKE_LIBRARY is not set")
-class PythonTests(LineNodes, Case):
-    program = PYTHON_NODE
-
-    def test_its_structures_are_those_of_the_headers(self):
-        """The same fields in the same order, each of the size that its type in C has."""
-        sys.path.insert(0, str(ROOT / "Examples/python"))
-        import goferbroke as gb  # Here, because it loads the library.
-
-        headers = "".join(path.read_text() for path in sorted((ROOT / "include/goferbroke").glob("*.h")))
-        sizes = {"bool": 1, "uint8_t": 1, "uint16_t": 2, "uint32_t": 4, "int32_t": 4, "uint64_t": 8, "size_t": 8, "gb_time_us": 8}
-        sizes |= {"int": 4, "gb_err": 4, "gb_slice": 16, "gb_endpoint": 16, "gb_engine_settings": ctypes.sizeof(gb.EngineSettings)}
-        for name, structure in (
-            ("slice", gb.Slice), ("err_info", gb.ErrInfo), ("endpoint", gb.Endpoint), ("engine_settings", gb.EngineSettings),
-            ("node_options", gb.NodeOptions), ("event", gb.Event), ("action", gb.Action), ("member", gb.Member), ("delta", gb.Delta),
-        ):
-            body = re.search(rf"typedef struct gb_{name} {{(.*?)}} gb_{name};", headers, re.S)[1]
-            declared = re.findall(r"(\w+) (\*?)(\w+)(?:\[(\d+)\])?;", re.sub(r"/\*.*?\*/", "", body, flags=re.S))
-            self.assertEqual([field for _, _, field, _ in declared], [field for field, _ in structure._fields_], name)
-            for (kind, pointer, field, count), (_, given) in zip(declared, structure._fields_):
-                size = 8 if pointer else int(count) if count else sizes[kind]
-                self.assertEqual(ctypes.sizeof(given), size, f"{name}.{field}")
-
-
-@unittest.skipUnless(os.environ.get("GOFERBROKE_LIBRARY"), "GOFERBROKE_LIBRARY is not set")
-class PythonDetectorTests(unittest.TestCase):
-    """The detector of the Python example on made-up events."""
-
-    def test_a_late_accusation_does_not_wake_who_was_dead_before_it_came(self):
-        sys.path.insert(0, str(ROOT / "Examples/python"))
-        import detector  # Here, because it loads the library.
-        import goferbroke as gb
-
-        acts = []
-        judge = detector.Detector(lambda kind, name, *rest: acts.append((kind, name)))
-
-        def event(kind, name, status=gb.ALIVE, flags=gb.MEMBER_HAS_DETECTOR, accuser=b""):
-            labels = {"name": types.SimpleNamespace(bytes=lambda: name), "accuser": types.SimpleNamespace(bytes=lambda: accuser)}
-            numbers = dict(kind=kind, status=status, flags=flags, time_us=1, generation=1, incarnation=0, accuser_generation=1, change=0)
-            judge.handle(types.SimpleNamespace(**labels, **numbers, reason=gb.ACCUSE_SILENT))
-
-        event(gb.EVENT_MEMBER, b"self", flags=gb.MEMBER_HAS_DETECTOR | gb.MEMBER_IS_SELF)
-        event(gb.EVENT_MEMBER, b"other")
-        event(gb.EVENT_MEMBER, b"third")
-        event(gb.EVENT_MEMBER, b"gone", status=gb.DEAD)
-        event(gb.EVENT_ACCUSATION, b"gone", flags=0, accuser=b"other")
-        self.assertEqual(acts, [])
-        event(gb.EVENT_ACCUSATION, b"other", flags=0, accuser=b"third")
-        self.assertIn((gb.ACT_SUSPECT, b"other"), acts, "who lives is suspected on such a word")
-
-
-@unittest.skipUnless(C_NODE[0] and os.environ.get("GOFERBROKE_LIBRARY"), "C_NODE or GOFERBROKE_LIBRARY is not set")
-class MixedTests(LineNodes, Case):
-    """C and Python in one cluster."""
-
-    turn = 0
-
-    @property
-    def program(self):
-        self.turn += 1
-        return (C_NODE, PYTHON_NODE)[self.turn % 2]
 
 
 @unittest.skipUnless(TEN_LINES, "TEN_LINES is not set")
