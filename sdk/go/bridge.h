@@ -32,9 +32,11 @@ typedef struct bridge_value {
     uint8_t bytes[64];
 } bridge_value;
 
-static inline bridge_value bridge_get(gb_node *node, _GoString_ member, _GoString_ group,
+/* The node comes as an integer, because cgo's check of a pointer argument allocates. */
+static inline bridge_value bridge_get(uintptr_t address, _GoString_ member, _GoString_ group,
                                       _GoString_ key)
 {
+    gb_node *node = (gb_node *)address;
     bridge_value out = {0};
     gb_record *record = NULL;
     out.err = gb_node_get(node, bridge_member(node, member), GB_LANE_USER, bridge_slice(group),

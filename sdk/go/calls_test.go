@@ -146,6 +146,15 @@ func TestQuery(t *testing.T) {
 	handler, _ := blocking()
 	must(t, b.Handle("echo", handler))
 	equal(t, query(Target{Needed: 1}, nil), []string{"a!"})
+
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	answers, err := a.Query(ctx, "echo", nil, Target{Names: []string{"b"}})
+	if !errors.Is(err, context.DeadlineExceeded) { // On a busy machine the time can be over before the query begins.
+		wantError(t, err, ErrIncomplete)
+		equal(t, len(answers), 1)
+		wantError(t, answers[0].Err, ErrTimeout)
+	}
 	wantError(t, errorOf(a.WaitReceipt(testContext(t), "g", "unwritten", Target{})), ErrNotFound)
 }
 

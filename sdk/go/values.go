@@ -93,7 +93,7 @@ func (n *Node) read(member, group, key string, out *C.bridge_value) ([]byte, err
 		return nil, ErrClosed
 	}
 	defer n.exit()
-	*out = C.bridge_get(n.c, member, group, key)
+	*out = C.bridge_get(C.uintptr_t(uintptr(unsafe.Pointer(n.c))), member, group, key)
 	switch {
 	case out.err == C.GB_ENOTFOUND:
 		return nil, ErrNotFound

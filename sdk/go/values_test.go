@@ -176,6 +176,13 @@ func TestSnapshotHidesOlderChanges(t *testing.T) {
 	equal(t, s.covers(Change{ChangeSet, delta(5)}), false)
 }
 
+func TestReadingANumberDoesNotAllocate(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	key := NewKey[int]("g", "k")
+	must(t, key.Set(n, 1234567))
+	equal(t, testing.AllocsPerRun(100, func() { must(t, errorOf(key.Get(n, "a"))) }), 0.0)
+}
+
 func benchmarkGet[T Value](b *testing.B, value T) {
 	writer, reader := pair(b)
 	key := NewKey[T]("app", "load")

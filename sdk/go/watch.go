@@ -33,8 +33,8 @@ type watcher struct {
 }
 
 // Watch delivers the selected values, first the current ones and then their changes. Gossip may skip
-// intermediate values of a key. A consumer that falls 1,024 changes behind gets ChangeReset. The
-// channel is closed when ctx ends or the node stops.
+// intermediate values of a key, and a value may come twice. A consumer that falls 1,024 changes
+// behind gets ChangeReset. The channel is closed when ctx ends or the node stops.
 func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, error) {
 	const op = "watch"
 	if err := n.checkWait(ctx, op); err != nil {
