@@ -126,8 +126,8 @@ func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
 	err = n.awaitCall(ctx, id, pending)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if _, isOpen := n.calls[id]; isOpen {
-		delete(n.calls, id)
+	delete(n.calls, id)
+	if err != nil { // pending.err may already be the library's reply to the cancellation.
 		return pending.answers, err
 	}
 	return pending.answers, pending.err
