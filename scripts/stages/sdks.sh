@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+# Stages of scripts/test for the Go and Python packages in sdk/.
+# shellcheck shell=bash
+
+# Set by scripts/lib.sh.
+: "${c_scratch:?}"
+
+readonly sdk_scratch=$c_scratch/sdks
+readonly go_modules=(sdk/go Tests/integration/members/go Benchmarks/sdks/go)
+
+# Lets cgo and the programs that it links find the library that build_sdks installs.
+use_sdk_library() {
+    local folder
+    folder=$(library_folder "$sdk_scratch/installed")
+    export PKG_CONFIG_PATH=$folder/pkgconfig LD_LIBRARY_PATH=$folder
+}
+
+install_sdk_library() {
+    rm -rf "$sdk_scratch"
+    build_user && cmake --install "$c_scratch/user" --prefix "$sdk_scratch/installed" && use_sdk_library
+}
+
+# go_in FOLDER ARGUMENT…: every caller passes -race, so that all share one set of compiled packages.
+go_in() { (cd "$1" && go "${@:2}"); }
+
+is_go_formatted() { ! gofmt -l "${go_modules[@]}" 2>&1 | grep .; }
+
+# The gate links the library that is built already. In a long run the package compiles its own, as it does for users.
+install_python_package() {
+    local -x GOFERBROKE_USE_INSTALLED=ON
+    [ "${is_long:?}" = no ] || GOFERBROKE_USE_INSTALLED=OFF
+    python3 -m venv "$sdk_scratch/venv" && "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check ./sdk/python
+}
+
+build_members() {
+    gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/integration/members/member.c \
+        -L "$LD_LIBRARY_PATH" -lgoferbroke -o "$sdk_scratch/c-member" &&
+        go_in Tests/integration/members/go build -race -buildvcs=false -o "$sdk_scratch/go-member"
+}
+
+# Builds ahead for the sdks stage, whose tests depend on real time. It also lints the Go code, because go vet must compile it.
+stage_sdks-build() {
+    local module status=0
+    export CC=gcc
+    install_sdk_library || return 1
+    check gofmt is_go_formatted || status=1
+    for module in "${go_modules[@]}"; do check "go vet in $module" go_in "$module" vet -race ./... || status=1; done
+    # This runs no test, but fills Go's build cache.
+    go_in sdk/go test -race -run '^$' ./... || status=1
+    build_members || status=1
+    install_python_package || status=1
+    return $status
+}
+
+stage_sdks() {
+    local status=0 python=$sdk_scratch/venv/bin/python
+    has_passed sdks-build || stage_sdks-build || return 1
+    use_sdk_library
+    export CC=gcc PYTHONDONTWRITEBYTECODE=1 GOFER=${GOFER:-$(release_path gofer)}
+    check "Go tests" go_in sdk/go test -race -count=1 ./... || status=1
+    check "Python tests" timeout 600 "$python" -m unittest discover -s sdk/python/tests || status=1
+    C_MEMBER=$sdk_scratch/c-member GO_MEMBER=$sdk_scratch/go-member SDK_PYTHON=$python \
+        timeout 600 python3 Tests/integration/run.py test_sdks || status=1
+    return $status
+}
+
+# The packages as users get them, outside the checkout.
+stage_sdks-install() {
+    local status=0
+    need_packages "${log:?}" debootstrap
+    install_sdk_library || return 1
+    export CC=gcc GOFER=${GOFER:-$(release_path gofer)}
+    check "Go program with go mod vendor" sdk/go/check-vendor || status=1
+    check "Python wheel and git URL" sdk/python/check-install || status=1
+    return $status
+}
