@@ -78,19 +78,24 @@ need_packages() {
     install_packages "${missing[@]}" >>"$log" 2>&1 || die "apt-get install ${missing[*]} failed, see $log"
 }
 
-# Debian 12 has no ruff. The version is pinned so that a new release cannot fail the gate.
-need_ruff() {
-    local version=0.17.8 venv=$lint_scratch/venv
-    [ "$("$venv/bin/ruff" --version 2>/dev/null)" != "ruff $version" ] || return 0
-    say "installing ruff $version with pip into $venv"
-    python3 -m venv --clear "$venv" && "$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$version" ||
-        die "cannot install ruff $version; check that pip can reach its package index"
+# need_pip_package VENV NAME VERSION: installs a tool that Debian 12 lacks into a virtual environment of its own.
+need_pip_package() {
+    local venv=$1 name=$2 version=$3
+    ! "$venv/bin/python" -c "import importlib.metadata as m; exit(m.version('$name') != '$version')" 2>/dev/null || return 0
+    say "installing $name $version with pip into $venv"
+    python3 -m venv --clear "$venv" && "$venv/bin/pip" install --quiet --disable-pip-version-check "$name==$version" ||
+        die "cannot install $name $version; check that pip can reach its package index"
 }
+
+# The versions are pinned so that a new release cannot fail the tests.
+need_ruff() { need_pip_package "$lint_scratch/venv" ruff 0.17.8; }
+need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 
 # What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc.
 demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
 # of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
-# an independent TLS peer, a name server, a tool that empties the tables of a NAT router, and Serf, whose scripts must run unchanged.
+# an independent TLS peer, a name server, a tool that empties the tables of a NAT router, Serf, whose scripts must run unchanged,
+# and what the Go and Python packages are built with.
 test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
-    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf)
+    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf golang-go python3-dev patchelf)

@@ -3,6 +3,7 @@
 """Runs the integration tests: a line each with its seconds, then what failed, then a line that counts.
 
 usage: run.py [MODULE | MODULE.CLASS | MODULE.CLASS.TEST]...     without arguments: every test_*.py that has no stage of its own
+       run.py --except MODULE...                                  the same, but without these modules
 """
 
 import pathlib
@@ -48,7 +49,11 @@ def main():
     sys.path.insert(0, str(folder))
     # Those are stages of their own.
     apart = ("test_compatibility", "test_examples", "test_hosts", "test_dns", "test_nat", "test_network_faults", "test_networks")
-    names = sys.argv[1:] or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart and not p.stem.startswith("test_tls_"))
+    apart += ("test_sdks",)
+    names = sys.argv[1:]
+    if names[:1] == ["--except"]:
+        apart, names = (*apart, *names[1:]), []
+    names = names or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart and not p.stem.startswith("test_tls_"))
     suite = unittest.defaultTestLoader.loadTestsFromNames(names)
     result = Result()
     suite.run(result)

@@ -46,9 +46,16 @@ stage_c-build() { build_asan && build_tsan && build_user; }
 
 stage_c-asan() {
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
+    local pure process status=0
     build_asan || return 1
-    # shellcheck disable=SC2046
-    run_unit asan $(unit_programs asan)
+    # The layers below the transport only compute. They use the CPU that the transport's tests leave free while they wait.
+    mapfile -t pure < <(unit_programs asan | grep -vx test_transport)
+    (renice -n 19 -p "$BASHPID" && run_unit asan "${pure[@]}") >"$logs/c-asan-pure.out" 2>&1 &
+    process=$!
+    run_unit asan test_transport || status=1
+    wait "$process" || status=1
+    cat "$logs/c-asan-pure.out"
+    return $status
 }
 
 stage_c-tsan() {

@@ -19,7 +19,7 @@ language_of() {
     local first_line=
     case $1 in
     *.c | *.h) echo c ;;
-    *.py) echo python ;;
+    *.py | *.pyi) echo python ;;
     *.sh | *.bash) echo shell ;;
     *)
         read -r -n 100 first_line <"$1"
@@ -45,9 +45,26 @@ check_exempt_list() {
 }
 
 # A header is checked as a file of its own. So clang-tidy needs no header filter, and it stays silent about exempt headers.
+# A caller may set the array tidy_options.
 lint_c() {
-    printf '%s\0' "$@" | xargs -0 -r -P "$(nproc)" -I FILE clang-tidy --quiet FILE -- -x c -std=gnu11 -D_GNU_SOURCE \
-        -I include -I csrc -I Tests/c -I Sources/CGoferBrokeBench -I Sources/CGoferBrokeBench/include -DGB_VECTORS_DIR='""'
+    printf '%s\0' "$@" | xargs -0 -r -P "$(nproc)" -I FILE clang-tidy --quiet "${tidy_options[@]}" FILE -- -x c -std=gnu11 \
+        -D_GNU_SOURCE -I include -I csrc -I Tests/c -I Sources/CGoferBrokeBench -I Sources/CGoferBrokeBench/include -DGB_VECTORS_DIR='""'
+}
+
+# The static analyzer takes most of clang-tidy's time, and tests run under the sanitizers anyway. So only a long run analyzes them.
+lint_c_tests() {
+    local tidy_options=()
+    [ "${is_long:?}" = yes ] || tidy_options=('--checks=-clang-analyzer-*')
+    lint_c "$@"
+}
+
+# The C parts of the packages need Python's headers, and the string type that cgo defines.
+lint_c_sdks() {
+    local cgo=$lint_scratch/cgo.h python_headers tidy_options
+    echo 'typedef struct { const char *p; long n; } _GoString_;' >"$cgo"
+    python_headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))') || return 1
+    tidy_options=("--extra-arg=-include$cgo" "--extra-arg=-isystem$python_headers")
+    lint_c "$@"
 }
 
 lint_python() { "$lint_scratch/venv/bin/ruff" check --no-cache "$@"; }
@@ -56,7 +73,7 @@ lint_python() { "$lint_scratch/venv/bin/ruff" check --no-cache "$@"; }
 lint_python_types() {
     local file status=0
     for file in "$@"; do
-        mypy --strict --follow-imports=silent --cache-dir "$lint_scratch/mypy" "$file" || status=1
+        MYPYPATH=sdk/python/src mypy --strict --follow-imports=silent --cache-dir "$lint_scratch/mypy" "$file" || status=1
     done
     return $status
 }
@@ -69,11 +86,17 @@ run_linter() {
 }
 
 stage_lint() {
-    local file status=0 c=() python=() typed_python=() shell=()
+    local file status=0 c=() c_tests=() c_sdks=() python=() typed_python=() shell=()
     need_ruff
     while read -r file; do
         case $(language_of "$file") in
-        c) c+=("$file") ;;
+        c)
+            case $file in
+            Tests/*) c_tests+=("$file") ;;
+            sdk/*) c_sdks+=("$file") ;;
+            *) c+=("$file") ;;
+            esac
+            ;;
         shell) shell+=("$file") ;;
         python)
             python+=("$file")
@@ -83,6 +106,8 @@ stage_lint() {
     done < <(files_to_lint)
     check "every exempt file exists" check_exempt_list || status=1
     run_linter clang-tidy lint_c "${c[@]}" || status=1
+    run_linter "clang-tidy (tests)" lint_c_tests "${c_tests[@]}" || status=1
+    run_linter "clang-tidy (sdk)" lint_c_sdks "${c_sdks[@]}" || status=1
     run_linter ruff lint_python "${python[@]}" || status=1
     run_linter mypy lint_python_types "${typed_python[@]}" || status=1
     run_linter shellcheck lint_shell "${shell[@]}" || status=1

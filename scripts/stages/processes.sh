@@ -5,8 +5,25 @@
 # Most that the tests with hosts may take; 80 are usual.
 readonly hosts_seconds=240
 
+integration_tests() { GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout 1200 python3 Tests/integration/run.py "$@"; }
+
+# integration_lane NAME ARGUMENT…: at a lower priority than the tests that measure time
+integration_lane() { renice -n 10 -p "$BASHPID" >/dev/null && integration_tests "${@:2}" >"$logs/integration-$1.out" 2>&1; }
+
+# Most modules wait more than they compute, so they run in three lanes. Those that load the CPU or need port 8081 run alone afterwards.
 stage_integration() {
-    GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout 1200 python3 Tests/integration/run.py
+    local process processes=() status=0
+    local timed=(test_cluster test_life test_refusals) pages=(test_manual test_command_lines)
+    local alone=(test_bench test_simulate test_stalled_clients)
+    integration_lane pages "${pages[@]}" &
+    processes+=($!)
+    integration_lane others --except "${timed[@]}" "${pages[@]}" "${alone[@]}" &
+    processes+=($!)
+    integration_tests "${timed[@]}" || status=1
+    for process in "${processes[@]}"; do wait "$process" || status=1; done
+    cat "$logs"/integration-{pages,others}.out
+    integration_tests "${alone[@]}" || status=1
+    return $status
 }
 
 # hosts_lane NUMBER CLASS…: in a process of its own, so that what only waits waits at the same time
@@ -58,14 +75,17 @@ stage_networks() {
 
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
+    local mode=debug
     [ -d "$c_scratch/installed" ] || stage_c-install || return 1
     [ -x "$(release_path gofer)" ] || stage_gofer || return 1
     cmake -S Examples/c -B "$c_scratch/example" -G Ninja -DCMAKE_C_COMPILER="$CC" -DCMAKE_C_FLAGS=-Werror \
         -DCMAKE_PREFIX_PATH="$c_scratch/installed" && cmake --build "$c_scratch/example" || return 1
-    build_dependent_package Examples/swift -c release --product TenLines -j "$jobs" || return 1
+    # A debug build reuses the modules of the swift-build stage.
+    [ "$is_long" = no ] || mode=release
+    build_dependent_package Examples/swift -c "$mode" --product TenLines -j "$jobs" || return 1
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
-    GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" TEN_LINES=$(release_path TenLines) \
+    GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" TEN_LINES=$swift_scratch/$mode/TenLines \
         GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
 }
 
