@@ -87,13 +87,16 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
 static void on_tag(gb_engine *e, gb_peer *peer)
 {
     peer->may_have_tags = true;
-    const gb_event *last = e->output.effect_count > e->output.effect_head
-                               ? e->output.effects[e->output.effect_count - 1].event
-                               : NULL;
+    gb_event *last = e->output.effect_count > e->output.effect_head
+                         ? e->output.effects[e->output.effect_count - 1].event
+                         : NULL;
     bool is_reported = last != NULL && last->kind == GB_EVENT_MEMBER &&
                        (last->change == GB_CHANGE_UPDATED ||
                         (last->change == GB_CHANGE_JOINED && !peer_is_self(e, peer))) &&
                        gb_slice_equal(last->name, peer_name(e, peer));
+    if (is_reported) {
+        last->flags |= GB_MEMBER_MAY_HAVE_TAGS;
+    }
     /* A restarted member is reported when its record comes, which has its new address. */
     if (peer->is_announced && !is_reported && (peer->has_record || peer_is_self(e, peer))) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);

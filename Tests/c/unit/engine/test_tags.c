@@ -15,6 +15,7 @@
 typedef struct observed {
     char role[3][16];
     uint32_t updates[3];
+    uint32_t flags[3];
 } observed;
 
 static void observe(world_node *node, const gb_event *event, void *user)
@@ -29,6 +30,7 @@ static void observe(world_node *node, const gb_event *event, void *user)
         record == NULL || gb_record_is_tombstone(record) ? S("none") : gb_record_value(record);
     (void)snprintf(seen->role[node->index], sizeof seen->role[0], "%.*s", (int)role.len,
                    (const char *)role.base);
+    seen->flags[node->index] = event->flags;
     seen->updates[node->index] += event->change == GB_CHANGE_UPDATED ? 1 : 0;
 }
 
@@ -39,6 +41,9 @@ static void expect_role(world *w, const observed *seen, const char *role)
     world_run(w, 10 * WORLD_S);
     for (int i = 0; i < 3; i++) {
         expect_str(seen->role[i], role);
+        if (strcmp(role, "none") != 0) {
+            expect_uint(seen->flags[i] & GB_MEMBER_MAY_HAVE_TAGS, GB_MEMBER_MAY_HAVE_TAGS);
+        }
     }
 }
 
