@@ -19,15 +19,15 @@ extension Simulation {
     func disagreement() -> Violation? {
         let running = self.running
         guard let first = running.first, let hash = first.engine?.mapHash else { return nil }
-        let informed = running.first(where: \.hasDetector)
+        let informed = running.first(where: \.keepsConfiguration)
         for place in running {
             guard let engine = place.engine else { continue }
             if engine.mapHash != hash {
                 let text = "knows other things than \(first.name): \(self.difference(engine, first.engine))"
                 return Violation(kind: .disagreement, observer: place.name, text: text)
             }
-            // Who has no detector is no node of the Swift layer, which alone knows the configuration.
-            if self.options.hasConfiguration, place.hasDetector, let informed,
+            // Only nodes of the Swift layer keep the configuration.
+            if self.options.hasConfiguration, place.keepsConfiguration, let informed,
                 place.configuration.configuration != informed.configuration.configuration
             {
                 let differences = place.configuration.configuration.differences(from: informed.configuration.configuration)

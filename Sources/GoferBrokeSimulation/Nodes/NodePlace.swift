@@ -55,6 +55,9 @@ final class NodePlace {
     var links: [UInt64: LinkPlace] = [:]
     var startedAt: UInt64 = 0
     var hasDetector = true
+    /// A node of the C library: it runs the built-in detector instead of `detector` and `logic`.
+    var isBuiltIn = false
+    var keepsConfiguration: Bool { self.hasDetector && !self.isBuiltIn }
     var isJoined = false
     var isLeaving = false
     /// The engine ended this life: why.

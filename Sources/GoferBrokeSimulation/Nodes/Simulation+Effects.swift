@@ -51,7 +51,9 @@ extension Simulation {
     func handle(_ event: NodeEvent, at place: NodePlace, _ engine: EngineHandle) {
         self.observe(event, at: place)
         let local = place.clock(self.now)
-        self.carryOut(place.logic.handle(event, reading: EngineReader(engine: engine, now: local), now: local), at: place, engine)
+        if !place.isBuiltIn {
+            self.carryOut(place.logic.handle(event, reading: EngineReader(engine: engine, now: local), now: local), at: place, engine)
+        }
         if case .member(let member, let news, _) = event, !member.isSelf {
             // Who first hears of a member as dead repeats what another declared, who was looked at then: it joined after the death, or
             // forgot the member and hears of it again.

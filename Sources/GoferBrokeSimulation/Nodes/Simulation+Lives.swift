@@ -66,12 +66,15 @@ extension Simulation {
         var isMoved = false
         /// Whether the node judges others.
         var hasDetector = true
+        /// Whether its detector, if it has one, is that of the C library.
+        var isBuiltIn = false
 
-        init(seeds: [Int32] = [], keepsData: Bool = false, isMoved: Bool = false, hasDetector: Bool = true) {
+        init(seeds: [Int32] = [], keepsData: Bool = false, isMoved: Bool = false, hasDetector: Bool = true, isBuiltIn: Bool = false) {
             self.seeds = seeds
             self.keepsData = keepsData
             self.isMoved = isMoved
             self.hasDetector = hasDetector
+            self.isBuiltIn = isBuiltIn
         }
     }
 
@@ -97,6 +100,7 @@ extension Simulation {
         place.wishes = start.keepsData ? place.wishes.filter { $0.value.endsAt == nil } : [:]
         place.seeds = start.seeds
         place.hasDetector = start.hasDetector
+        place.isBuiltIn = start.hasDetector && start.isBuiltIn
         place.startedAt = self.now
         place.isJoined = false
         place.isLeaving = false
@@ -125,6 +129,7 @@ extension Simulation {
             settings: EngineSettings(self.options.cluster, leaveTimeout: Self.leaveTimeout)
         )
         options.hasDetector = start.hasDetector
+        options.builtInDetector = place.isBuiltIn ? DetectorSettings(self.options.cluster) : nil
         options.addresses = [place.endpoint]
         options.seeds = start.seeds.map { self.places[Int($0)].endpoint }
         if start.keepsData {
@@ -135,6 +140,9 @@ extension Simulation {
         do throws(GoferBrokeError) {
             let engine = try EngineHandle(options, now: local)
             place.engine = engine
+            if self.trace != nil {
+                engine.traceDetector = { [weak self, name = place.name] text in self?.tell { "\(name) \(text)" } }
+            }
             place.watch()
             self.history.begin(place)
             for delta in deltas {
@@ -290,7 +298,7 @@ extension Simulation {
     /// - Returns: Why the entry could not be published. The node tries it again each second.
     @discardableResult
     func changeConfiguration(_ key: String, to text: String, through place: NodePlace) throws(ConfigurationError) -> GoferBrokeError? {
-        guard let engine = place.engine, place.configuration.isSettled else { return nil }
+        guard let engine = place.engine, !place.isBuiltIn, place.configuration.isSettled else { return nil }
         let commands = try place.logic.changeConfiguration(key, to: text)
         self.tell { "\(place.name) sets \(key) of the cluster configuration to \(text)" }
         let failure = self.carryOut(commands, at: place, engine)

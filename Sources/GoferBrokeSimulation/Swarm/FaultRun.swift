@@ -122,7 +122,8 @@ extension FaultScenario {
             seeds: simulation.seeds(for: place),
             keepsData: keepsData,
             isMoved: isMoved,
-            hasDetector: !self.withoutDetector.contains(Int(place.slot))
+            hasDetector: !self.withoutDetector.contains(Int(place.slot)),
+            isBuiltIn: self.withBuiltInDetector.contains(Int(place.slot))
         )
     }
 

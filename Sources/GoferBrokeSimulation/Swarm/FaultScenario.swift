@@ -52,6 +52,8 @@ public struct FaultScenario: Sendable, Hashable {
     /// Whether the cluster has the default name, so that its nodes recognise each other by cluster ids.
     var isUnnamed = false
     var isFastCrashDetectionOn = true
+    /// Nodes that run the C library's detector, unless they are in ``withoutDetector``. They keep no cluster configuration.
+    var withBuiltInDetector: [Int] = []
     var nat = NATLayout()
     var calls = CallProfile()
 
@@ -76,6 +78,9 @@ extension FaultScenario: CustomStringConvertible {
         if self.bandwidth != Self(seed: 0, nodes: 0).bandwidth { lines.append("bandwidth \(self.bandwidth)") }
         lines += self.behindNAT.map { "behind-nat \($0)" }
         lines += self.withoutDetector.map { "without-detector \($0)" }
+        if !self.withBuiltInDetector.isEmpty {
+            lines.append("built-in-detector " + self.withBuiltInDetector.map { "\($0)" }.joined(separator: " "))
+        }
         if self.isUnnamed { lines.append("cluster unnamed") }
         if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
         lines += self.nat.settingLines + self.calls.settingLines
@@ -177,12 +182,18 @@ extension FaultScenario: CustomStringConvertible {
             guard let node = words.natural() else { return false }
             self.withoutDetector.append(node)
             return true
+        case "built-in-detector":
+            repeat {
+                guard let node = words.natural() else { return false }
+                self.withBuiltInDetector.append(node)
+            } while !words.isAtEnd
+            return true
         default: return self.calls.take(setting: setting, &words)
         }
     }
 
     private var nodesNamed: [Int] {
-        let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.nat.nodesNamed
+        let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.withBuiltInDetector + self.nat.nodesNamed
         return inSettings + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
     }
 }

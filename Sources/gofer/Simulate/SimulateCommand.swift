@@ -179,6 +179,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --seeds 17..17 --trace
               gofer simulate swarm --nat --seeds 1..300
               gofer simulate swarm --calls --seeds 1..300
+              gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
 
@@ -188,8 +189,13 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Continue after a seed has failed.") var keepGoing = false
     @Flag(name: .long, help: "Use clusters of 4 to 16 nodes, most of them behind NAT routers.") var nat = false
     @Flag(name: .long, help: "Also make and check requests, queries, user events, receipts and ordered writes.") var calls = false
+    @Option(name: .long, help: ArgumentHelp("The nodes' failure detectors: swift, built-in (the C library's) or mixed.", valueName: "kind"))
+    var detectors = DetectorMix.swift.rawValue
 
     func run() throws {
+        guard let detectors = DetectorMix(rawValue: self.detectors) else {
+            throw CommandFailure.usage("--detectors must be swift, built-in or mixed, not \(self.detectors.quoted)")
+        }
         guard !(self.nat && self.calls) else {
             throw CommandFailure.usage("--calls cannot be combined with --nat; a fifth of its clusters are already behind NAT routers")
         }
@@ -199,10 +205,12 @@ struct SimulateSwarm: ParsableCommand {
         let clock = ContinuousClock()
         let begin = clock.now
         for seed in range {
-            let scenario: FaultScenario =
+            let faults: FaultScenario =
                 self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
+            let scenario = faults.using(detectors)
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
-            LastWords.prepare("seed \(seed) of the swarm\(self.calls ? " with --calls" : self.nat ? " with --nat" : "")")
+            let mix = detectors == .swift ? "" : " (--detectors \(detectors.rawValue))"
+            LastWords.prepare("seed \(seed) of the swarm\(self.calls ? " with --calls" : self.nat ? " with --nat" : "")\(mix)")
             let hasFailed = swarm.add(seed, scenario, scenario.run(trace: trace))
             if hasFailed, !self.json {
                 // At once: the others may take hours.

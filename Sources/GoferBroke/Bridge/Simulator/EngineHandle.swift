@@ -16,6 +16,8 @@ package struct EngineOptions: Sendable {
     /// Of all randomness of the engine.
     package var seed: UInt64
     package var hasDetector = true
+    /// If set, the engine runs the C library's detector with these settings, and keeps no cluster configuration.
+    package var builtInDetector: DetectorSettings?
     /// Where others can dial this node; empty where nobody can.
     package var addresses: [Endpoint] = []
     package var seeds: [Endpoint] = []
@@ -90,10 +92,18 @@ package struct KnownRecord: Sendable {
 /// Owns a `gb_engine`: the protocol as a pure machine. One caller at a time; times are monotonic microseconds of the node's clock.
 package final class EngineHandle {
     let engine: OpaquePointer
+    private let builtInDetector: BuiltInDetector?
+    /// Receives a description of each action of the built-in detector.
+    package var traceDetector: ((String) -> Void)?
 
     /// - Throws: ``GoferBrokeError``, with the engine's sentence.
     package init(_ options: EngineOptions, now: UInt64) throws(GoferBrokeError) {
         let operation = "open engine \(options.name)"
+        if let settings = options.builtInDetector {
+            self.builtInDetector = try BuiltInDetector(settings, engineSettings: options.settings)
+        } else {
+            self.builtInDetector = nil
+        }
         let pool = CStringPool()
         let own = try pool.addresses(options.addresses, of: operation)
         let seeds = try pool.addresses(options.seeds, of: operation)
@@ -121,6 +131,7 @@ package final class EngineHandle {
         try GoferBrokeError.check(err, info, operation)
         guard let engine else { throw GoferBrokeError(GB_EBROKEN, operation: operation) }
         self.engine = engine
+        if options.builtInDetector != nil { gb_engine_keep_no_config(engine) }
     }
 
     deinit {
@@ -210,6 +221,7 @@ package final class EngineHandle {
     package func configure(_ settings: EngineSettings, now: UInt64) {
         var c = settings.c
         gb_engine_configure(self.engine, now, &c)
+        self.builtInDetector?.configure(settings)
     }
 
     package func set(
@@ -284,6 +296,7 @@ package final class EngineHandle {
             case GB_EFFECT_CLOSE:
                 driver.engineCloses(effect.link)
             default:
+                if let detector = self.builtInDetector, let event = effect.event { detector.handle(event) }
                 if let event = effect.event, var copy = NodeEvent(event.pointee, watcher: driver) {
                     if Int(event.pointee.kind) == GB_EVENT_MEMBER {
                         copy.addTags(flags: event.pointee.flags, self.tags)
@@ -292,6 +305,7 @@ package final class EngineHandle {
                 }
             }
         }
+        self.builtInDetector?.act(on: self.engine, now: now, trace: self.traceDetector)
         return wasAny
     }
 
