@@ -58,9 +58,9 @@ static gb_err read_options(const gb_detector_options *given, gb_detector_options
                            gb_err_info *info)
 {
     if (given != NULL) {
-        gb_err err = gb_options_copy(o, sizeof *o, given,
-                                     GB_SIZE_THROUGH(gb_detector_options, flags), "open detector",
-                                     info);
+        gb_err err =
+            gb_options_copy(o, sizeof *o, given, GB_SIZE_THROUGH(gb_detector_options, flags),
+                            "open detector", info);
         if (err != GB_OK) {
             return err;
         }
@@ -316,7 +316,8 @@ static void on_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause)
     d->is_component_stale = true;
     if (cause != GB_CLOSE_BY_US && cause != GB_CLOSE_PROTOCOL && cause != GB_CLOSE_BYE &&
         cause != GB_CLOSE_TLS) {
-        /* The end of a relayed link is checked like a timeout, because the relay may have failed. */
+        /* The end of a relayed link is checked like a timeout, because the relay may have failed.
+         */
         gb_fd_on_link_lost(d, m, cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED);
     }
 }

@@ -186,11 +186,14 @@ void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
     bool may_dial = asks_all || (is_observer && m->check >= GB_FD_CHECK_AGAIN);
     gb_fd_group group = gb_fd_neighbours(d, m);
     uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX); /* varies the choice */
-    for (uint32_t i = 0; i < 2 * group.count; i++) {
+    for (uint32_t i = 0; i < group.count; i++) {
         gb_fd_member *helper = group.members[(first + i) % group.count];
-        if (i < group.count ? helper->is_linked : may_dial) {
+        if (helper->is_linked) {
             offer_helper(d, helper, most);
         }
+    }
+    for (uint32_t i = 0; i < group.count && may_dial; i++) {
+        offer_helper(d, group.members[(first + i) % group.count], most);
     }
     if (asks_all) {
         GB_LIST_EACH(at, &d->members)

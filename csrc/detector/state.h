@@ -2,7 +2,8 @@
 /* state.h: what the files of the built-in detector share.
  *
  * detector.c turns events into state, and state into actions. rules.c decides. observers.c computes
- * who observes whom. table.c holds the members and the suspicion reports. Calls go in that order. */
+ * who observes whom. table.c holds the members and the suspicion reports. Calls go in that order.
+ */
 #ifndef GB_DETECTOR_STATE_H
 #define GB_DETECTOR_STATE_H
 
@@ -85,14 +86,14 @@ struct gb_fd_member {
     gb_time_us verify_at;
     uint64_t verify_backoff_us;
 
-    gb_fd_report *reports;  /* against it */
-    uint32_t reports_made;  /* by it */
-    uint8_t own_reason;     /* of this node's report; 0: none */
-    bool is_buried;         /* others have reaped it, so this node is its only observer */
-    bool may_be_back;       /* it is dead, and there was a sign of life */
-    bool is_in_component;   /* this and the next two: as of gb_fd_observers_update */
-    bool is_watched;        /* this node is its neighbour among the live members */
-    bool is_ours;           /* this node is its neighbour within the component */
+    gb_fd_report *reports; /* against it */
+    uint32_t reports_made; /* by it */
+    uint8_t own_reason;    /* of this node's report; 0: none */
+    bool is_buried;        /* others have reaped it, so this node is its only observer */
+    bool may_be_back;      /* it is dead, and there was a sign of life */
+    bool is_in_component;  /* this and the next two: as of gb_fd_observers_update */
+    bool is_watched;       /* this node is its neighbour among the live members */
+    bool is_ours;          /* this node is its neighbour within the component */
     gb_time_us suspect_at;
     gb_time_us majority_at;
     gb_time_us final_failed_at;

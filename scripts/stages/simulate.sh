@@ -13,6 +13,12 @@ stage_simulate() {
     run_swarm swarm "$swarm_seeds" || status=1
     run_swarm swarm-nat "$nat_seeds" --nat || status=1
     run_swarm swarm-calls "$call_seeds" --calls || status=1
+    local detector_seeds=10
+    [ "$is_long" = no ] || detector_seeds=300
+    detector_seeds=${DETECTOR_SEEDS:-$detector_seeds}
+    run_swarm swarm-built-in "$detector_seeds" --detectors built-in || status=1
+    run_swarm swarm-mixed "$detector_seeds" --detectors mixed || status=1
+    [ "$is_long" = no ] || run_swarm swarm-mixed-nat "$detector_seeds" --detectors mixed --nat || status=1
     check query timeout 600 "$gofer" simulate query --nodes 64 || status=1
     replay_regressions || status=1
     # 64 nodes under load that lose a link each second: it fails where changes come late.
@@ -20,7 +26,7 @@ stage_simulate() {
     return $status
 }
 
-# run_swarm LOG_NAME SEED_COUNT [FLAG]
+# run_swarm LOG_NAME SEED_COUNT [FLAG...]
 run_swarm() {
     local log=$logs/$1 count=$2 first=$swarm_first half=$(($2 / 2)) status=0 output
     local swarm=("$(release_path gofer)" simulate swarm --keep-going "${@:3}")

@@ -226,7 +226,7 @@ struct gb_node {
     bool has_failed; /* could not start; only waits to be closed */
     gb_engine *engine;
     gb_detector *detector; /* NULL: the built-in one is not used */
-    gb_store *store; /* NULL: no data directory */
+    gb_store *store;       /* NULL: no data directory */
     gb_own_network own;
     gb_conn_set net;
     gb_listener member_door;

@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* test_detector.c: the built-in detector's rules, in virtual time. The test plays the engine of
+ * member 0, and answers the probes. Member K is named "nK". */
+#include <goferbroke/detector.h>
+
+#include "detector/state.h"
+#include "support/gb_test.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define MS UINT64_C(1000)
+#define S UINT64_C(1000000)
+#define MEMBERS_MAX 40
+
+typedef struct peer {
+    char name[16];
+    bool is_quiet;          /* sends no heartbeats */
+    uint8_t outcome;        /* of a dial */
+    bool answers_helpers;   /* although dials fail */
+    uint32_t dials_waiting; /* they time out at `dials_end_at` */
+    gb_time_us dials_end_at;
+    uint32_t dials;
+    uint8_t status; /* as declared */
+    uint8_t reason; /* of the standing own report */
+    uint32_t reports;
+} peer;
+
+typedef struct rig {
+    gb_test *t;
+    gb_detector *d;
+    gb_time_us now;
+    uint32_t count;
+    peer peers[MEMBERS_MAX];
+} rig;
+
+static gb_slice name_of(const rig *r, uint32_t k)
+{
+    return gb_slice_from_str(r->peers[k].name);
+}
+
+static void give(rig *r, uint32_t k, gb_event event)
+{
+    event.time_us = r->now;
+    event.name = name_of(r, k);
+    event.generation = event.generation != 0 ? event.generation : 1;
+    gb_detector_handle(r->d, &event);
+}
+
+static uint32_t index_of(const rig *r, gb_slice name)
+{
+    uint32_t k = 0;
+    while (!gb_slice_equal(name_of(r, k), name)) {
+        k++;
+    }
+    return k;
+}
+
+static void take_actions(rig *r)
+{
+    for (gb_action action; gb_detector_action_next(r->d, &action);) {
+        uint32_t k = index_of(r, action.name);
+        peer *p = &r->peers[k];
+        gb_event result = {.kind = GB_EVENT_PROBE_RESULT, .outcome = p->outcome};
+        if (action.kind == GB_ACT_PROBE) {
+            p->dials++;
+            if (p->outcome == GB_PROBE_UNREACHABLE) {
+                p->dials_waiting++;
+                p->dials_end_at = r->now + action.timeout_us;
+            } else {
+                give(r, k, result);
+            }
+        } else if (action.kind == GB_ACT_PROBE_THROUGH) {
+            result.accuser = name_of(r, index_of(r, action.helper));
+            result.outcome = p->answers_helpers ? GB_PROBE_ANSWERED : p->outcome;
+            give(r, k, result);
+        } else if (action.kind == GB_ACT_ACCUSE || action.kind == GB_ACT_RETRACT) {
+            p->reason = action.reason;
+            p->reports += action.kind == GB_ACT_ACCUSE ? 1 : 0;
+        } else {
+            p->status = action.kind == GB_ACT_ALIVE     ? GB_STATUS_ALIVE
+                        : action.kind == GB_ACT_SUSPECT ? GB_STATUS_SUSPECT
+                                                        : GB_STATUS_DEAD;
+        }
+    }
+}
+
+static void tell(rig *r, uint32_t k, gb_event event)
+{
+    give(r, k, event);
+    take_actions(r);
+}
+
+static void update(rig *r, uint32_t k, uint64_t generation, uint64_t incarnation)
+{
+    tell(r, k,
+         (gb_event){.kind = GB_EVENT_MEMBER,
+                    .change = GB_CHANGE_UPDATED,
+                    .generation = generation,
+                    .incarnation = incarnation,
+                    .flags = GB_MEMBER_HAS_DETECTOR | (k == 0 ? GB_MEMBER_IS_SELF : 0)});
+}
+
+static void report(rig *r, uint32_t by, uint32_t k, uint8_t reason)
+{
+    tell(r, k,
+         (gb_event){.kind = GB_EVENT_ACCUSATION,
+                    .accuser = name_of(r, by),
+                    .accuser_generation = 1,
+                    .reason = reason});
+}
+
+static void run(rig *r, uint64_t duration)
+{
+    for (gb_time_us end = r->now + duration; r->now < end;) {
+        r->now += 100 * MS;
+        for (uint32_t k = 1; k < r->count; k++) {
+            peer *p = &r->peers[k];
+            if (!p->is_quiet && r->now % (2 * S) == 0) {
+                tell(r, k, (gb_event){.kind = GB_EVENT_HEARTBEAT});
+            }
+            while (p->dials_waiting > 0 && r->now >= p->dials_end_at) {
+                p->dials_waiting--;
+                tell(r, k,
+                     (gb_event){.kind = GB_EVENT_PROBE_RESULT, .outcome = GB_PROBE_UNREACHABLE});
+            }
+        }
+        tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
+    }
+}
+
+static bool rig_try(rig *r, gb_test *t, const gb_allocator *allocator, uint32_t count)
+{
+    *r = (rig){.t = t, .now = 100 * S, .count = count};
+    for (uint32_t k = 0; k < MEMBERS_MAX; k++) {
+        (void)snprintf(r->peers[k].name, sizeof r->peers[k].name, "n%u", k);
+    }
+    if (gb_detector_open(NULL, NULL, allocator, &r->d, NULL) != GB_OK) {
+        return false;
+    }
+    for (uint32_t k = 0; k < count; k++) {
+        update(r, k, 1, 0);
+    }
+    return true;
+}
+
+static void rig_open(rig *r, gb_test *t, uint32_t count)
+{
+    expect_true(rig_try(r, t, t->allocator, count));
+    run(r, 4 * S);
+}
+
+static peer *silence(rig *r, uint32_t k)
+{
+    r->peers[k].is_quiet = true;
+    r->peers[k].outcome = GB_PROBE_UNREACHABLE;
+    return &r->peers[k];
+}
+
+/* Member 1 falls silent, and members 2 to `last` agree as soon as member 0 reports it. */
+static peer *freeze(rig *r, uint32_t last)
+{
+    gb_test *t = r->t;
+    peer *p = silence(r, 1);
+    for (gb_time_us end = r->now + 5 * S; p->reason == 0 && r->now < end;) {
+        run(r, 100 * MS);
+    }
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    for (uint32_t by = 2; by <= last; by++) {
+        report(r, by, 1, GB_ACCUSE_SILENT);
+    }
+    expect_uint(p->status, GB_STATUS_SUSPECT);
+    return p;
+}
+
+GB_TEST(detector, phi_passes_8_at_5_6_deviations)
+{
+    gb_phi phi = {.mean = 2e6};
+    expect_false(gb_phi_is_over(&phi, gb_phi_limit(8), 3280 * MS, S, 50 * MS));
+    expect_true(gb_phi_is_over(&phi, gb_phi_limit(8), 3281 * MS, S, 50 * MS));
+    /* Between two rows of the table: 7.03 deviations. */
+    expect_false(gb_phi_is_over(&phi, gb_phi_limit(12), 3350 * MS, S, 50 * MS));
+    expect_true(gb_phi_is_over(&phi, gb_phi_limit(12), 3354 * MS, S, 50 * MS));
+}
+
+GB_TEST(detector, a_healthy_member_is_dialled_once)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    run(&r, 600 * S);
+    expect_uint(r.peers[1].dials, 1);
+    expect_uint(r.peers[1].reports, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_frozen_member_is_dead_within_8_seconds)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    gb_time_us begin = r.now;
+    peer *p = freeze(&r, 4);
+    run(&r, 1800 * MS);
+    expect_uint(p->status, GB_STATUS_SUSPECT);
+    run(&r, begin + 7 * S - r.now);
+    expect_uint(p->status, GB_STATUS_DEAD);
+    update(&r, 1, 1, 1);
+    expect_uint(p->status, GB_STATUS_ALIVE);
+    expect_uint(p->reason, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, half_of_the_observers_are_no_majority)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    peer *p = freeze(&r, 2);
+    run(&r, 60 * S);
+    expect_uint(p->status, GB_STATUS_SUSPECT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_member_that_a_helper_reaches_is_not_reported)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    silence(&r, 1)->answers_helpers = true;
+    run(&r, 60 * S);
+    expect_true(r.peers[1].dials > 1);
+    expect_uint(r.peers[1].reports, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, the_final_probe_saves_a_member_that_this_node_reported)
+{
+    rig r;
+    rig_open(&r, t, 2);
+    peer *p = freeze(&r, 0);
+    run(&r, 8500 * MS); /* the last recheck before the timeout has begun */
+    p->outcome = GB_PROBE_ANSWERED;
+    for (int i = 0; i < 30; i++) {
+        run(&r, 100 * MS);
+        expect_true(p->status != GB_STATUS_DEAD);
+    }
+    expect_uint(p->status, GB_STATUS_ALIVE);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, old_reports_do_not_end_a_member_that_answers)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    r.peers[1].is_quiet = true;
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+    for (uint32_t by = 2; by < 5; by++) {
+        report(&r, by, 1, GB_ACCUSE_SILENT);
+    }
+    run(&r, 60 * S);
+    expect_uint(r.peers[1].status, GB_STATUS_SUSPECT);
+    update(&r, 1, 1, 1);
+    expect_uint(r.peers[1].status, GB_STATUS_ALIVE);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_majority_of_crash_reports_needs_no_timeout)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    silence(&r, 1)->outcome = GB_PROBE_REFUSED;
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_RESET});
+    expect_uint(r.peers[1].reason, GB_ACCUSE_CRASHED);
+    report(&r, 2, 1, GB_ACCUSE_CRASHED);
+    expect_uint(r.peers[1].status, GB_STATUS_SUSPECT);
+    report(&r, 3, 1, GB_ACCUSE_CRASHED);
+    expect_uint(r.peers[1].status, GB_STATUS_DEAD);
+    update(&r, 1, 2, 0);
+    expect_uint(r.peers[1].status, GB_STATUS_ALIVE);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, the_end_of_a_relayed_link_is_no_crash)
+{
+    rig r;
+    rig_open(&r, t, 2);
+    silence(&r, 1)->outcome = GB_PROBE_REFUSED;
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_RELAY});
+    run(&r, 5 * S);
+    expect_uint(r.peers[1].reason, GB_ACCUSE_LINK_LOST);
+    expect_uint(r.peers[1].status, GB_STATUS_SUSPECT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, an_own_pause_is_not_held_against_others)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    peer *p = silence(&r, 1);
+    r.now += 60 * S;
+    run(&r, 2 * S);
+    expect_uint(p->dials, 1);
+    run(&r, 4 * S);
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_node_that_is_cut_off_declares_all_others_dead)
+{
+    rig r;
+    rig_open(&r, t, MEMBERS_MAX);
+    for (uint32_t k = 1; k < r.count; k++) {
+        (void)silence(&r, k);
+    }
+    run(&r, 20 * S);
+    for (uint32_t k = 1; k < r.count; k++) {
+        expect_uint(r.peers[k].status, GB_STATUS_DEAD);
+    }
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_member_that_others_reaped_is_judged_alone)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    peer *p = silence(&r, 1);
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_BURIED});
+    run(&r, 12 * S);
+    expect_uint(p->status, GB_STATUS_DEAD);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_report_waits_for_its_members_and_ends_with_its_author)
+{
+    rig r;
+    rig_open(&r, t, 3);
+    report(&r, 4, 3, GB_ACCUSE_SILENT);
+    run(&r, S);
+    update(&r, 3, 1, 0);
+    update(&r, 4, 1, 0);
+    run(&r, 100 * MS);
+    expect_uint(r.peers[3].status, GB_STATUS_SUSPECT);
+    tell(&r, 4, (gb_event){.kind = GB_EVENT_MEMBER, .change = GB_CHANGE_FORGOTTEN});
+    run(&r, 100 * MS);
+    expect_uint(r.peers[3].status, GB_STATUS_ALIVE);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, observers_are_the_ring_neighbours_of_the_engine)
+{
+    for (uint32_t count = 1; count < MEMBERS_MAX; count++) {
+        rig r;
+        expect_true(rig_try(&r, t, t->allocator, count));
+        tell(&r, count, (gb_event){.kind = GB_EVENT_MEMBER}); /* has no detector */
+        gb_slice names[MEMBERS_MAX];
+        for (uint32_t k = 0; k < count; k++) {
+            names[k] = name_of(&r, k);
+        }
+        for (uint32_t k = 0; k <= count; k++) {
+            uint32_t found[MEMBERS_MAX];
+            uint32_t found_count = gb_ring_neighbours(names, count, name_of(&r, k), 16, found);
+            gb_fd_group group = gb_fd_neighbours(r.d, gb_fd_find(r.d, name_of(&r, k)));
+            expect_uint(group.count, found_count);
+            uint64_t difference = 0;
+            for (uint32_t i = 0; i < found_count; i++) {
+                difference ^= UINT64_C(1) << found[i];
+                difference ^= UINT64_C(1) << index_of(&r, group.members[i]->name);
+            }
+            expect_uint(difference, 0);
+        }
+        gb_detector_close(r.d);
+    }
+}
+
+static bool survive_a_failed_allocation(gb_test *t, const gb_allocator *allocator)
+{
+    rig r;
+    if (!rig_try(&r, t, allocator, 12)) {
+        return false;
+    }
+    if (gb_detector_needs_members(r.d)) {
+        for (uint32_t k = 0; k < r.count; k++) {
+            update(&r, k, 1, 0);
+        }
+    }
+    run(&r, 4 * S);
+    peer *p = freeze(&r, 11);
+    run(&r, 3 * S);
+    expect_uint(p->status, GB_STATUS_DEAD);
+    gb_detector_close(r.d);
+    return true;
+}
+
+GB_TEST(detector, a_death_is_noticed_whichever_allocation_fails)
+{
+    gb_test_each_allocation_failure(t, survive_a_failed_allocation);
+}
+
+GB_TEST(detector, an_option_out_of_range_is_named)
+{
+    gb_detector *d = NULL;
+    gb_err_info info;
+    gb_detector_options options = {.size = sizeof options, .phi_threshold = 0.5};
+    expect_err(gb_detector_open(&options, NULL, t->allocator, &d, &info), GB_EINVAL);
+    expect_not_null(strstr(info.text, "phi_threshold"));
+    options = (gb_detector_options){.size = sizeof options, .suspicion_min_us = 1};
+    expect_err(gb_detector_open(&options, NULL, t->allocator, &d, &info), GB_EINVAL);
+    expect_not_null(strstr(info.text, "suspicion_min_us"));
+    expect_null(d);
+}
