@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Chooses the nodes of a random scenario that run the C library's built-in failure detector.
 
+internal import GoferBrokeMembership
+
 /// Which failure detectors the nodes of a scenario run.
 package enum DetectorMix: String, Sendable, CaseIterable {
     case swift
