@@ -51,13 +51,6 @@ lint_c() {
         -D_GNU_SOURCE -I include -I csrc -I Tests/c -I Sources/CGoferBrokeBench -I Sources/CGoferBrokeBench/include -DGB_VECTORS_DIR='""'
 }
 
-# The static analyzer takes most of clang-tidy's time, and tests run under the sanitizers anyway. So only a long run analyzes them.
-lint_c_tests() {
-    local tidy_options=()
-    [ "${is_long:?}" = yes ] || tidy_options=('--checks=-clang-analyzer-*')
-    lint_c "$@"
-}
-
 # The C parts of the packages need Python's headers, and the string type that cgo defines.
 lint_c_sdks() {
     local cgo=$lint_scratch/cgo.h python_headers tidy_options
@@ -86,17 +79,11 @@ run_linter() {
 }
 
 stage_lint() {
-    local file status=0 c=() c_tests=() c_sdks=() python=() typed_python=() shell=()
+    local file status=0 c=() c_sdks=() python=() typed_python=() shell=()
     need_ruff
     while read -r file; do
         case $(language_of "$file") in
-        c)
-            case $file in
-            Tests/*) c_tests+=("$file") ;;
-            sdk/*) c_sdks+=("$file") ;;
-            *) c+=("$file") ;;
-            esac
-            ;;
+        c) if [[ $file == sdk/* ]]; then c_sdks+=("$file"); else c+=("$file"); fi ;;
         shell) shell+=("$file") ;;
         python)
             python+=("$file")
@@ -106,7 +93,6 @@ stage_lint() {
     done < <(files_to_lint)
     check "every exempt file exists" check_exempt_list || status=1
     run_linter clang-tidy lint_c "${c[@]}" || status=1
-    run_linter "clang-tidy (tests)" lint_c_tests "${c_tests[@]}" || status=1
     run_linter "clang-tidy (sdk)" lint_c_sdks "${c_sdks[@]}" || status=1
     run_linter ruff lint_python "${python[@]}" || status=1
     run_linter mypy lint_python_types "${typed_python[@]}" || status=1
