@@ -24,6 +24,7 @@ let package = Package(
     products: [
         .library(name: "GoferBrokeSimulation", targets: ["GoferBrokeSimulation"]),
         .library(name: "GoferBroke", targets: ["GoferBroke", "GoferBrokeMembership"]),
+        .library(name: "GoferBrokeKit", targets: ["GoferBrokeKit"]),
         .executable(name: "gofer", targets: ["gofer"]),
     ],
     dependencies: [
@@ -93,6 +94,16 @@ let package = Package(
             ],
             swiftSettings: swiftSettings
         ),
+        .target(
+            name: "GoferBrokeKit",
+            dependencies: [
+                "COpenSSL",
+                "GoferBroke",
+                .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "SystemPackage", package: "swift-system"),
+            ],
+            swiftSettings: swiftSettings
+        ),
         .executableTarget(
             name: "gofer",
             dependencies: [
@@ -100,6 +111,7 @@ let package = Package(
                 "COpenSSL",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
+                "GoferBrokeKit",
                 "GoferBrokeSimulation",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Configuration", package: "swift-configuration"),
@@ -140,6 +152,14 @@ let package = Package(
                 .product(name: "MetricsTestKit", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .testTarget(
+            name: "GoferBrokeKitTests",
+            dependencies: [
+                "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeKit", "GoferBrokeSimulation",
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
         ),

@@ -75,7 +75,7 @@ endif()
 # gb_<layer>_objects are compiled once; gb_<layer> is the static library that the tests of a layer
 # link, with those to its left and nothing else. What a layer takes from its right does not link.
 
-set(GB_LAYERS platform codec state engine detector transport)
+set(GB_LAYERS platform placement codec state engine detector transport)
 set(GB_OBJECTS)
 set(GB_LEFT)
 set(GB_HAS_TRANSPORT OFF)

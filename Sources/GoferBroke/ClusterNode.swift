@@ -14,6 +14,8 @@ public protocol ClusterNode: Sendable {
     var members: [Member] { get }
     /// Carries the node's requests, queries, user events and receipts. The default is nil, which makes them throw `notSupported`.
     var messenger: Messenger? { get }
+    /// The node's clock, tasks and random numbers. The default is nil. A type that wraps a node returns that node's runtime.
+    var runtime: (any NodeRuntime)? { get }
     /// Sets an own value given as bytes of a wire type. As ``GossipNode/set(group:key:type:bytes:expiresAfter:)``.
     func set(
         group: DeltaLabel,

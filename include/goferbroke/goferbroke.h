@@ -23,6 +23,9 @@
 #include "goferbroke/types.h"
 #include "goferbroke/alloc.h"
 
+/* Shard placement, which needs only the platform layer. */
+#include "goferbroke/placement.h"
+
 /* Layer 1, codec. */
 #include "goferbroke/frame.h"
 #include "goferbroke/message.h"

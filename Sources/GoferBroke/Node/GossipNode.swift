@@ -97,6 +97,8 @@ public final class GossipNode: Service {
     let handle: NodeHandle
     let callBackend: NodeCallBackend
     let hub = Hub()
+    let spawned = SpawnedTasks()
+    let leaveHooks = LeaveHooks()
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
@@ -184,6 +186,8 @@ public final class GossipNode: Service {
         let (isOver, isStarted, tasks, span) = self.state.withLock { ($0.end != nil, $0.isStarted, $0.tasks, $0.joinSpan) }
         guard !isOver else { return }
         self.messenger?.stop()
+        self.spawned.stop()
+        self.leaveHooks.clear()
         for task in tasks {
             task.cancel()
         }
@@ -286,6 +290,8 @@ public final class GossipNode: Service {
     }
 
     /// Says good-bye to the others and stops. Returns when that is done, as a rule within the `LeaveTimeout` of the node.
+    ///
+    /// The closures given to ``NodeRuntime/beforeLeaving(_:)`` run first, for at most another `LeaveTimeout`.
     public func leave() async {
         self.beginLeave()
         _ = await self.end()
@@ -309,6 +315,10 @@ public final class GossipNode: Service {
     }
 
     func beginLeave() {
+        self.leaveHooks.run(on: self.processRuntime, timeout: self.state.withLock { $0.leaveTimeout }) { [weak self] in self?.leaveNow() }
+    }
+
+    private func leaveNow() {
         let (isFirst, isStarted, timeout) = self.state.withLock { state in
             defer { state.isLeaving = true }
             return (!state.isLeaving && state.end == nil, state.isStarted, state.leaveTimeout)
@@ -337,6 +347,8 @@ public final class GossipNode: Service {
         }
         guard let tasks else { return }
         self.messenger?.stop()
+        self.spawned.stop()
+        self.leaveHooks.clear()
         span?.end(Self.error(of: end, operation: "join the cluster"))
         for task in tasks {
             task.cancel()

@@ -22,6 +22,17 @@ extension GossipNode {
     /// Records that a condition holds. Call this on the node's event queue, so that the log lines stay in order.
     func observeProblem(_ kind: ProblemKind, subject: String = "", detail: String, at now: ContinuousClock.Instant = .now) {
         assert(ProblemKind.all.contains { $0.code == kind.code }, "\(kind.code) is missing from ProblemKind.all")
+        self.record(kind, subject: subject, detail: detail, at: now)
+    }
+
+    /// Records a problem of the application. Any thread may call this.
+    func observeReportedProblem(_ kind: ProblemKind, detail: String) {
+        let reported = self.problems.map(\.code).filter { code in !ProblemKind.all.contains { $0.code == code } }
+        guard reported.count < 64 || reported.contains(kind.code) else { return }
+        self.record(kind, subject: "", detail: detail, at: .now)
+    }
+
+    private func record(_ kind: ProblemKind, subject: String, detail: String, at now: ContinuousClock.Instant) {
         let date = Date()
         guard self.problemList.withLock({ $0.observe(kind, subject: subject, detail: detail, at: now, date: date) }) != nil else { return }
         self.logger.log(

@@ -67,6 +67,7 @@ final class ClusterHost {
         var handlers: [HostedHandler] = []
         /// That of the present process, made on first use.
         var messenger: Messenger?
+        var leaveHooks = LeaveHooks()
         /// What waits until the process can run, apart from the calls of its handlers.
         var work: [ClusterWork] = []
         var makeHandlers: @Sendable () -> [any GossipHandler]
@@ -89,6 +90,8 @@ final class ClusterHost {
     let scheduler: ApplicationScheduler
     var nodes: [HostedNode] = []
     var lastCallID: UInt64 = 0
+    /// Apart from the simulation's, so that an application's use of it changes no delay or fault.
+    var applicationRandom: SimulationRandom
     private(set) var lines: NewestFew<String>
     /// Nodes whose handlers may have something to do.
     private var pending: Set<Int32> = []
@@ -104,6 +107,7 @@ final class ClusterHost {
 
     init(_ options: SimulatedCluster.Options, scheduler: ApplicationScheduler) {
         self.scheduler = scheduler
+        self.applicationRandom = SimulationRandom(seed: ~options.seed)
         var inner = SimulationOptions(seed: options.seed)
         inner.cluster = options.configuration
         inner.delay = options.delay
@@ -185,11 +189,24 @@ final class ClusterHost {
         self.offer(at: place) { $0.inbox.putFirst(.started) }
     }
 
+    /// Adds a handler to a running process.
+    func add(_ handler: HostedHandler, to process: SimulatedProcess) {
+        guard self.isCurrent(process) else { return }
+        var handler = handler
+        handler.inbox.putFirst(.started)
+        self.nodes[Int(process.slot)].handlers.append(handler)
+        self.simulation.places[Int(process.slot)].watchedGroups.insert(handler.group)
+        self.pending.insert(process.slot)
+    }
+
     /// Records how the process of a node has ended, and plans the end of its application code.
     func noteEnd(of place: NodePlace, as status: SimulatedNode.Status) {
         self.nodes[Int(place.slot)].end = status
         self.nodes[Int(place.slot)].work = []
+        let hooks = self.nodes[Int(place.slot)].leaveHooks
+        self.nodes[Int(place.slot)].leaveHooks = LeaveHooks()
         self.endings.append { [process = place.process, messenger = self.nodes[Int(place.slot)].messenger.take()] core in
+            hooks.clear()
             // In this order, so that open calls end with `closed` and not with `cancelled`.
             messenger?.stop()
             core.scheduler.abandon(process)

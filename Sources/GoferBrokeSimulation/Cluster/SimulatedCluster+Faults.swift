@@ -29,12 +29,16 @@ extension SimulatedCluster {
     }
 
     /// The node says good-bye, which takes up to two seconds. Does nothing where it is frozen or does not run.
+    ///
+    /// The closures given to its runtime's `beforeLeaving` run first, for at most five seconds.
     public func leave(_ node: SimulatedNode) {
-        self.change(node) { host, place in
-            if !place.isFrozen {
-                host.simulation.leave(place)
-            }
+        let slot = Int(self.slot(node))
+        let running = self.core.withHost { host -> (process: SimulatedProcess, hooks: LeaveHooks)? in
+            let place = host.simulation.places[slot]
+            return place.isRunning && !place.isFrozen ? (place.process, host.nodes[slot].leaveHooks) : nil
         }
+        guard let running else { return }
+        SimulatedRuntime(self.core, process: running.process).leave(after: running.hooks)
     }
 
     /// Starts a process where none runs, under the same name; one that runs is killed first. Its handlers are made anew.
