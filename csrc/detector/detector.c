@@ -297,7 +297,10 @@ static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us
      * row are: this node keeps no cluster configuration, so the peer's interval may be longer. */
     if (m->heartbeat_at != 0 && gap * 4 >= d->heartbeat_us &&
         (!m->was_late || m->was_late_before)) {
-        gb_phi_record(&m->phi, gap);
+        /* Outliers would widen the deviation, and delay detection for minutes afterwards. */
+        uint64_t least = d->heartbeat_us * 3 / 4;
+        uint64_t most = (uint64_t)(m->phi.mean * 1.5);
+        gb_phi_record(&m->phi, gap < least ? least : gap > most ? most : gap);
     }
     m->heartbeat_at = d->now;
     m->was_late_before = m->was_late;
