@@ -209,6 +209,24 @@ GB_TEST(detector, a_frozen_member_is_dead_within_8_seconds)
     gb_detector_close(r.d);
 }
 
+GB_TEST(detector, two_long_intervals_do_not_delay_later_detection)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    run(&r, 40 * S);
+    for (int i = 0; i < 2; i++) {
+        r.peers[1].is_quiet = true;
+        run(&r, 12 * S);
+        r.peers[1].is_quiet = false;
+        run(&r, 2 * S);
+    }
+    run(&r, 10 * S);
+    peer *p = silence(&r, 1);
+    run(&r, 6 * S);
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
 GB_TEST(detector, half_of_the_observers_are_no_majority)
 {
     rig r;
