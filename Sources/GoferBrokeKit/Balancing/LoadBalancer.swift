@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+// Client-side load balancing over the members that match a filter.
+
+public import GoferBroke
+
+/// Spreads requests over the live members that match a filter, which may include this node.
+///
+///     let balancer = try LoadBalancer(on: node, among: .tag("role", "api"))
+///     let answer = try await balancer.request(.resize, 640, idempotent: true)
+///
+/// It draws two members at random and takes the one with fewer of its own requests in flight, so share one balancer among all tasks
+/// that call a service. It follows three tags: `weight` (0 to 10,000; 1 by default), `zone` and `draining`. A member that drains or has
+/// weight 0 gets no requests. A suspect member gets requests only if no other is alive.
+///
+/// Serve the requests with a ``BalancedServer``, so that a graceful leave fails none. The balancer ends when the node stops or when it
+/// is released.
+public final class LoadBalancer: Sendable {
+    /// The settings of a balancer.
+    public struct Options: Sendable, Hashable {
+        /// The prefix of the drain query's name: 1 to 200 bytes. It must equal the name of the ``BalancedServer``s. Any number of
+        /// balancers on a node can share it.
+        public var name = "kit"
+        /// How many members an idempotent request may try: 1 to 16.
+        public var attempts = 3
+        /// How long one attempt of an idempotent request may take: positive, and at most 24 hours. Nil allows it all the remaining time.
+        public var attemptTimeout: Duration?
+        /// A request leaves the own zone when the member there is this many times as busy as one elsewhere would become. It is at
+        /// least 1. With `.infinity`, requests leave only a zone without a usable member. Nil ignores zones.
+        public var zoneSpillFactor: Double? = 4
+        /// A request with a key passes over a member that has this many times its share of the requests in flight, and at least 8.
+        /// It is at least 1. Nil sets no bound.
+        public var stickyLoadFactor: Double? = 1.25
+
+        /// Makes the default options.
+        public init() {}
+
+        fileprivate func check(_ operation: String) throws(GoferBrokeError) {
+            func refusal(_ reason: String) -> GoferBrokeError {
+                GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason)
+            }
+            guard (1...16).contains(self.attempts) else { throw refusal("attempts must be 1 to 16, but is \(self.attempts)") }
+            for (name, factor) in [("zoneSpillFactor", self.zoneSpillFactor), ("stickyLoadFactor", self.stickyLoadFactor)] {
+                if let factor, !(factor >= 1) { throw refusal("\(name) must be at least 1, but is \(factor)") }
+            }
+            try self.attemptTimeout?.checkAsBalancingTime("attemptTimeout", operation: operation)
+        }
+    }
+
+    /// The errors of a request that another member may not have.
+    private static let retriedCodes: Set<GoferBrokeError.Code> = [
+        .unknownNode, .peerTooOld, .noHandler, .overloaded, .memberDied, .timedOut, .answerLost,
+    ]
+
+    private let node: any ClusterNode
+    private let runtime: any NodeRuntime
+    private let options: Options
+    private let watcher: Task<Void, Never>
+    let state: BalancerState
+
+    /// Makes a balancer, which can be used at once.
+    ///
+    /// - Throws: ``GoferBrokeError``: `invalidArgument`, `notSupported`, `closed`, and as `serve` for the drain query.
+    public init(on node: any ClusterNode, among filter: MemberFilter, options: Options = Options()) throws(GoferBrokeError) {
+        let operation = "make a load balancer"
+        try options.check(operation)
+        let runtime = try node.requireRuntime(for: operation)
+        let responder = try DrainResponder.shared(on: node, key: DrainResponder.key(name: options.name, operation: operation))
+        let state = BalancerState(MemberPicker(filter: filter, options: options, seed: runtime.random()))
+        responder.add(state)
+        state.update(live: node.members(matching: .live))
+        self.node = node
+        self.runtime = runtime
+        self.options = options
+        self.state = state
+        self.watcher = runtime.spawn {
+            for await members in node.liveMembers() {
+                state.update(live: members)
+            }
+            state.close()
+            responder.remove(state)
+        }
+    }
+
+    deinit {
+        self.watcher.cancel()
+    }
+
+    /// The live members that match the filter, do not drain and have a positive weight, in the order of their names.
+    public var members: [Member] {
+        self.state.picker.candidates.map(\.member)
+    }
+
+    /// Sends a request to one of the members and waits for its answer.
+    ///
+    /// - Parameters:
+    ///   - request: The name and types of the request.
+    ///   - input: What the handler gets.
+    ///   - key: Requests with the same key go to the same member from every caller, in any zone, unless that member is too busy.
+    ///   - idempotent: Whether the request may run more than once. Only then is it sent to another member if one dies, refuses it or
+    ///     does not answer. An error of the handler itself is never retried.
+    ///   - timeout: The time for all attempts together: positive, and at most 24 hours.
+    /// - Returns: The handler's answer.
+    /// - Throws: ``GoferBrokeError``: `unknownNode` if no member is usable, or the error of the last attempt, as the node's `request`.
+    public func request<Input: DeltaValue, Output: DeltaValue>(
+        _ request: RequestKey<Input, Output>,
+        _ input: Input,
+        key: String? = nil,
+        idempotent: Bool = false,
+        timeout: Duration = .seconds(10)
+    ) async throws(GoferBrokeError) -> Output {
+        let isRetried = { (error: GoferBrokeError) in Self.retriedCodes.contains(error.code) }
+        return try await self.attempt("request \(request)", key, idempotent, timeout, isRetried) { member, time in
+            do throws(GoferBrokeError) {
+                return .success(try await self.node.request(request, input, to: member.name, timeout: time))
+            } catch {
+                return .failure(error)
+            }
+        }.get()
+    }
+
+    /// Chooses a member and runs `body`, which does its own work with it, such as an HTTP call. It counts as in flight meanwhile.
+    ///
+    /// - Parameters:
+    ///   - key: As for ``request(_:_:key:idempotent:timeout:)``.
+    ///   - idempotent: Whether `body` runs again with another member after it throws any error. Return the errors that are final.
+    ///   - timeout: The time for all attempts together: positive, and at most 24 hours.
+    ///   - body: The work. It is cancelled when its time has passed, and must then end.
+    /// - Returns: The result of `body`.
+    /// - Throws: The last error of `body`, or ``GoferBrokeError``: `unknownNode` if no member is usable, `timedOut`, `cancelled`,
+    ///   `closed`, `invalidArgument`.
+    public func withMember<Value: Sendable>(
+        key: String? = nil,
+        idempotent: Bool = false,
+        timeout: Duration = .seconds(10),
+        _ body: @escaping @Sendable (Member) async throws -> Value
+    ) async throws -> Value {
+        let isRetried = { (_: any Error) in true }
+        return try await self.attempt("choose a member", key, idempotent, timeout, isRetried) { member, time in
+            let result = await self.runtime.withTimeout(time) { () -> Result<Value, any Error>? in
+                do { return .success(try await body(member)) } catch { return .failure(error) }
+            }
+            if let result { return result }
+            let (code, reason): (GoferBrokeError.Code, String) =
+                Task.isCancelled ? (.cancelled, "the task was cancelled") : (.timedOut, "it did not end within \(time)")
+            return .failure(GoferBrokeError(code: code, operation: "work with \(member.name)", reason: reason))
+        }.get()
+    }
+
+    /// Runs `send` with one member after another. It throws only if there was no attempt.
+    private func attempt<Value, Failure: Error>(
+        _ operation: String,
+        _ key: String?,
+        _ isIdempotent: Bool,
+        _ timeout: Duration,
+        _ isRetried: (Failure) -> Bool,
+        _ send: (Member, Duration) async -> Result<Value, Failure>
+    ) async throws(GoferBrokeError) -> Result<Value, Failure> {
+        try timeout.checkAsBalancingTime("the timeout", operation: operation)
+        guard !Task.isCancelled else { throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled") }
+        let deadline = self.runtime.now + timeout
+        let attemptTimeout = isIdempotent ? self.options.attemptTimeout ?? timeout : timeout
+        var remaining = timeout
+        var tried: [[UInt8]] = []
+        var candidate = try self.state.acquire(key: key, excluding: tried, operation: operation)
+        while true {
+            let result = await send(candidate.member, min(remaining, attemptTimeout))
+            self.state.release(candidate)
+            guard isIdempotent, case .failure(let error) = result, isRetried(error), !Task.isCancelled else { return result }
+            tried.append(candidate.id)
+            remaining = deadline - self.runtime.now
+            guard tried.count < self.options.attempts, remaining >= .milliseconds(1),
+                let next = try? self.state.acquire(key: key, excluding: tried, operation: operation)
+            else { return result }
+            candidate = next
+        }
+    }
+}
+
+extension Duration {
+    func checkAsBalancingTime(_ name: String, operation: String) throws(GoferBrokeError) {
+        guard self <= .zero || self > .seconds(86_400) else { return }
+        let reason = "\(name) must be positive and at most 24 hours, but is \(self)"
+        throw GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason)
+    }
+}
