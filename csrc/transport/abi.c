@@ -4,6 +4,7 @@
  * Never change a number here to make the build pass. docs/COMPATIBILITY.md says how to add an
  * option or a statistic. This file is in the top layer because it needs every public header. */
 #include <goferbroke/node.h>
+#include <goferbroke/placement.h>
 
 #include "platform/options.h"
 
@@ -49,6 +50,7 @@ FROZEN(gb_source, 24);
 FROZEN(gb_own_address, 324);
 FROZEN(gb_tag, 32);
 FROZEN(gb_member_filter, 32);
+FROZEN(gb_placement_member, 40);
 
 /* These structs may grow, but only after the last field of their first release. */
 #define GROWS_AFTER(type, field, size)                                                             \
