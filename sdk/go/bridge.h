@@ -88,6 +88,11 @@ static inline uint64_t bridge_watch_bit(_GoString_ group)
     return gb_watch_bit(GB_LANE_USER, bridge_slice(group));
 }
 
+static inline uint32_t bridge_shard(_GoString_ key, uint32_t count)
+{
+    return gb_placement_shard(bridge_slice(key), count);
+}
+
 static inline gb_err bridge_call(gb_node *node, gb_call call, _GoString_ payload, uint64_t *id,
                                  gb_err_info *info)
 {

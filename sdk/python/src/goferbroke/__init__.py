@@ -23,6 +23,7 @@ from ._errors import (
     WrongTypeError,
 )
 from ._native import VERSION
+from ._placement import ShardTable
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, Status, UserEvent
 from ._values import Payload, Value, ValueType
 from ._waiting import Stream
@@ -53,6 +54,7 @@ __all__ = [
     "Report",
     "Request",
     "SecurityError",
+    "ShardTable",
     "Status",
     "StorageError",
     "Stream",

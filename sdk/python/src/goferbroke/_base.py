@@ -13,6 +13,7 @@ from ._calls import Calls
 from ._errors import ECLOSED, EREPLACED, ClosedError, Error, UnknownMemberError, error_for
 from ._events import Kind, RawEvent, log, log_event
 from ._native import Handle, watch_bit
+from ._placement import ShardTable
 from ._serving import Server
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, Status, UserEvent
 from ._values import Payload, Value, ValueType, decode, encode, ticks
@@ -152,6 +153,12 @@ class BaseNode:
         with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
             tags = {key: data.decode(errors="replace") for _, key, _, data in self._handle.records(name, _LANE_MEMBERSHIP, "tag")}
         return Member(name, generation, Status(status), host, port, bool(flags & _MEMBER_IS_SELF), tags)
+
+    def shard_table(self, count: int, replicas: int = 1, *, tags: Mapping[str, str] | None = None) -> ShardTable:
+        """The table for the members that are alive or suspect and have all of `tags`. Compute it again when the members change."""
+        wanted = (tags or {}).items()
+        live = (member for member in self.members() if member.status in (Status.ALIVE, Status.SUSPECT))
+        return ShardTable((member for member in live if wanted <= member.tags.items()), count, replicas)
 
     def set_tag(self, key: str, value: str) -> None:
         """Adds or replaces one of this node's tags."""
