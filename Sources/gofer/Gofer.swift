@@ -52,7 +52,7 @@ struct Gofer: AsyncParsableCommand {
             WatchCommand.self, EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
             JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
             TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, SimulateCommand.self, BenchCommand.self,
-            VersionCommand.self,
+            ShardsCommand.self, VersionCommand.self,
         ]
     )
 }
