@@ -115,6 +115,9 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
     if (config == NULL) {
         return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
     }
+    if (out == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "start node: the pointer for the node is NULL");
+    }
     if (config->first_error.code != GB_OK) {
         return gb_err_info_set(info, config->first_error.code, 0, "%s", config->first_error.text);
     }
@@ -172,6 +175,9 @@ gb_err gb_node_stop(gb_node *node, gb_err_info *info)
 
 gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
 {
+    if (node == NULL) {
+        return GB_EINVAL;
+    }
     struct pollfd readable = {.fd = gb_node_event_fd(node), .events = POLLIN};
     if (readable.fd < 0) {
         return GB_EINVAL;

@@ -26,6 +26,9 @@ static integer_type integer_type_of(gb_value_type type)
 static gb_err set(gb_node *node, const char *group, const char *key, gb_value_type type,
                   const void *value, size_t size, uint64_t ttl_ms)
 {
+    if (node == NULL) {
+        return GB_EINVAL;
+    }
     return gb_node_set(node, GB_LANE_USER, gb_slice_from_str(group), gb_slice_from_str(key), type,
                        gb_slice_make(value, size), ttl_ms);
 }
@@ -96,6 +99,9 @@ gb_err gb_node_set_bool(gb_node *node, const char *group, const char *key, bool 
 static gb_err get(gb_node *node, const char *member, const char *group, const char *key,
                   gb_record **record, gb_delta *view)
 {
+    if (node == NULL) {
+        return GB_EINVAL;
+    }
     gb_slice name = member != NULL ? gb_slice_from_str(member) : gb_node_name(node);
     gb_err err = gb_node_get(node, name, GB_LANE_USER, gb_slice_from_str(group),
                              gb_slice_from_str(key), record, NULL);

@@ -54,6 +54,7 @@ typedef enum gb_command_kind {
     GB_COMMAND_STOP_SERVING,
     GB_COMMAND_SET_TAG,
     GB_COMMAND_DELETE_TAG,
+    GB_COMMAND_REFRESH_MEMBERS,
     GB_COMMAND_DROP_LINK, /* test_hooks.h */
 } gb_command_kind;
 
@@ -236,7 +237,8 @@ struct gb_node {
     gb_command_list taken;  /* commands being carried out */
     uint32_t waiting_count; /* answers that wait, of all clients */
     bool is_members_dirty;
-    gb_time_us members_at; /* last picture */
+    bool has_unlisted_values; /* gb_node_watch found values whose owner is not a member yet */
+    gb_time_us members_at;    /* last picture */
     bool is_stats_dirty;
     gb_time_us stats_at;
     gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */

@@ -260,6 +260,13 @@ void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
 void gb_node_watch(gb_node *node, uint64_t bits)
 {
     gb_engine_watch(node->engine, bits);
+    /* The caller lists the members next, to read the values that it got no events for. Those can
+     * belong to a member that is not in the published list yet. Hosts of gb_node_open rely on this
+     * function not blocking, so only a node from gb_node_start waits. */
+    if (node->owns_loop) {
+        const gb_slice none = gb_slice_make(NULL, 0);
+        (void)gb_command_await(node, GB_COMMAND_REFRESH_MEMBERS, none, none);
+    }
 }
 
 int gb_node_event_fd(gb_node *node)

@@ -152,6 +152,34 @@ static void report_own_seeds(gb_node *node, const gb_command *command, gb_time_u
     }
 }
 
+static gb_err replace_members(gb_node *node)
+{
+    gb_members *members;
+    gb_err err = gb_members_open(node->allocator, node->engine, &members);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_members *before = atomic_exchange(&node->members, members);
+    if (before != NULL) {
+        gb_epoch_retire(&node->epoch, gb_members_release, before);
+    }
+    return GB_OK;
+}
+
+/* A participant's values can arrive before the record that makes it a member. */
+static bool has_unlisted_values(const gb_node *node)
+{
+    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
+        const gb_participant *participant = gb_map_at(node->map, slot);
+        gb_member member;
+        if (participant != NULL && gb_map_version(participant, GB_LANE_USER) > 0 &&
+            !gb_engine_member_in(node->engine, slot, &member)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now)
 {
     gb_awaited *awaited = command->as.awaited;
@@ -160,6 +188,9 @@ static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now
         result = gb_engine_set_tag(node->engine, now, awaited->key, awaited->value);
     } else if (command->kind == GB_COMMAND_DELETE_TAG) {
         result = gb_engine_delete_tag(node->engine, now, awaited->key);
+    } else if (command->kind == GB_COMMAND_REFRESH_MEMBERS) {
+        node->has_unlisted_values = node->has_unlisted_values || has_unlisted_values(node);
+        result = replace_members(node);
     } else {
         result = gb_engine_serve(node->engine, awaited->key, command->kind == GB_COMMAND_SERVE);
     }
@@ -225,6 +256,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_STOP_SERVING:
     case GB_COMMAND_SET_TAG:
     case GB_COMMAND_DELETE_TAG:
+    case GB_COMMAND_REFRESH_MEMBERS:
         run_awaited(node, command, now);
         break;
     case GB_COMMAND_DROP_LINK:
@@ -490,6 +522,13 @@ void gb_node_notify(gb_node *node, const gb_event *event)
     if (node->detector == NULL || !gb_node_detect(node, event)) {
         node_queue_event(node, event, &close_link);
     }
+    if (node->has_unlisted_values && event->kind == GB_EVENT_MEMBER &&
+        event->change == GB_CHANGE_JOINED) {
+        /* A watcher may have neither listed this member's values nor got events for them. */
+        const gb_event lagged = {.kind = GB_EVENT_LAGGED, .time_us = event->time_us, .count = 1};
+        (void)gb_event_queue_stage(&node->events, &lagged);
+        node->has_unlisted_values = false;
+    }
     /* The event is lent until the engine's next call, which this may lead to. */
     node_observe(node, event);
     gb_conn *conn = close_link == 0 ? NULL : gb_conn_find(&node->net, close_link);
@@ -574,16 +613,11 @@ void gb_node_publish_members(gb_node *node, gb_time_us now)
         now < node->members_at + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000) {
         return;
     }
-    gb_members *members;
-    if (gb_members_open(node->allocator, node->engine, &members) != GB_OK) {
+    if (replace_members(node) != GB_OK) {
         return; /* tried again in the next turn */
     }
-    atomic_store(&node->members, members);
     node->members_at = now;
     node->is_members_dirty = false;
-    if (before != NULL) {
-        gb_epoch_retire(&node->epoch, gb_members_release, before);
-    }
 }
 
 static gb_time_us earlier(gb_time_us a, gb_time_us b)

@@ -5,8 +5,10 @@
 #include <goferbroke/values.h>
 
 #include "transport/api/keys.h"
+#include "transport/node/node.h"
 
 #include <stdio.h>
+#include <time.h>
 
 static gb_config *configure(gb_test *t, const gb_allocator *allocator, const char *name,
                             uint16_t seed_port)
@@ -283,4 +285,91 @@ GB_TEST(values, strings_and_bytes_are_copied_only_if_they_fit)
     expect_err(gb_node_set_bool(node, NULL, "k", true, 0), GB_EGROUP);
     expect_ok(gb_node_close(node));
     kit_close(&k);
+}
+
+/* Stretches the loop's turns, so that another thread can look into the middle of one. */
+static void *slow_malloc(void *user, size_t size)
+{
+    (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    return scarce_malloc(user, size);
+}
+
+static bool count_member(void *count, const gb_member *member)
+{
+    (void)member;
+    ++*(uint32_t *)count;
+    return true;
+}
+
+GB_TEST(start, after_watch_the_members_include_one_that_is_just_joining)
+{
+    kit k;
+    kit_open(&k, t);
+    scarce s = {.inner = &k.memory.allocator, .left = -1};
+    const gb_allocator slow = {&s, slow_malloc, scarce_realloc, scarce_free};
+    gb_config *config = configure(t, &slow, "a", 0);
+    gb_node *a = NULL;
+    expect_ok(gb_node_start(config, &a, NULL));
+    gb_config_free(config);
+    kit_expect_event(&k, a, GB_EVENT_JOINED);
+    config = configure(t, &k.memory.allocator, "b", gb_node_port(a));
+    gb_node *b = NULL;
+    expect_ok(gb_node_start(config, &b, NULL));
+    gb_config_free(config);
+    expect_ok(gb_node_set_bool(b, "g", "k", true, 0));
+    bool flag;
+    time_t deadline = time(NULL) + 60;
+    while (gb_node_get_bool(a, "b", "g", "k", &flag) != GB_OK && time(NULL) < deadline) {
+    }
+    gb_node_watch(a, UINT64_MAX);
+    uint32_t count = 0;
+    gb_node_members(a, count_member, &count);
+    expect_true(count == 2);
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+GB_TEST(start, a_watcher_that_could_not_list_some_values_is_told_to_read_again_at_a_join)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = start(&k, "a", 0);
+    expect_ok(gb_node_set_bool(a, "g", "k", true, 0));
+    gb_node_watch(a, UINT64_MAX);
+    expect_true(!a->has_unlisted_values);
+    a->has_unlisted_values = true; /* that order of arrival cannot be forced from here */
+    gb_node_watch(a, UINT64_MAX);
+    gb_node *b = start(&k, "b", gb_node_port(a));
+    kit_expect_event(&k, a, GB_EVENT_LAGGED);
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+GB_TEST(start, a_null_node_is_an_error)
+{
+    int64_t number;
+    uint64_t count;
+    double real;
+    bool flag;
+    char text[8];
+    const gb_event *event;
+    expect_err(gb_node_set_string(NULL, "g", "k", "v", 0), GB_EINVAL);
+    expect_err(gb_node_set_bytes(NULL, "g", "k", "v", 1, 0), GB_EINVAL);
+    expect_err(gb_node_set_int(NULL, "g", "k", GB_VALUE_INT, 1, 0), GB_EINVAL);
+    expect_err(gb_node_set_uint(NULL, "g", "k", GB_VALUE_UINT8, 1, 0), GB_EINVAL);
+    expect_err(gb_node_set_double(NULL, "g", "k", 1, 0), GB_EINVAL);
+    expect_err(gb_node_set_bool(NULL, "g", "k", true, 0), GB_EINVAL);
+    expect_err(gb_node_get_int(NULL, NULL, "g", "k", &number), GB_EINVAL);
+    expect_err(gb_node_get_uint(NULL, "a", "g", "k", &count), GB_EINVAL);
+    expect_err(gb_node_get_double(NULL, NULL, "g", "k", &real), GB_EINVAL);
+    expect_err(gb_node_get_bool(NULL, NULL, "g", "k", &flag), GB_EINVAL);
+    expect_err(gb_node_get_string(NULL, NULL, "g", "k", text, sizeof text, NULL), GB_EINVAL);
+    expect_err(gb_node_get_bytes(NULL, NULL, "g", "k", text, sizeof text, NULL), GB_EINVAL);
+    expect_err(gb_node_event_wait(NULL, 0, &event), GB_EINVAL);
+    gb_config *config = gb_config_new();
+    expect_ok(gb_config_set(config, "Port", "0", NULL));
+    expect_err(gb_node_start(config, NULL, NULL), GB_EINVAL);
+    gb_config_free(config);
 }
