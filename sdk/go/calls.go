@@ -17,7 +17,7 @@ const maxCallTime = C.GB_CALL_TIMEOUT_MAX_US * time.Microsecond
 
 // A Target selects the live members that a call goes to. The zero Target selects all of them.
 type Target struct {
-	Names []string          // if not empty, only these members
+	Names []string          // if not nil, only these members; an empty slice is ErrInvalid
 	Tags  map[string]string // only members with all of these tags
 	// Needed ends a query or a receipt as soon as so many members have succeeded. 0 means all.
 	Needed int
@@ -111,6 +111,9 @@ func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
 	if spec.target.Needed < 0 || spec.target.Needed > math.MaxInt32 {
 		return nil, &Error{spec.op, ErrInvalid, fmt.Sprintf("Needed is %d; give a number of members, or 0 for all", spec.target.Needed)}
 	}
+	if spec.target.Names != nil && len(spec.target.Names) == 0 {
+		return nil, &Error{spec.op, ErrInvalid, "Names is empty; use nil to select every member"}
+	}
 	timeout := maxCallTime
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < timeout {
 		timeout = time.Until(deadline)
@@ -135,7 +138,7 @@ func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
 
 func (n *Node) beginCall(spec *callSpec, timeout time.Duration, pending *pendingCall) (C.uint64_t, error) {
 	if !n.enter() {
-		return 0, closedError(spec.op)
+		return 0, n.stoppedError(spec.op)
 	}
 	defer n.exit()
 	var memory arena
@@ -146,7 +149,11 @@ func (n *Node) beginCall(spec *callSpec, timeout time.Duration, pending *pending
 	// The lock keeps the pump from seeing an answer before the call is registered.
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	err := checkInfo(spec.op, C.bridge_call(n.c, call, lend(spec.payload), &id, &info), &info)
+	code := C.bridge_call(n.c, call, lend(spec.payload), &id, &info)
+	if code == C.GB_ECLOSED {
+		return 0, n.stoppedError(spec.op)
+	}
+	err := checkInfo(spec.op, code, &info)
 	if err == nil {
 		n.calls[id] = pending
 	}

@@ -179,3 +179,22 @@ func TestSlowListenerGetsALagNotice(t *testing.T) {
 	must(t, errorOf(n.SendEvent(testContext(t), "after", nil, Target{})))
 	equal(t, nextEvent(t, events, EventUser).Topic, "after")
 }
+
+func TestEventQueueIsLimitedInBytes(t *testing.T) {
+	q, event := newEventQueue(), Event{Kind: EventUser, Payload: make([]byte, 1<<20)}
+	for round := 0; round < 2; round++ {
+		for i := 0; i < 100; i++ {
+			q.push(event)
+		}
+		equal(t, len(q.items), 65)
+		for i := 0; i < 64; i++ {
+			equal(t, receive(t, q.items).Kind, EventUser)
+		}
+		equal(t, receive(t, q.items).Kind, EventLagged)
+	}
+}
+
+func TestEmptyNamesAreRefused(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	wantError(t, errorOf(n.SendEvent(testContext(t), "t", nil, Target{Names: []string{}})), ErrInvalid)
+}

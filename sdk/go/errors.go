@@ -71,9 +71,12 @@ func (e *Error) Error() string {
 // Unwrap returns the Code.
 func (e *Error) Unwrap() error { return e.Code }
 
-func check(op string, code C.gb_err) error {
-	if code == C.GB_OK {
+func (n *Node) check(op string, code C.gb_err) error {
+	switch code {
+	case C.GB_OK:
 		return nil
+	case C.GB_ECLOSED:
+		return n.stoppedError(op)
 	}
 	return &Error{Op: op, Code: Code(code)}
 }

@@ -103,10 +103,12 @@ func newEvent(e *C.gb_event) (Event, bool) {
 	return event, true
 }
 
-func newEventQueue() *queue[Event] { return newQueue(Event{Kind: EventLagged}) }
+func newEventQueue() *queue[Event] {
+	return newQueue(Event{Kind: EventLagged}, func(e Event) int { return len(e.Payload) })
+}
 
 // Events delivers the events from now on. The channel is closed when ctx ends or the node stops.
-// Up to 1,024 events wait in it; a slower consumer gets EventLagged in place of the others.
+// Up to 1,024 events or 64 MiB wait in it; a slower consumer gets EventLagged in place of the others.
 func (n *Node) Events(ctx context.Context) (<-chan Event, error) {
 	const op = "events"
 	if err := n.checkWait(ctx, op); err != nil {
@@ -115,7 +117,7 @@ func (n *Node) Events(ctx context.Context) (<-chan Event, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.endErr != nil {
-		return nil, closedError(op)
+		return nil, n.stoppedError(op)
 	}
 	listener := newEventQueue()
 	n.listeners[listener] = struct{}{}

@@ -41,13 +41,13 @@ func (n *Node) RemoveHandler(topic string) error { return n.serve("remove handle
 
 func (n *Node) serve(op, topic string, handler Handler) error {
 	if !n.enter() {
-		return closedError(op)
+		return n.stoppedError(op)
 	}
 	defer n.exit()
 	n.serveMu.Lock()
 	defer n.serveMu.Unlock()
 	previous := n.swapHandler(topic, handler)
-	err := check(op, C.bridge_serve(n.c, topic, handler != nil))
+	err := n.check(op, C.bridge_serve(n.c, topic, handler != nil))
 	if err != nil {
 		n.swapHandler(topic, previous)
 	}

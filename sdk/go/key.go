@@ -43,7 +43,7 @@ func (k Key[T]) Get(n *Node, member string) (T, error) {
 	if !ok {
 		wanted, _, _ := encode(value)
 		message := fmt.Sprintf("cannot read a value of type %v as %v", ValueType(raw._type), wanted)
-		return value, &Error{keyOp("get", k.Group, k.Name), ErrType, message}
+		return value, &Error{n.getOp(member, k.Group, k.Name), ErrType, message}
 	}
 	return value, nil
 }

@@ -74,7 +74,7 @@ func (n *Node) Members() ([]Member, error) {
 
 func (n *Node) membersWithoutTags() ([]Member, error) {
 	if !n.enter() {
-		return nil, closedError("members")
+		return nil, n.stoppedError("members")
 	}
 	defer n.exit()
 	var members []Member
@@ -110,22 +110,22 @@ func (n *Node) GetAllParticipants() ([]string, error) {
 func (n *Node) SetTag(key, value string) error {
 	const op = "set tag"
 	if !n.enter() {
-		return closedError(op)
+		return n.stoppedError(op)
 	}
 	defer n.exit()
 	code := C.bridge_set_tag(n.c, key, value)
 	if code == C.GB_EINVAL {
 		return &Error{op, ErrInvalid, "a tag must be UTF-8 without control characters, and its key not empty and without '='"}
 	}
-	return check(op, code)
+	return n.check(op, code)
 }
 
 // DeleteTag removes a tag of this node, or returns ErrNotFound.
 func (n *Node) DeleteTag(key string) error {
 	const op = "delete tag"
 	if !n.enter() {
-		return closedError(op)
+		return n.stoppedError(op)
 	}
 	defer n.exit()
-	return check(op, C.bridge_delete_tag(n.c, key))
+	return n.check(op, C.bridge_delete_tag(n.c, key))
 }

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 )
 
 const (
@@ -43,6 +44,9 @@ type Node struct {
 	syncSlots    chan struct{}
 
 	serveMu sync.Mutex // keeps handlers consistent with the topics that the library serves
+	watchMu sync.Mutex // keeps watchers consistent with the groups that the library reports
+
+	stopReason atomic.Pointer[Error] // for stoppedError, which also runs under mu
 
 	mu          sync.Mutex // guards the rest; never held while waiting or running user code
 	endErr      error
@@ -121,8 +125,10 @@ func (n *Node) checkWait(ctx context.Context, op string) error {
 
 // stoppedError is ErrClosed, with the reason if the cluster stopped the node.
 func (n *Node) stoppedError(op string) error {
-	var reason *Error
-	if errors.As(n.Err(), &reason) {
+	if n == nil {
+		return closedError(op)
+	}
+	if reason := n.stopReason.Load(); reason != nil {
 		return &Error{op, ErrClosed, fmt.Sprintf("the node has stopped: %v: %s", reason.Code, reason.Message)}
 	}
 	return closedError(op)
@@ -219,7 +225,7 @@ func (n *Node) Sync(ctx context.Context) error {
 	go func() {
 		defer func() { <-n.syncSlots }()
 		if !n.enter() {
-			result <- closedError(op)
+			result <- n.stoppedError(op)
 			return
 		}
 		defer n.exit()
@@ -242,9 +248,9 @@ func (n *Node) Leave(ctx context.Context) error {
 		return err
 	}
 	if !n.enter() {
-		return closedError(op)
+		return n.stoppedError(op)
 	}
-	err := check(op, C.gb_node_leave(n.c))
+	err := n.check(op, C.gb_node_leave(n.c))
 	n.exit()
 	if err != nil {
 		return err
@@ -259,8 +265,12 @@ func (n *Node) Leave(ctx context.Context) error {
 	}
 }
 
-// Stop is Leave and then Close. It closes the node even if leaving fails.
+// Stop is Leave and then Close. It closes the node even if leaving fails. A context that has
+// ended already, as after signal.NotifyContext, is ignored: only "LeaveTimeout" limits the wait then.
 func (n *Node) Stop(ctx context.Context) error {
+	if ctx != nil && ctx.Err() != nil {
+		ctx = context.Background()
+	}
 	leaveErr := n.Leave(ctx)
 	if err := n.Close(); err != nil || errors.Is(leaveErr, ErrClosed) {
 		return err
@@ -296,6 +306,10 @@ func (n *Node) end(reason, leaveErr error) {
 		return
 	}
 	n.endErr, n.leaveErr = reason, leaveErr
+	var detailed *Error
+	if errors.As(reason, &detailed) {
+		n.stopReason.Store(detailed)
+	}
 	for listener := range n.listeners {
 		close(listener.items)
 		delete(n.listeners, listener)

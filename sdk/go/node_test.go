@@ -222,6 +222,30 @@ func TestStopClosesEvenIfTheContextHasEnded(t *testing.T) {
 	n := start(t, Config{Name: "a"})
 	ctx, cancel := context.WithDeadline(context.Background(), time.Time{})
 	defer cancel()
-	wantError(t, n.Stop(ctx), context.DeadlineExceeded)
+	must(t, n.Stop(ctx))
 	wantError(t, n.Close(), ErrClosed)
+}
+
+func TestStopLeavesWithACancelledContext(t *testing.T) {
+	a, b := pair(t)
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	must(t, b.Set("g", "last", 1))
+	must(t, b.Stop(ctx))
+	eventually(t, "b has left", func() bool { return member(t, a, "b").Status == Left })
+	must(t, errorOf(a.Get("b", "g", "last")))
+}
+
+func TestErrorsAfterARejectionGiveTheReason(t *testing.T) {
+	a := start(t, Config{Name: "a"})
+	n := start(t, Config{Name: "b", ClusterName: "other", Seeds: seeds(a)})
+	ctx := testContext(t)
+	wantError(t, n.WaitJoined(ctx), ErrWrongCluster)
+	errs := []error{n.Set("g", "k", 1), n.Delete("g", "k"), n.SetTag("k", "v"), n.DeleteTag("k"), n.Leave(ctx)}
+	errs = append(errs, n.Handle("t", func(context.Context, Request) ([]byte, error) { return nil, nil }))
+	must(t, n.Close())
+	for _, err := range append(errs, errorOf(n.Get("", "g", "k")), errorOf(n.Members())) {
+		wantError(t, err, ErrClosed)
+		wantText(t, err, ErrWrongCluster.Error())
+	}
 }

@@ -46,6 +46,13 @@ func keyOp(verb, group, key string) string {
 	return fmt.Sprintf("%s %.64q in group %.64q", verb, key, group)
 }
 
+func (n *Node) getOp(member, group, key string) string {
+	if member == "" {
+		member = n.name
+	}
+	return fmt.Sprintf("%s of %.64q", keyOp("get", group, key), member)
+}
+
 // Set stores a value of this node, and gossips it. Its type must be one that Value lists, and a
 // string must be UTF-8. Set does not wait for other members; see WaitReceipt.
 func (n *Node) Set(group, key string, value any) error { return n.SetWithTTL(group, key, value, 0) }
@@ -64,12 +71,15 @@ func (n *Node) SetWithTTL(group, key string, value any, ttl time.Duration) error
 		return err
 	}
 	if !n.enter() {
-		return closedError("set")
+		return n.stoppedError("set")
 	}
 	defer n.exit()
 	milliseconds := (ttl + time.Millisecond - 1) / time.Millisecond // Rounding down could give "never".
 	if code := C.bridge_set(n.c, group, key, C.uint8_t(valueType), data, C.uint64_t(milliseconds)); code != C.GB_OK {
-		return check(keyOp("set", group, key), code)
+		if code == C.GB_ETYPE && valueType == TypeString {
+			return &Error{keyOp("set", group, key), ErrType, "a string must be valid UTF-8; use []byte for other data"}
+		}
+		return n.check(keyOp("set", group, key), code)
 	}
 	return nil
 }
@@ -77,28 +87,25 @@ func (n *Node) SetWithTTL(group, key string, value any, ttl time.Duration) error
 // Delete removes a value of this node, or returns ErrNotFound.
 func (n *Node) Delete(group, key string) error {
 	if !n.enter() {
-		return closedError("delete")
+		return n.stoppedError("delete")
 	}
 	defer n.exit()
 	if code := C.bridge_delete(n.c, group, key); code != C.GB_OK {
-		return check(keyOp("delete", group, key), code)
+		return n.check(keyOp("delete", group, key), code)
 	}
 	return nil
 }
 
 // read returns the bytes of a value, which may be part of out. A small value takes one cgo call.
-// Its errors are bare codes, because a missing key is common and should cost no allocation.
 func (n *Node) read(member, group, key string, out *C.bridge_value) ([]byte, error) {
 	if !n.enter() {
-		return nil, ErrClosed
+		return nil, n.stoppedError("get")
 	}
 	defer n.exit()
 	*out = C.bridge_get(C.uintptr_t(uintptr(unsafe.Pointer(n.c))), member, group, key)
 	switch {
-	case out.err == C.GB_ENOTFOUND:
-		return nil, ErrNotFound
 	case out.err != C.GB_OK:
-		return nil, Code(out.err)
+		return nil, n.check(n.getOp(member, group, key), out.err)
 	case out.record == nil:
 		return (*[len(out.bytes)]byte)(unsafe.Pointer(&out.bytes))[:out.size], nil
 	}
@@ -155,9 +162,8 @@ func (n *Node) List(selector Selector) ([]Delta, error) {
 }
 
 func (n *Node) list(member string, lane C.gb_lane, selector Selector) ([]Delta, error) {
-	const op = "list"
 	if !n.enter() {
-		return nil, closedError(op)
+		return nil, n.stoppedError("list")
 	}
 	defer n.exit()
 	var deltas []Delta
@@ -170,8 +176,8 @@ func (n *Node) list(member string, lane C.gb_lane, selector Selector) ([]Delta, 
 	})
 	defer visitor.Delete()
 	var generation C.uint64_t
-	if err := check(op, C.bridge_list(n.c, member, lane, C.uintptr_t(visitor), &generation)); err != nil {
-		return nil, err
+	if code := C.bridge_list(n.c, member, lane, C.uintptr_t(visitor), &generation); code != C.GB_OK {
+		return nil, n.check(fmt.Sprintf("list the values of %.64q", member), code)
 	}
 	for i := range deltas {
 		deltas[i].Generation = uint64(generation)

@@ -166,6 +166,34 @@ func TestSlowWatcherIsResynchronized(t *testing.T) {
 	}
 }
 
+func TestErrorsNameTheirCause(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	wantText(t, errorOf(n.Get("", "shop", "price")), `"price" in group "shop" of "a"`)
+	wantText(t, errorOf(NewKey[int]("g", "k").Get(n, "nobody")), `"nobody"`)
+	wantText(t, errorOf(n.GetParticipantDeltas("nobody")), `"nobody"`)
+	wantText(t, n.Set("g", "k", "\xff"), "must be valid UTF-8")
+}
+
+func TestWatchQueueIsLimitedInBytes(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	slow, err := n.Watch(testContext(t), Selector{})
+	must(t, err)
+	fast, err := n.Watch(testContext(t), Selector{})
+	must(t, err)
+	value := make([]byte, 2<<20)
+	const count = 36
+	for i := 0; i < count; i++ {
+		value[0] = byte(i)
+		must(t, n.Set("g", "k", value))
+		equal(t, receive(t, fast).Kind, ChangeSet)
+	}
+	for i := 1; receive(t, slow).Kind != ChangeReset; i++ {
+		if i == count {
+			t.Fatal("72 MiB of changes were queued")
+		}
+	}
+}
+
 func TestSnapshotHidesOlderChanges(t *testing.T) {
 	delta := func(version uint64) Delta { return Delta{Member: "a", Generation: 1, Key: "k", Version: version} }
 	s := snapshot{}

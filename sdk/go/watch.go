@@ -27,20 +27,25 @@ type Change struct {
 	Delta
 }
 
+func (c Change) size() int {
+	_, data, _ := encode(c.Value)
+	return len(data)
+}
+
 type watcher struct {
 	selector Selector
 	changes  *queue[Change]
 }
 
 // Watch delivers the selected values, first the current ones and then their changes. Gossip may skip
-// intermediate values of a key, and a value may come twice. A consumer that falls 1,024 changes
-// behind gets ChangeReset. The channel is closed when ctx ends or the node stops.
+// intermediate values of a key, and a value may come twice. A consumer that falls 1,024 changes or
+// 64 MiB behind gets ChangeReset. The channel is closed when ctx ends or the node stops.
 func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, error) {
 	const op = "watch"
 	if err := n.checkWait(ctx, op); err != nil {
 		return nil, err
 	}
-	w := &watcher{selector, newQueue(Change{Kind: ChangeReset})}
+	w := &watcher{selector, newQueue(Change{Kind: ChangeReset}, Change.size)}
 	n.setWatching(w, true)
 	current, err := n.List(selector)
 	if err != nil {
@@ -56,10 +61,12 @@ func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, err
 	return out, nil
 }
 
-// setWatching also tells the library which groups need events.
+// setWatching also tells the library which groups need events. The library then updates its list
+// of members, so that a following List includes a member that is just joining.
 func (n *Node) setWatching(w *watcher, isWatching bool) {
+	n.watchMu.Lock()
+	defer n.watchMu.Unlock()
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	if isWatching {
 		n.watchers[w] = struct{}{}
 	} else {
@@ -72,6 +79,7 @@ func (n *Node) setWatching(w *watcher, isWatching bool) {
 		}
 		bits |= C.bridge_watch_bit(other.selector.KeyGroup)
 	}
+	n.mu.Unlock()
 	if n.enter() {
 		C.gb_node_watch(n.c, bits)
 		n.exit()
@@ -105,6 +113,7 @@ func (n *Node) forward(ctx context.Context, w *watcher, current []Delta, out cha
 			}
 			if change.Kind == ChangeReset {
 				n.discardChanges(w)
+				n.setWatching(w, true) // A discarded change may belong to a member that is just joining.
 				sent = snapshot{}
 				var err error
 				if current, err = n.List(w.selector); err != nil {
