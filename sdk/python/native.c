@@ -13,12 +13,14 @@
 #include <goferbroke/placement.h>
 #include <goferbroke/version.h>
 #include <pthread.h>
+#include <stdio.h>
 
 typedef struct handle {
     PyObject base;
     gb_node *node; /* NULL once closed */
     unsigned long fork_depth;
     pthread_rwlock_t in_use;
+    char stop_reason[512]; /* the message of GB_ECLOSED after a rejection, otherwise empty */
 } handle;
 
 /* Greater in a child than in its parent. */
@@ -48,9 +50,15 @@ static PyObject *fail(gb_err code, const char *text)
     return NULL;
 }
 
-static PyObject *none_or_fail(gb_err code, const char *text)
+static PyObject *fail_on(const handle *self, gb_err code, const char *text)
 {
-    return code == GB_OK ? Py_NewRef(Py_None) : fail(code, text);
+    return fail(code,
+                code == GB_ECLOSED && self->stop_reason[0] != '\0' ? self->stop_reason : text);
+}
+
+static PyObject *none_or_fail(const handle *self, gb_err code, const char *text)
+{
+    return code == GB_OK ? Py_NewRef(Py_None) : fail_on(self, code, text);
 }
 
 /* Converters for "O&". The slice is borrowed from an immutable argument. */
@@ -120,7 +128,7 @@ static bool is_usable(const handle *self)
         return false;
     }
     if (self->node == NULL) {
-        (void)fail(GB_ECLOSED, "the node is closed");
+        (void)fail_on(self, GB_ECLOSED, "the node is closed");
         return false;
     }
     return true;
@@ -218,13 +226,23 @@ static PyObject *handle_close(handle *self, PyObject *should_leave)
     gb_err err =
         should_leave == Py_True ? gb_node_stop(node, &info) : gb_node_close_with_info(node, &info);
     PyEval_RestoreThread(thread);
-    return none_or_fail(err, info.text);
+    return none_or_fail(self, err, info.text);
 }
 
 static PyObject *handle_check(handle *self, PyObject *unused)
 {
     (void)unused;
     return is_usable(self) ? Py_NewRef(Py_None) : NULL;
+}
+
+static PyObject *handle_set_stop_reason(handle *self, PyObject *text)
+{
+    gb_slice reason;
+    if (!text_slice(text, &reason)) {
+        return NULL;
+    }
+    (void)snprintf(self->stop_reason, sizeof self->stop_reason, "%s", (const char *)reason.base);
+    return Py_NewRef(Py_None);
 }
 
 static PyObject *handle_describe(handle *self, PyObject *unused)
@@ -241,7 +259,7 @@ static PyObject *handle_describe(handle *self, PyObject *unused)
 static PyObject *handle_leave(handle *self, PyObject *unused)
 {
     (void)unused;
-    return is_usable(self) ? none_or_fail(gb_node_leave(self->node), "") : NULL;
+    return is_usable(self) ? none_or_fail(self, gb_node_leave(self->node), "") : NULL;
 }
 
 /* ---- Values, tags and members ---------------------------------------------------------------- */
@@ -258,7 +276,8 @@ static PyObject *handle_set(handle *self, PyObject *args)
         !is_usable(self)) {
         return NULL;
     }
-    return none_or_fail(gb_node_set(self->node, GB_LANE_USER, group, key, type, value, ttl_ms), "");
+    return none_or_fail(self,
+                        gb_node_set(self->node, GB_LANE_USER, group, key, type, value, ttl_ms), "");
 }
 
 static PyObject *handle_delete(handle *self, PyObject *args)
@@ -269,7 +288,8 @@ static PyObject *handle_delete(handle *self, PyObject *args)
         return NULL;
     }
     gb_err err = gb_node_delete(self->node, GB_LANE_USER, group, key);
-    return err == GB_OK || err == GB_ENOTFOUND ? PyBool_FromLong(err == GB_OK) : fail(err, "");
+    return err == GB_OK || err == GB_ENOTFOUND ? PyBool_FromLong(err == GB_OK)
+                                               : fail_on(self, err, "");
 }
 
 static PyObject *handle_get(handle *self, PyObject *args)
@@ -330,7 +350,7 @@ static PyObject *handle_records(handle *self, PyObject *args)
     restore_collector(was_enabled);
     if (err != GB_OK || PyErr_Occurred() != NULL) {
         Py_XDECREF(list.records);
-        return err == GB_OK ? NULL : fail(err, "");
+        return err == GB_OK ? NULL : fail_on(self, err, "");
     }
     return list.records;
 }
@@ -371,9 +391,10 @@ static PyObject *handle_set_tag(handle *self, PyObject *args)
     blocking section = begin_blocking(self);
     gb_err err = gb_node_set_tag(section.node, key, value);
     end_blocking(self, section);
-    return none_or_fail(err, err == GB_EINVAL ? "a tag needs a key without '=', and neither key "
-                                                "nor value may have control characters"
-                                              : "");
+    return none_or_fail(self, err,
+                        err == GB_EINVAL ? "a tag needs a key without '=', and neither key "
+                                           "nor value may have control characters"
+                                         : "");
 }
 
 static PyObject *handle_delete_tag(handle *self, PyObject *name)
@@ -385,7 +406,8 @@ static PyObject *handle_delete_tag(handle *self, PyObject *name)
     blocking section = begin_blocking(self);
     gb_err err = gb_node_delete_tag(section.node, key);
     end_blocking(self, section);
-    return err == GB_OK || err == GB_ENOTFOUND ? PyBool_FromLong(err == GB_OK) : fail(err, "");
+    return err == GB_OK || err == GB_ENOTFOUND ? PyBool_FromLong(err == GB_OK)
+                                               : fail_on(self, err, "");
 }
 
 static PyObject *handle_flush(handle *self, PyObject *unused)
@@ -398,7 +420,7 @@ static PyObject *handle_flush(handle *self, PyObject *unused)
     blocking section = begin_blocking(self);
     gb_err err = gb_node_sync(section.node, &info);
     end_blocking(self, section);
-    return none_or_fail(err, info.text);
+    return none_or_fail(self, err, info.text);
 }
 
 /* ---- Events ---------------------------------------------------------------------------------- */
@@ -409,7 +431,9 @@ static PyObject *handle_watch(handle *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "K", &bits) || !is_usable(self)) {
         return NULL;
     }
-    gb_node_watch(self->node, bits);
+    blocking section = begin_blocking(self);
+    gb_node_watch(section.node, bits);
+    end_blocking(self, section);
     return Py_NewRef(Py_None);
 }
 
@@ -480,7 +504,7 @@ static PyObject *handle_call(handle *self, PyObject *args)
         uint64_t id = 0;
         gb_err_info info = {0};
         gb_err err = gb_node_call(self->node, &call, &id, &info);
-        result = err == GB_OK ? PyLong_FromUnsignedLongLong(id) : fail(err, info.text);
+        result = err == GB_OK ? PyLong_FromUnsignedLongLong(id) : fail_on(self, err, info.text);
     }
     PyMem_Free(name_slices);
     PyMem_Free(tag_slices);
@@ -493,7 +517,7 @@ static PyObject *handle_cancel(handle *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "K", &id) || !is_usable(self)) {
         return NULL;
     }
-    return none_or_fail(gb_node_cancel(self->node, id), "");
+    return none_or_fail(self, gb_node_cancel(self->node, id), "");
 }
 
 static PyObject *handle_serve(handle *self, PyObject *args)
@@ -506,7 +530,7 @@ static PyObject *handle_serve(handle *self, PyObject *args)
     blocking section = begin_blocking(self);
     gb_err err = gb_node_serve(section.node, topic, is_served != 0);
     end_blocking(self, section);
-    return none_or_fail(err, "");
+    return none_or_fail(self, err, "");
 }
 
 static PyObject *handle_answer(handle *self, PyObject *args)
@@ -517,7 +541,7 @@ static PyObject *handle_answer(handle *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "KiO&", &id, &code, bytes_slice, &payload) || !is_usable(self)) {
         return NULL;
     }
-    return none_or_fail(gb_node_answer(self->node, id, (gb_err)code, payload), "");
+    return none_or_fail(self, gb_node_answer(self->node, id, (gb_err)code, payload), "");
 }
 
 /* ---- The module ------------------------------------------------------------------------------ */
@@ -623,6 +647,7 @@ static PyObject *assign_shards(PyObject *module, PyObject *arguments)
 static PyMethodDef handle_methods[] = {
     {"close", (PyCFunction)handle_close, METH_O, NULL},
     {"check", (PyCFunction)handle_check, METH_NOARGS, NULL},
+    {"set_stop_reason", (PyCFunction)handle_set_stop_reason, METH_O, NULL},
     {"describe", (PyCFunction)handle_describe, METH_NOARGS, NULL},
     {"leave", (PyCFunction)handle_leave, METH_NOARGS, NULL},
     {"set", (PyCFunction)handle_set, METH_VARARGS, NULL},

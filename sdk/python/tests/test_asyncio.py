@@ -66,6 +66,10 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
         await self.a.close()
         await asyncio.wait_for(cancelled.wait(), PATIENCE)
 
+    async def test_a_plain_function_can_be_a_handler(self):
+        self.a.serve("upper", lambda request: request.payload.upper())
+        self.assertEqual(await self.b.request("a", "upper", "hi", timeout=PATIENCE), b"HI")
+
     async def test_a_handler_can_close_its_node(self):
         self.a.serve("quit", lambda _: self.a.close())
         with self.assertRaises(gb.CallError):

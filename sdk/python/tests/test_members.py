@@ -37,12 +37,15 @@ class Members(NodeTest):
             self.until(lambda: logs.output)
         self.assertIn(address, logs.output[0])
         self.assertRaisesRegex(gb.TimedOutError, address, a.wait_joined, 0.01)
-        self.assertRaises(gb.TimedOutError, a.wait_synced, 0.01)
+        self.assertRaisesRegex(gb.TimedOutError, address, a.wait_synced, 0.01)
 
     def test_another_cluster_rejects_the_node(self):
         b = self.node("b", self.node("a"), cluster="other")
         self.assertRaisesRegex(gb.RejectedError, "GB_EREJECTED_CLUSTER", b.wait_joined, PATIENCE)
         self.assertRaises(gb.RejectedError, list, b.watch())
+        self.assertRaisesRegex(gb.RejectedError, "GB_EREJECTED_CLUSTER", b.wait_synced, PATIENCE)
+        for use in (lambda: b.set("g", "k", 1), lambda: b.set_tag("k", "v"), lambda: b.query("t"), lambda: b.serve("t", print)):
+            self.assertRaisesRegex(gb.ClosedError, "GB_EREJECTED_CLUSTER", use)
 
     def test_tls_admits_only_members_with_the_key(self):
         path = self.folder() / "cluster.key"

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
+import datetime
 import itertools
 import os
 import threading
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import goferbroke as gb
@@ -32,6 +34,35 @@ class Misuse(NodeTest):
         a.close()
         for operation in [*operations(a), a.leave, lambda: a.serve("t", print)]:
             self.assertRaisesRegex(gb.ClosedError, "GB_ECLOSED", operation)
+
+    def test_wrong_arguments_are_named(self):
+        async def handler(_):
+            pass
+
+        a, second = self.node("a"), datetime.timedelta(seconds=1)
+        cases = [
+            ("AsyncNode", lambda: a.serve("t", handler)),
+            ("timeout must be a number of seconds", lambda: a.query("t", timeout=None)),
+            ("timeout must be a number of seconds", lambda: a.wait_synced(None)),
+            ("timeout must be a number of seconds", lambda: a.watch().get(second)),
+            ("ttl must be a number of seconds", lambda: a.set("g", "k", 1, ttl=second)),
+            ("tls must be a goferbroke.TLS", lambda: self.node("b", tls=True)),
+            ("tags must be a mapping", lambda: self.node("b", tags=["k=v"])),
+            ("tags must be a mapping", lambda: a.query("t", tags="k=v")),
+            ("settings must be a mapping", lambda: self.node("b", settings=["Relay"])),
+        ]
+        for text, use in cases:
+            with self.subTest(text):
+                self.assertRaisesRegex(TypeError, text, use)
+        self.assertRaisesRegex(RuntimeError, "AsyncNode", gb.AsyncNode, "b", host="127.0.0.1", port=0)
+
+    def test_a_dropped_stream_is_freed(self):
+        a = self.node("a")
+        kept = a.watch()
+        buffers = [weakref.ref(make()._buffer) for make in (a.watch, a.member_events, a.user_events)]
+        self.until(lambda: not any(buffer() for buffer in buffers))
+        a.set("g", "k", 1)
+        self.assertEqual(kept.get(PATIENCE).value, 1)
 
     def test_close_while_many_threads_call(self):
         def repeat(operation, running):

@@ -47,6 +47,14 @@ class Values(NodeTest):
         self.assertRaises(UnicodeError, a.set, "g", "k", "\ud800")
         self.assertEqual(a.entries(), [])
 
+    def test_entries_cover_the_same_members_as_a_watch(self):
+        a, b = self.pair()
+        a.set("g", "k", 1)
+        b.set("g", "k", 2)
+        b.wait_receipt("g", "k", timeout=PATIENCE)
+        self.assertEqual([(entry.member, entry.value) for entry in a.entries("g")], [("a", 1), ("b", 2)])
+        self.assertEqual([entry.value for entry in a.entries(member="b")], [2])
+
     def test_missing_values(self):
         a = self.node("a")
         self.assertIsNone(a.get("g", "k"))

@@ -6,7 +6,7 @@ import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from ._base import BaseNode
-from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call
+from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call, deadline_after, time_until
 from ._serving import Job
 from ._types import Report, Request
 from ._values import Payload
@@ -18,8 +18,14 @@ class AsyncNode(BaseNode):
     The methods mean the same as those of Node. Cancelling a task cancels its call, also on the members that work on it.
     """
 
+    def _prepare(self) -> None:
+        try:
+            self._loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise RuntimeError("there is no running event loop; create an AsyncNode in a coroutine, or use Node") from None
+
     def _attach(self, descriptor: int) -> Callable[[], None]:
-        loop = self._loop = asyncio.get_running_loop()
+        loop = self._loop
         self._tasks: set[asyncio.Task[Payload | None]] = set()
         # The loop reads a duplicate, because another thread closes the original.
         events = os.dup(descriptor)
@@ -75,7 +81,9 @@ class AsyncNode(BaseNode):
 
     async def wait_synced(self, timeout: float = 30) -> None:
         """See Node.wait_synced."""
-        await self._run(Call(SYNC, timeout))
+        deadline = deadline_after(timeout)
+        await self.wait_joined(timeout)
+        await self._run(Call(SYNC, time_until(deadline)))
 
     async def flush(self) -> None:
         """See Node.flush."""
@@ -109,11 +117,15 @@ class AsyncNode(BaseNode):
         """See Node.send_event."""
         return await self._run(Call(EVENT, timeout, topic, payload, context, members=members, tags=tags))
 
-    def serve(self, topic: str, handler: Callable[[Request], Awaitable[Payload | None]], *, concurrency: int = 16) -> None:
-        """As Node.serve, but each request is a task, which is cancelled when the caller gives up or this node stops."""
+    def serve(self, topic: str, handler: Callable[[Request], Awaitable[Payload | None] | Payload | None], *, concurrency: int = 16) -> None:
+        """As Node.serve, but each request is a task, which is cancelled when the caller gives up or this node stops.
+
+        A plain function is allowed too. It runs in the event loop, so it must not block.
+        """
 
         async def run(request: Request) -> Payload | None:
-            return await handler(request)
+            result = handler(request)
+            return await result if isinstance(result, Awaitable) else result
 
         def launch(job: Job) -> None:
             task = self._loop.create_task(run(job.request), name=f"goferbroke handler of {topic}")

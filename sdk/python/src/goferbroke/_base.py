@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import os
 import threading
+import weakref
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
@@ -16,7 +17,7 @@ from ._native import Handle, watch_bit
 from ._placement import ShardTable
 from ._serving import Server
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, Status, UserEvent
-from ._values import Payload, Value, ValueType, decode, encode, ticks
+from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ticks
 from ._waiting import Buffer, Outcome, Stream
 
 T = TypeVar("T")
@@ -72,12 +73,15 @@ class BaseNode:
         The defaults are cluster "default", host "localhost" and port 8081; port 0 picks a free one. `settings` takes the keys of
         docs/CONFIGURATION.md, such as {"Cluster.HeartbeatInterval": "500ms"}. The named arguments take precedence over it.
         """
+        self._prepare()
         named: dict[str, object] = {"ClusterName": cluster, "Host": host, "Port": port, "DataDirectory": data_directory}
         named["Seeds"] = (seeds if isinstance(seeds, str) else ",".join(seeds)) or None
         if tls is not None:
+            if not isinstance(tls, TLS):
+                raise TypeError(f"tls must be a goferbroke.TLS, such as TLS(cluster_key_file=...), not {type(tls).__name__}")
             named |= {f"TLS.{key}": value for key, value in dataclasses.asdict(tls).items()}
-        pairs = [*(settings or {}).items(), ("Name", name), *(pair for pair in named.items() if pair[1] is not None)]
-        self._handle = Handle(tuple((key, _setting_text(key, value)) for key, value in pairs), tuple((tags or {}).items()))
+        pairs = [*pairs_of("settings", settings), ("Name", name), *(pair for pair in named.items() if pair[1] is not None)]
+        self._handle = Handle(tuple((key, _setting_text(key, value)) for key, value in pairs), pairs_of("tags", tags))
         self._handle.watch(0)
         self.name, self.cluster, self.port, descriptor = self._handle.describe()
         self._process = os.getpid()
@@ -86,8 +90,8 @@ class BaseNode:
         self._close_lock = threading.RLock()
         self._is_closed = False
         self._stop_error: Error | None = None
-        # By event kind; each buffer has its watch bits.
-        self._buffers: dict[int, dict[Buffer[Any], int]] = {Kind.DELTA: {}, Kind.MEMBER: {}, Kind.USER: {}}
+        # By event kind; each buffer has its watch bits. Only its stream keeps a buffer alive.
+        self._buffers: dict[int, dict[weakref.ref[Buffer[Any]], int]] = {Kind.DELTA: {}, Kind.MEMBER: {}, Kind.USER: {}}
         self._joined: Outcome[None] = Outcome("the node has not joined a cluster yet")
         self._left: Outcome[bool] = Outcome("the node has not left yet")
         self._calls = Calls(self._handle)
@@ -98,6 +102,9 @@ class BaseNode:
             self._handle.close(False)
             raise
         _open_nodes.add(self)
+
+    def _prepare(self) -> None:
+        """Runs before the node starts, and raises an error if it could not be attached."""
 
     def _attach(self, descriptor: int) -> Callable[[], None]:
         """Arranges for _take_events to run while the descriptor is readable. Returns the function that ends this."""
@@ -137,8 +144,18 @@ class BaseNode:
         return Entry(owner, group, key, decode(*found), ValueType(found[0]))
 
     def entries(self, group: str | None = None, *, member: str | None = None) -> list[Entry]:
-        """Lists the values of `member` (default: this node), sorted by group and key. Raises UnknownMemberError."""
-        owner = self.name if member is None else member
+        """Lists values, sorted by member, group and key. As for watch(), None matches everything. Raises UnknownMemberError."""
+        if member is not None:
+            return self._entries_of(member, group)
+        if self._buffers[Kind.DELTA]:
+            self._update_watch()  # A change that a stream has dropped may belong to a member that is just joining.
+        found: list[Entry] = []
+        for owner, *_ in sorted(self._handle.members()):
+            with contextlib.suppress(UnknownMemberError):  # It has just been forgotten.
+                found += self._entries_of(owner, group)
+        return found
+
+    def _entries_of(self, owner: str, group: str | None) -> list[Entry]:
         records = sorted(self._handle.records(owner, _LANE_USER, group))
         return [Entry(owner, its_group, key, decode(kind, data), ValueType(kind)) for its_group, key, kind, data in records]
 
@@ -175,7 +192,7 @@ class BaseNode:
     # Streams. Each buffers at most `buffer` items and 64 MiB.
 
     def watch(self, group: str | None = None, key: str | None = None, *, member: str | None = None, buffer: int = 1024) -> Stream[Change]:
-        """Streams later changes of values; None matches everything. To miss nothing, watch first and then read the current values."""
+        """Streams later changes of values; None matches everything. To miss nothing, watch first and then call entries()."""
         _check_filters(group, key, member)
 
         def wants(change: Change) -> bool:
@@ -197,30 +214,44 @@ class BaseNode:
         return self._subscribe(Kind.USER, Buffer(buffer, wants))
 
     def _subscribe(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
+        reference = weakref.ref(buffer)
+
         def unsubscribe() -> None:
             with contextlib.suppress(ClosedError):
                 self._handle.check()
                 with self._lock:
-                    self._buffers[kind].pop(buffer, None)
+                    self._buffers[kind].pop(reference, None)
                     self._update_watch()
 
         self._handle.check()
         with self._lock:
-            self._buffers[kind][buffer] = bits
+            self._buffers[kind][reference] = bits
             self._update_watch()
             if self._stop_error is not None:
                 buffer.fail(self._stop_error)
         return Stream(buffer, unsubscribe, self._check_blocking)
 
     def _update_watch(self) -> None:
-        wanted = 0
-        for bits in self._buffers[Kind.DELTA].values():
-            wanted |= bits
-        self._handle.watch(wanted)
+        """Forgets dropped streams and tells the library which groups need events. The library then updates its list of members."""
+        with self._lock:
+            for buffers in self._buffers.values():
+                for reference in buffers.copy():
+                    if reference() is None:
+                        buffers.pop(reference, None)
+            wanted = 0
+            for bits in self._buffers[Kind.DELTA].values():
+                wanted |= bits
+            self._handle.watch(wanted)
 
     def _publish(self, kind: int, item: object, size: int = 0) -> None:
-        for buffer in self._buffers[kind].copy():
-            buffer.put(item, size)
+        has_dropped_streams = False
+        for reference in self._buffers[kind].copy():
+            if (buffer := reference()) is not None:
+                buffer.put(item, size)
+            else:
+                has_dropped_streams = True
+        if has_dropped_streams:
+            self._update_watch()
 
     # Events
 
@@ -285,9 +316,9 @@ class BaseNode:
                 self._left.succeed(not event.flags & _LEFT_UNDELIVERED)
                 self._stop(error_for(ECLOSED, "the node has left the cluster"))
             case Kind.REJECTED:
-                self._stop(error_for(event.code, event.text))
+                self._on_rejected(error_for(event.code, event.text))
             case Kind.REPLACED:
-                self._stop(error_for(EREPLACED, event.text))
+                self._on_rejected(error_for(EREPLACED, event.text))
 
     # Stopping
 
@@ -297,14 +328,20 @@ class BaseNode:
             self._handle.leave()
         return self._left
 
+    def _on_rejected(self, error: Error) -> None:
+        self._handle.set_stop_reason(f"the node has stopped: {error}")
+        self._calls.fail_all(error)
+        self._stop(error)
+
     def _stop(self, error: Error) -> None:
         with self._lock:
             error = self._stop_error = self._stop_error or error
         self._joined.fail(error)
         self._left.fail(error)
         for buffers in self._buffers.values():
-            for buffer in buffers.copy():
-                buffer.fail(error)
+            for reference in buffers.copy():
+                if (buffer := reference()) is not None:
+                    buffer.fail(error)
         self._server.stop()
 
     def _close(self, leave: bool) -> None:

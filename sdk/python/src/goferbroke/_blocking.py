@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The blocking API."""
 
+import inspect
 import os
 import select
 import threading
 from collections.abc import Callable, Iterable, Mapping
 
 from ._base import BaseNode
-from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call
+from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call, deadline_after, time_until
 from ._serving import Job
 from ._types import Report, Request
 from ._values import Payload
@@ -65,8 +66,10 @@ class Node(BaseNode):
         self._joined.wait(timeout)
 
     def wait_synced(self, timeout: float = 30) -> None:
-        """Waits until the node has joined and holds everything that its peers held then. Raises TimedOutError."""
-        self._run(Call(SYNC, timeout))
+        """Waits until the node has joined and holds everything that its peers held then. Raises the errors of wait_joined."""
+        deadline = deadline_after(timeout)
+        self.wait_joined(timeout)
+        self._run(Call(SYNC, time_until(deadline)))
 
     def flush(self) -> None:
         """Waits until this node's values are in the data directory (fsync). Raises StorageError."""
@@ -108,6 +111,8 @@ class Node(BaseNode):
         The handler runs on at most `concurrency` threads, and further requests wait. If it raises, the caller gets HandlerError.
         A slow handler should check `request.cancelled`.
         """
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError("a Node cannot run an `async def` handler; use a plain function, or AsyncNode")
 
         def launch(job: Job) -> None:
             arguments = (job, lambda: handler(job.request))

@@ -3,6 +3,7 @@
 
 import contextlib
 import threading
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
@@ -10,10 +11,24 @@ from ._errors import EINCOMPLETE, EINVAL, Error, IncompleteError, error_for
 from ._events import Kind, RawEvent
 from ._native import Handle
 from ._types import Report
-from ._values import Payload, payload_bytes, ticks
+from ._values import Payload, pairs_of, payload_bytes, ticks
 from ._waiting import Outcome
 
 REQUEST, QUERY, EVENT, RECEIPT, SYNC = range(1, 6)
+
+
+def _timeout_us(timeout: float) -> int:
+    return ticks("timeout", timeout, 1_000_000, 86_400)
+
+
+def deadline_after(timeout: float) -> float:
+    """Checks a call's timeout, and returns its end in time.monotonic()."""
+    return time.monotonic() + _timeout_us(timeout) / 1e6
+
+
+def time_until(deadline: float) -> float:
+    """A valid timeout for a call, even if the deadline has just passed."""
+    return max(deadline - time.monotonic(), 0.001)
 
 
 @dataclass
@@ -39,8 +54,8 @@ class Call:
             raise error_for(EINVAL, "members is empty; pass None to select every member")
         if self.needed is not None and not 1 <= self.needed < 2**32:
             raise error_for(EINVAL, f"needed must be a number of members from 1 up, or None for all, not {self.needed}")
-        tags = tuple(text for pair in (self.tags or {}).items() for text in pair)
-        timeout_us = ticks("timeout", self.timeout, 1_000_000, 86_400)
+        tags = tuple(text for pair in pairs_of("tags", self.tags) for text in pair)
+        timeout_us = _timeout_us(self.timeout)
         payload, context = payload_bytes(self.payload), payload_bytes(self.context)
         return handle.call(
             self.kind, bool(self.bulk), timeout_us, self.topic, payload, context, self.to, names, tags, self.group, self.key,
@@ -109,7 +124,7 @@ class Calls:
             outcome.on_event(event)
 
     def fail_all(self, error: Error) -> None:
-        """Call it after the handle is closed, so that no call can start afterwards."""
+        """Call it after the node has stopped, so that no call can start afterwards."""
         with self._lock:
             outcomes = self._open.copy()
         for outcome in outcomes.values():

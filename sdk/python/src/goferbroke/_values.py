@@ -3,12 +3,14 @@
 
 import enum
 import math
+import numbers
 import struct
-from collections.abc import Callable
-from typing import TypeAlias
+from collections.abc import Callable, Mapping
+from typing import TypeAlias, TypeVar
 
 from ._errors import EINVAL, ETYPE, error_for
 
+T = TypeVar("T")
 Value: TypeAlias = str | bytes | int | float | bool
 Payload: TypeAlias = bytes | bytearray | memoryview | str
 
@@ -91,8 +93,20 @@ def payload_bytes(payload: Payload) -> bytes:
     raise error_for(ETYPE, f"a payload must be bytes or str, not {type(payload).__name__}")
 
 
+def pairs_of(what: str, mapping: Mapping[str, T] | None) -> tuple[tuple[str, T], ...]:
+    if mapping is not None and not isinstance(mapping, Mapping):
+        raise TypeError(f"{what} must be a mapping such as a dict, not {type(mapping).__name__}")
+    return tuple((mapping or {}).items())
+
+
+def check_seconds(what: str, seconds: object) -> None:
+    if not isinstance(seconds, numbers.Real):
+        raise TypeError(f"{what} must be a number of seconds, not {seconds!r}")
+
+
 def ticks(what: str, seconds: float, per_second: int, most_seconds: int) -> int:
     """Rounds a duration up, so that a short one never becomes 0, which means "no limit" to the library."""
+    check_seconds(what, seconds)
     if not 0 < seconds <= most_seconds:
         raise error_for(EINVAL, f"{what} must be more than 0 and at most {most_seconds} seconds, not {seconds}")
     return math.ceil(seconds * per_second)

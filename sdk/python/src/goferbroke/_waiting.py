@@ -14,9 +14,17 @@ from typing import Generic, TypeVar
 
 from ._errors import ECLOSED, EINVAL, ETIMEDOUT, ClosedError, Error, RejectedError, error_for
 from ._types import Lagged
+from ._values import check_seconds
 
 T = TypeVar("T")
 _BUFFER_BYTES_MAX = 64 << 20
+
+
+def _deadline(timeout: float | None) -> float | None:
+    if timeout is None:
+        return None
+    check_seconds("timeout", timeout)
+    return time.monotonic() + timeout
 
 
 class Source(Generic[T]):
@@ -57,7 +65,7 @@ class Source(Generic[T]):
         return min(left, 86_400)
 
     def wait(self, timeout: float | None = None) -> T:
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = _deadline(timeout)
         # Unlike threading.Event, SimpleQueue is safe if a signal handler closes the node on the waiting thread.
         wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
 
@@ -75,7 +83,7 @@ class Source(Generic[T]):
             self._wakers.discard(wake)
 
     async def wait_async(self, timeout: float | None = None) -> T:
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = _deadline(timeout)
         loop = asyncio.get_running_loop()
         woken = asyncio.Event()
 
@@ -151,7 +159,7 @@ class Stream(Generic[T]):
     """Items from the moment that the stream was made. Read it with `for` or get(), or with `async for` or get_async().
 
     A reader that falls behind gets Lagged. Iteration ends after the stream or its node is closed and the buffered items are read.
-    It raises RejectedError if the cluster has refused or replaced the node. Close a stream when done, or use it in `with`.
+    It raises RejectedError if the cluster has refused or replaced the node. A stream ends when it is closed or no longer referenced.
     """
 
     def __init__(self, buffer: Buffer[T], unsubscribe: Callable[[], None], check_blocking: Callable[[], None]) -> None:
