@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A complete member. Its arguments are keys and values: member Name b Port 0 Seeds localhost */
 #include <goferbroke/goferbroke.h>
 #include <stdio.h>
-
-int main(int argc, char **argv)
+int main(int argc, char **argv) /* takes keys and values: member Name b Port 0 Seeds localhost */
 {
     gb_config *config = gb_config_new();
     for (int i = 1; i < argc; i += 2) {
@@ -21,6 +19,8 @@ int main(int argc, char **argv)
         if (e->kind == GB_EVENT_MEMBER && e->change != GB_CHANGE_UPDATED) {
             const char *status[] = {"alive", "suspect", "dead", "left"};
             (void)fprintf(stderr, "%.*s: %s\n", (int)e->name.len, e->name.base, status[e->status]);
+        } else if (e->kind == GB_EVENT_SEED_FAILED) {
+            (void)fprintf(stderr, "cannot join yet: %.*s\n", (int)e->text.len, e->text.base);
         } else if (e->kind == GB_EVENT_REJECTED || e->kind == GB_EVENT_REPLACED) {
             (void)fprintf(stderr, "stopped: %.*s\n", (int)e->text.len, e->text.base);
             return 1;

@@ -7,6 +7,7 @@ Where they are: C_NODE, with `member` beside it, and TEN_LINES (scripts/test bui
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -185,27 +186,33 @@ class CMemberTests(Case):
         self.assertEqual(member.end(), 1)
         self.assertIn('unknown setting "Seed"; did you mean Seeds?', member.text)
 
-    def five_nodes(self):
-        """The first is the other example, because that one prints its port."""
+    def test_it_reports_a_failed_seed(self):
+        with socket.socket() as unused:
+            unused.bind(("127.0.0.1", 0))
+            self.launch_member("c", f"127.0.0.1:{unused.getsockname()[1]}").expect(r"^cannot join yet: .*refused")
+
+    def five_nodes(self, *settings):
+        """The first is the other example, because that one prints its port. It takes no settings."""
         first = self.place.run([*C_NODE, "--cluster", "default", "--name", "a"], stdin=subprocess.PIPE)
         address = first.expect(r"^listening (\S+)")[1][1]
-        nodes = [first, *(self.launch_member(name, address) for name in "bcde")]
+        nodes = [first, *(self.launch_member(name, address, *settings) for name in "bcde")]
         for node in nodes:
             for name in "abcde":
                 node.expect(rf"^(member {name}|{name}:) alive")
         return nodes
 
-    def assert_all_notice(self, number):
-        *others, last = self.five_nodes()
+    def assert_all_notice(self, number, *settings):
+        first, *others = self.five_nodes(*settings)
         sent = time.monotonic()
-        last.send(number)
-        seconds = max(node.expect(r"^(member e|e:) dead", after=sent, seconds=60)[0] for node in others) - sent
+        first.send(number)
+        seconds = max(node.expect(r"^a: dead", after=sent, seconds=60)[0] for node in others) - sent
         print(f"five C nodes: all knew of the death {seconds:.3f} s after {number.name}", file=sys.stderr)
         for node in others:
-            self.assertIsNone(node.find(r"^(member [a-d]|[a-d]:) dead"), node.text)
+            self.assertIsNone(node.find(r"^[b-e]: dead"), node.text)
 
     def test_five_c_nodes_alone_notice_a_killed_one(self):
-        self.assert_all_notice(signal.SIGKILL)
+        # With these times, only fast crash detection can declare the death before the test gives up.
+        self.assert_all_notice(signal.SIGKILL, "Cluster.SuspicionTime", "30m", "Cluster.NodeFaultyAfter", "30m")
 
     def test_five_c_nodes_alone_notice_a_frozen_one(self):
         self.assert_all_notice(signal.SIGSTOP)
