@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fetches the missing pieces of one file.
+
+internal import GoferBroke
+
+/// Spaces transfers so that they stay within a rate. It allows a burst of one transfer.
+final class FileRateLimiter: Sendable {
+    private let rate: Int
+    private let freeAt = Mutex<Duration?>(nil)
+
+    /// `rate` is in bytes per second; 0 means no limit.
+    init(rate: Int) {
+        self.rate = rate
+    }
+
+    /// How long a transfer would have to wait.
+    func delay(now: Duration) -> Duration {
+        self.freeAt.withLock { max(($0 ?? now) - now, .zero) }
+    }
+
+    /// Books a transfer, and returns how long it must wait.
+    func book(_ size: Int, now: Duration) -> Duration {
+        guard self.rate > 0 else { return .zero }
+        return self.freeAt.withLock { freeAt in
+            let start = max(freeAt ?? now, now)
+            freeAt = start + .seconds(size) / self.rate
+            return start - now
+        }
+    }
+}
+
+/// One attempt to complete a ``FileContent``.
+final class FileDownload: Sendable {
+    private struct State: Sendable {
+        var holders: [FileHolder]
+        var hasNewHolders = true
+        var finished: [(FileSwarm.Request, FileSwarm.Outcome)] = []
+        var progressAt: Duration
+        var lastError: String?
+        var failure: GoferBrokeError?
+    }
+
+    static let noHolder = GoferBrokeError(
+        file: .unreachable,
+        "no live member has the missing pieces; start a holder, or put the file again"
+    )
+    private static let requestTimeout = Duration.seconds(60)
+
+    let result = NodePromise<Result<Void, GoferBrokeError>>()
+    private let store: FileStore
+    private let content: FileContent
+    private let state: Mutex<State>
+    private let signal = NodeSignal()
+
+    init(_ content: FileContent, holders: [FileHolder], store: FileStore) {
+        self.store = store
+        self.content = content
+        self.state = Mutex(State(holders: holders, progressAt: store.runtime.now))
+    }
+
+    func setHolders(_ holders: [FileHolder]) {
+        self.state.withLock { state in
+            state.holders = holders
+            state.hasNewHolders = true
+        }
+        self.signal.raise()
+    }
+
+    func stop(_ error: GoferBrokeError) {
+        self.state.withLock { $0.failure = $0.failure ?? error }
+        self.signal.raise()
+    }
+
+    func run() async throws {
+        let (content, runtime) = (self.content, self.store.runtime)
+        let manifest = try await self.manifest()
+        var swarm = FileSwarm(pieceCount: manifest.pieceCount)
+        var updatedAt = runtime.now
+        while content.heldSize < content.size {
+            let now = runtime.now
+            let state = try self.takeState()
+            for (request, outcome) in state.finished {
+                swarm.finish(request, outcome, now: now)
+            }
+            if state.hasNewHolders || now - updatedAt >= .seconds(1) {
+                swarm.update(state.holders, random: self.random)
+                updatedAt = now
+            }
+            var pause = Duration.seconds(1)
+            if let error = self.stall(state) {
+                if swarm.requestCount == 0 { throw error }
+            } else {
+                pause = min(pause, self.sendRequests(&swarm, manifest, now: now))
+            }
+            _ = await runtime.withTimeout(pause) { await self.signal.wait() }
+        }
+        try await self.store.slowDisk.run { try content.sync() }
+    }
+
+    /// Returns the time until more requests may be due.
+    private func sendRequests(_ swarm: inout FileSwarm, _ manifest: FileManifest, now: Duration) -> Duration {
+        let limiter = self.store.receiveLimiter
+        while limiter.delay(now: now) == .zero {
+            guard let request = swarm.next(held: self.content.held, now: now, random: self.random) else {
+                return swarm.wakeTime(after: now).map { $0 - now } ?? .seconds(1)
+            }
+            if let piece = request.pieces.min() { _ = limiter.book(manifest.range(of: piece).count, now: now) }
+            self.store.runtime.spawn {
+                let outcome = await self.exchange(request, manifest)
+                self.state.withLock { $0.finished.append((request, outcome)) }
+                self.signal.raise()
+            }
+        }
+        self.noteProgress()  // Waiting for this node's own rate limit is not a stall.
+        return limiter.delay(now: now)
+    }
+
+    private func random() -> Int {
+        Int(self.store.runtime.random() >> 33)
+    }
+
+    private func takeState() throws -> State {
+        let state = self.state.withLock { state -> State in
+            defer { (state.finished, state.hasNewHolders) = ([], false) }
+            return state
+        }
+        if let failure = state.failure { throw failure }
+        guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
+        return state
+    }
+
+    private func noteProgress() {
+        let now = self.store.runtime.now
+        self.state.withLock { $0.progressAt = now }
+    }
+
+    private func stall(_ state: State) -> GoferBrokeError? {
+        guard !state.holders.isEmpty else { return Self.noHolder }
+        let timeout = self.store.options.stallTimeout
+        guard self.store.runtime.now - state.progressAt >= timeout else { return nil }
+        let cause = state.lastError.map { "the last error was: \($0)" } ?? "start a member that has the whole file, or put it again"
+        let missing = self.content.size - self.content.heldSize
+        return GoferBrokeError(file: .timedOut, "no holder sent any of the missing \(missing) bytes for \(timeout); \(cause)")
+    }
+
+    private func manifest() async throws -> FileManifest {
+        let content = self.content
+        while true {
+            if let manifest = content.manifest { return manifest }
+            let state = try self.takeState()
+            if let error = self.stall(state) { throw error }
+            let complete = state.holders.filter(\.isComplete)
+            let holders = complete.isEmpty || state.lastError != nil ? state.holders : complete
+            let holder = holders[self.random() % holders.count]
+            let manifest: FileManifest
+            do {
+                let bytes = try await self.ask(holder, PieceRequest(kind: .manifest, id: content.id))
+                manifest = try await self.store.disk.run { try FileManifest(bytes, id: content.id, size: content.size) }
+            } catch {
+                self.note(error, from: holder)
+                try await self.store.runtime.sleep(for: .milliseconds(100))
+                continue
+            }
+            try await self.store.serially {
+                // The file may have been removed meanwhile, and its files must not reappear.
+                _ = try self.takeState()
+                try await self.store.slowDisk.run { try content.create(manifest) }
+            }
+            self.setHolders(self.state.withLock { $0.holders })
+            self.noteProgress()
+        }
+    }
+
+    private func ask(_ holder: FileHolder, _ request: PieceRequest) async throws -> [UInt8] {
+        try await self.store.node.request(self.store.requestKey, request.encoded, to: holder.name, timeout: Self.requestTimeout, bulk: true)
+    }
+
+    private func note(_ error: any Error, from holder: FileHolder) {
+        let error = GoferBrokeError(file: error)
+        self.state.withLock { $0.lastError = "\(holder.name): \(error.reason)" }
+        // The holder is at its rate limit, so the download is slow but not stuck.
+        if error.code == .overloaded { self.noteProgress() }
+    }
+
+    private func exchange(_ request: FileSwarm.Request, _ manifest: FileManifest) async -> FileSwarm.Outcome {
+        let (content, holder) = (self.content, request.holder)
+        let answer: PieceAnswer
+        do {
+            let bytes = try await self.ask(holder, PieceRequest(kind: .piece, id: content.id, pieces: request.pieces))
+            answer = try PieceAnswer(bytes, pieceCount: manifest.pieceCount)
+            guard !answer.bytes.isEmpty else { return .answered(held: answer.held, hasPiece: false) }
+            guard request.pieces.contains(answer.piece) else { throw FileBytes.malformed }
+        } catch {
+            self.note(error, from: holder)
+            return .failed
+        }
+        do {
+            if try await self.store.disk.run({ try content.store(answer.bytes, piece: answer.piece) }) {
+                self.store.count { $0.bytesReceived += answer.bytes.count }
+                self.noteProgress()
+                return .answered(held: answer.held, hasPiece: true)
+            }
+        } catch {
+            self.stop(GoferBrokeError(file: error))
+            return .failed
+        }
+        self.store.count { $0.damagedPiecesReceived += 1 }
+        self.note(GoferBrokeError(file: .protocolViolation, "piece \(answer.piece) does not match its hash"), from: holder)
+        _ = try? await self.ask(holder, PieceRequest(kind: .check, id: content.id, pieces: [answer.piece]))
+        return .damaged(piece: answer.piece)
+    }
+}

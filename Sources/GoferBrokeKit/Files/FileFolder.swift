@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+// The file store's folder on disk.
+//
+//     format        "goferbroke-files 1"
+//     index         this node's names and records, oldest first, and then the SHA-256 of those bytes
+//     ID.manifest   ID is the content id in hexadecimal
+//     ID.data       the file's bytes; missing pieces are holes
+//     *.tmp         unfinished writes
+//
+// Content is written before the index refers to it, and deleted afterwards. Opening deletes what the index does not refer to.
+
+internal import Dispatch
+internal import GoferBroke
+internal import SystemPackage
+
+#if canImport(Darwin)
+    internal import Darwin
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Glibc
+#endif
+
+/// A name and this node's record of it.
+struct FileEntry: Sendable, Equatable {
+    let name: DeltaLabel
+    var record: FileRecord
+}
+
+/// Runs blocking work outside Swift's cooperative thread pool. It has no thread while it is idle.
+struct DiskQueue: Sendable {
+    /// Nil in a simulation, where work runs in place so that a seed repeats.
+    private let queue: DispatchQueue?
+
+    init(for node: any ClusterNode) {
+        self.queue = node is GossipNode ? DispatchQueue(label: "goferbroke.files") : nil
+    }
+
+    func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
+        guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
+        guard let queue else { return try body() }
+        return try await withCheckedThrowingContinuation { continuation in
+            queue.async { continuation.resume(with: Result(catching: body)) }
+        }
+    }
+}
+
+/// Every function blocks. No part of a path comes from a file's name.
+struct FileFolder: Sendable {
+    private static let formatPrefix = "goferbroke-files "
+
+    let path: String
+
+    func data(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).data" }
+    func manifest(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).manifest" }
+
+    /// Reads the index and deletes leftovers. It creates nothing.
+    func open() throws -> [FileEntry] {
+        guard let format = try Self.contents(of: "\(self.path)/format") else { return [] }
+        let text = String(decoding: format.prefix(40).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+        guard text.hasPrefix(Self.formatPrefix), let version = Int(text.dropFirst(Self.formatPrefix.count)), version >= 1 else {
+            throw self.damaged("format")
+        }
+        guard version == 1 else {
+            let cause = "\(self.path) has format version \(version), and this release reads only version 1"
+            throw GoferBrokeError(file: .dataDirectory, "\(cause); run a newer release, or move that folder away")
+        }
+        let entries = try self.readIndex()
+        let kept = Set(entries.filter(\.record.isHeld).flatMap { [self.data($0.record.id), self.manifest($0.record.id)] })
+        for file in self.files() where [".data", ".manifest", ".tmp"].contains(where: file.hasSuffix) && !kept.contains(file) {
+            unlink(file)
+        }
+        return entries
+    }
+
+    /// Creates the folder if it does not exist yet.
+    func prepare() throws {
+        guard access("\(self.path)/format", F_OK) != 0 else { return }
+        guard mkdir(self.path, 0o700) == 0 || errno == EEXIST else { throw Self.failure(Errno(rawValue: errno), self.path) }
+        // Opening deletes unknown content, so a folder with other files must not become a store.
+        guard self.files().allSatisfy({ $0 == "\(self.path)/format.tmp" }) else {
+            throw GoferBrokeError(file: .dataDirectory, "\(self.path) is not empty and is not a file store; move its contents away")
+        }
+        try self.replace("\(self.path)/format", with: Array("\(Self.formatPrefix)1\n".utf8))
+        try Self.sync("\(self.path)/..")
+    }
+
+    func writeIndex(_ entries: [FileEntry]) throws {
+        let bytes = entries.flatMap { FileBytes.counted($0.name.bytes) + FileBytes.counted($0.record.encoded) }
+        try self.prepare()
+        try self.replace("\(self.path)/index", with: bytes + FileDigest(of: bytes).bytes)
+    }
+
+    private func readIndex() throws -> [FileEntry] {
+        guard let bytes = try Self.contents(of: "\(self.path)/index") else { return [] }
+        let body = Array(bytes.dropLast(FileDigest.size))
+        guard try FileDigest(of: body).bytes[...] == bytes.suffix(FileDigest.size) else { throw self.damaged("index") }
+        var (reader, entries) = (FileBytes(body), [FileEntry]())
+        while !reader.isAtEnd {
+            entries.append(FileEntry(name: DeltaLabel(bytes: try reader.counted()), record: try FileRecord(reader.counted())))
+        }
+        return entries
+    }
+
+    private func damaged(_ file: String) -> GoferBrokeError {
+        GoferBrokeError(file: .dataDirectory, "\(self.path)/\(file) is damaged; move the folder away to start with an empty file store")
+    }
+
+    private func files() -> [String] {
+        guard let folder = opendir(self.path) else { return [] }
+        defer { closedir(folder) }
+        var names: [String] = []
+        while let entry = readdir(folder) {
+            // An entry can be shorter than its type, so the name is read in place.
+            let name = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
+            names.append(String(cString: name.assumingMemoryBound(to: CChar.self)))
+        }
+        return names.filter { $0 != "." && $0 != ".." }.map { "\(self.path)/\($0)" }
+    }
+
+    /// After a crash, the file has either its old or its new contents.
+    func replace(_ file: String, with bytes: [UInt8]) throws {
+        try Self.withFile(file + ".tmp", .writeOnly, [.create, .truncate]) { _ = try $0.writeAll(bytes) }
+        try Self.sync(file + ".tmp")
+        try Self.move(file + ".tmp", to: file)
+        try Self.sync(self.path)
+    }
+
+    // MARK: Single files
+
+    static func withFile<Value>(
+        _ path: String,
+        _ mode: FileDescriptor.AccessMode,
+        _ options: FileDescriptor.OpenOptions = [],
+        _ body: (FileDescriptor) throws -> Value
+    ) throws -> Value {
+        do {
+            let file = try FileDescriptor.open(path, mode, options: options.union(.closeOnExec), permissions: .ownerReadWrite)
+            return try file.closeAfter { try body(file) }
+        } catch let error as Errno {
+            throw self.failure(error, path)
+        }
+    }
+
+    static func size(of path: String) throws -> Int {
+        try self.withFile(path, .readOnly, .nonBlocking) { file in
+            var status = stat()
+            guard fstat(file.rawValue, &status) == 0 else { throw Errno(rawValue: errno) }
+            guard status.st_mode & S_IFMT == S_IFREG else { throw GoferBrokeError(file: .invalidArgument, "\(path) is not a regular file") }
+            return Int(status.st_size)
+        }
+    }
+
+    /// Returns fewer bytes if the file ends early.
+    static func read(_ path: String, _ range: Range<Int>) throws -> [UInt8] {
+        try self.withFile(path, .readOnly) { file in
+            try [UInt8](unsafeUninitializedCapacity: range.count) { buffer, count in
+                while count < range.count {
+                    let rest = UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(buffer)[count..<range.count])
+                    let added = try file.read(fromAbsoluteOffset: Int64(range.lowerBound + count), into: rest)
+                    guard added > 0 else { break }
+                    count += added
+                }
+            }
+        }
+    }
+
+    /// Nil if the file does not exist. None of the store's own files is longer than the 4 MiB that this reads.
+    static func contents(of path: String) throws -> [UInt8]? {
+        guard access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR) else { return nil }
+        return try self.read(path, 0..<min(self.size(of: path), 4 << 20))
+    }
+
+    static func write(_ bytes: [UInt8], to path: String, at offset: Int) throws {
+        try self.withFile(path, .writeOnly) { _ = try $0.writeAll(toAbsoluteOffset: Int64(offset), bytes) }
+    }
+
+    /// Creates the file if necessary, and gives it this size.
+    static func resize(_ path: String, to size: Int) throws {
+        try self.withFile(path, .writeOnly, .create) { try $0.resize(to: Int64(size)) }
+    }
+
+    static func sync(_ path: String) throws {
+        try self.withFile(path, .readOnly) { if fsync($0.rawValue) != 0 { throw Errno(rawValue: errno) } }
+    }
+
+    static func move(_ path: String, to target: String) throws {
+        guard rename(path, target) == 0 else { throw self.failure(Errno(rawValue: errno), target) }
+    }
+
+    static func delete(_ path: String) {
+        unlink(path)
+    }
+
+    /// Whether the error means that data is gone, unlike a lack of memory or file descriptors.
+    static func isLoss(_ error: GoferBrokeError) -> Bool {
+        error.systemCode == ENOENT || error.systemCode == EIO
+    }
+
+    private static func failure(_ error: Errno, _ path: String) -> GoferBrokeError {
+        let isFull = error == .noSpace || error == .diskQuotaExceeded
+        let reason = "\(path): \(error)" + (isFull ? "; free disk space or remove files" : "")
+        return GoferBrokeError(code: isFull ? .diskFull : .inputOutput, operation: "", reason: reason, systemCode: error.rawValue)
+    }
+}

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+// The names of the cluster, and this node's records of them.
+
+internal import GoferBroke
+
+/// The winning record of a name, and the live members that hold its content.
+struct FileView: Sendable {
+    let name: DeltaLabel
+    let record: FileRecord
+    let holders: [FileHolder]
+}
+
+extension FileStore {
+    static let superseded = GoferBrokeError(file: .notFound, "the file was removed or replaced meanwhile")
+
+    static func label(_ name: String) throws -> DeltaLabel {
+        guard self.isText(name, sizes: 1...255) else {
+            throw GoferBrokeError(file: .invalidName, "a file's name must be 1 to 255 bytes without control characters")
+        }
+        return DeltaLabel(name)
+    }
+
+    func record(of name: DeltaLabel) -> FileRecord? {
+        self.state.withLock { state in state.entries.first { $0.name == name }?.record }
+    }
+
+    func content(_ id: FileDigest) -> FileContent? {
+        self.state.withLock { $0.contents[id] }
+    }
+
+    func count(_ change: @Sendable (inout Statistics) -> Void) {
+        self.state.withLock { change(&$0.statistics) }
+    }
+
+    func gossipedRecord(of name: DeltaLabel, from member: String?) -> FileRecord? {
+        self.node.delta(group: self.group, key: name, from: member, lane: .user).flatMap { try? FileRecord($0.bytes) }
+    }
+
+    /// The records of dead members count too, so that a failure does not bring back an older revision.
+    func view(of name: DeltaLabel, members: [Member]) -> FileView? {
+        let records = members.compactMap { member in
+            (member.isSelf ? self.record(of: name) : self.gossipedRecord(of: name, from: member.name)).map { (member: member, record: $0) }
+        }
+        guard let winner = records.map(\.record).max(by: { $0.isOlder(than: $1) }) else { return nil }
+        let holders = records.filter { $0.record.isHeld && $0.record.id == winner.id && MemberFilter.live.matches($0.member) }
+        return FileView(
+            name: name,
+            record: winner,
+            holders: holders.map { FileHolder(name: $0.member.name, isComplete: $0.record.state == .complete) }
+        )
+    }
+
+    func existing(_ name: DeltaLabel) throws -> FileView {
+        guard let view = self.view(of: name, members: self.node.members), view.record.state != .removed else {
+            throw GoferBrokeError(file: .notFound, "no file has this name")
+        }
+        return view
+    }
+
+    /// Nil for a removed file.
+    func describe(_ view: FileView) -> File? {
+        guard view.record.state != .removed else { return nil }
+        return File(
+            name: view.name.description,
+            id: view.record.id.hex,
+            size: view.record.size,
+            pin: view.record.pin,
+            holders: view.holders.filter(\.isComplete).map(\.name),
+            partialHolders: view.holders.filter { !$0.isComplete }.map(\.name),
+            localSize: self.content(view.record.id)?.heldSize ?? 0
+        )
+    }
+
+    /// A node that has not heard the cluster's revisions yet would make a change that loses to an earlier one.
+    func waitForRevisions() async throws {
+        do {
+            try await self.node.waitUntilSynced(timeout: .seconds(10))
+        } catch  where error.code == .timedOut {
+            throw GoferBrokeError(file: .timedOut, "the node has not joined its cluster and caught up within 10 s; check its seeds")
+        }
+    }
+
+    /// The change is made whether or not the members confirm it.
+    func waitUntilSeen(_ name: DeltaLabel) async {
+        _ = try? await self.node.receipt(group: self.group, key: name, timeout: .seconds(2))
+    }
+
+    func nextRevision(of name: DeltaLabel) throws -> Int {
+        let revision = self.view(of: name, members: self.node.members)?.record.revision ?? 0
+        guard revision < Int.max else { throw GoferBrokeError(file: .tooBig, "the name has its highest revision; use another name") }
+        return revision + 1
+    }
+
+    func checkQuota(adding size: Int) throws {
+        let used = self.state.withLock { $0.contents.values.reduce(0) { $0 + $1.size } + $0.uploadSizes.values.reduce(0, +) }
+        guard size > self.options.quota - used else { return }
+        let cause = "the file needs \(size) bytes, and \(self.node.name) already uses \(used) of its quota of \(self.options.quota) bytes"
+        throw GoferBrokeError(file: .diskFull, "\(cause); remove files, or raise the quota (FileQuota in gofer node)")
+    }
+
+    // MARK: Changes
+
+    /// Runs `body` after all earlier ones have ended. Cancelling the caller does not interrupt it.
+    func serially<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) async throws -> Value {
+        guard let result = await self.enqueue(body).value() else { throw GoferBrokeError.fileCancelled }
+        return try result.get()
+    }
+
+    @discardableResult
+    func enqueue<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) -> NodePromise<Result<Value, any Error>> {
+        let (turn, result) = (NodePromise<Void>(), NodePromise<Result<Value, any Error>>())
+        let previous = self.state.withLock { state -> NodePromise<Void>? in
+            defer { state.lastTurn = turn }
+            return state.lastTurn
+        }
+        self.runtime.spawn {
+            defer { turn.fulfill(()) }
+            await previous?.value()
+            do {
+                guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
+                result.fulfill(.success(try await body()))
+            } catch {
+                result.fulfill(.failure(error))
+            }
+        }
+        return result
+    }
+
+    func publish(_ upload: FileUpload, as name: String, id: FileDigest, manifest: FileManifest, pin: Pin?) async throws -> File {
+        let label = DeltaLabel(name)
+        try await self.serially {
+            let record = FileRecord(state: .complete, revision: try self.nextRevision(of: label), id: id, size: manifest.size, pin: pin)
+            let content = self.content(id) ?? FileContent(id: id, size: manifest.size, folder: self.folder)
+            self.state.withLock { state in
+                state.contents[id] = content
+                state.uploadSizes[upload.path] = nil
+            }
+            do {
+                try await self.slowDisk.run { try content.create(manifest, upload: upload.path) }
+                try await self.commit(record, for: label)
+            } catch {
+                await self.deleteUnusedContent()
+                throw error
+            }
+            self.noteChange(of: content)
+        }
+        await self.waitUntilSeen(label)
+        guard let file = self.file(named: name), file.id == id.hex else {
+            throw GoferBrokeError(file: .busy, "another put or removal of this name at the same time has replaced the file")
+        }
+        return file
+    }
+
+    /// Stores a record, gossips it, and deletes the content that no record needs any more. Call it in ``serially(_:)``.
+    func commit(_ record: FileRecord, for name: DeltaLabel) async throws {
+        let before = self.state.withLock { $0.entries }
+        var entries = before.filter { $0.name != name } + [FileEntry(name: name, record: record)]
+        if entries.count > Self.nameCountMax {
+            guard let oldest = entries.dropLast().firstIndex(where: { !$0.record.isHeld }) else {
+                throw GoferBrokeError(file: .tooManyKeys, "\(self.node.name) holds \(Self.nameCountMax) files, the limit; remove some")
+            }
+            self.noteChange(of: [entries.remove(at: oldest).name])
+        }
+        // The disk comes first: other members delete the previous revision as soon as they see this one.
+        try await self.slowDisk.run { [entries] in try self.folder.writeIndex(entries) }
+        do {
+            try await self.gossip(record, for: name)
+        } catch {
+            try? await self.slowDisk.run { try self.folder.writeIndex(before) }
+            throw error
+        }
+        self.state.withLock { [entries] state in
+            state.entries = entries
+            state.names.insert(name)
+        }
+        await self.deleteUnusedContent()
+    }
+
+    func gossip(_ record: FileRecord?, for name: DeltaLabel) async throws {
+        guard record != self.gossipedRecord(of: name, from: nil) else { return }
+        guard let record else { return try await self.node.delete(group: self.group, key: name) }
+        try await self.node.set(group: self.group, key: name, type: .bytes, bytes: record.encoded, expiresAfter: nil)
+    }
+
+    private func deleteUnusedContent() async {
+        let unused = self.state.withLock { state -> [(FileContent, FileDownload?)] in
+            let used = Set(state.entries.filter(\.record.isHeld).map(\.record.id))
+            let unused = state.contents.values.filter { !used.contains($0.id) }.sorted { $0.id.hex < $1.id.hex }
+            state.contents = state.contents.filter { used.contains($0.key) }
+            return unused.map { ($0, state.downloads.removeValue(forKey: $0.id)) }
+        }
+        for (content, download) in unused {
+            download?.stop(Self.superseded)
+            try? await self.slowDisk.run { content.delete() }
+        }
+    }
+}

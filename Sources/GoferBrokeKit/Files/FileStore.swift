@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+// Distributes files among the members of a cluster.
+
+public import GoferBroke
+internal import SystemPackage
+
+/// Publishes files under names, and fetches them from the members that have them.
+///
+///     let files = try FileStore(on: node, directory: "/var/lib/app/files")
+///     try await files.put("model", contentsOf: "model.bin", pin: .init(tag: "role", value: "api"))
+///     try await files.get("model", to: "/tmp/model.bin")  // on any member
+///
+/// Only names and holders are gossiped. The bytes travel in pieces that are verified with SHA-256, and a member serves its pieces while
+/// it still downloads. A name is text and never becomes part of a path.
+///
+/// Each put or removal gives its name a revision above all that the node has seen. The highest revision wins on every member, and
+/// holders delete the content that lost. Among concurrent changes a put beats a removal, and the higher content id beats the lower.
+///
+/// The store ends with its node. Until a file is published it causes no gossip, and has no timer, thread or folder.
+public final class FileStore: Sendable {
+    struct State: Sendable {
+        /// The index on disk.
+        var entries: [FileEntry] = []
+        var contents: [FileDigest: FileContent] = [:]
+        var downloads: [FileDigest: FileDownload] = [:]
+        /// The sizes of unfinished uploads, by path.
+        var uploadSizes: [String: Int] = [:]
+        var uploadCount = 0
+        /// Every name of which some member has a record.
+        var names: Set<DeltaLabel> = []
+        var changedNames: Set<DeltaLabel> = []
+        /// When each name's background work began to fail.
+        var failedSince: [DeltaLabel: Duration] = [:]
+        var isRetryScheduled = false
+        var lastTurn: NodePromise<Void>?
+        var statistics = Statistics()
+    }
+
+    /// The most names of which one node keeps a record. The oldest record without content makes room for a new one.
+    static let nameCountMax = 1_024
+
+    /// The options that the store was made with.
+    public let options: Options
+    let node: any ClusterNode
+    let runtime: any NodeRuntime
+    let folder: FileFolder
+    let group: DeltaLabel
+    let requestKey: RequestKey<[UInt8], [UInt8]>
+    /// For single pieces.
+    let disk: DiskQueue
+    /// For work that can take seconds, so that pieces do not wait for it.
+    let slowDisk: DiskQueue
+    let sendLimiter: FileRateLimiter
+    let receiveLimiter: FileRateLimiter
+    let state = Mutex(State())
+    let changes = NodeSignal()
+
+    /// Opens the store, offers the files in it, and resumes unfinished downloads.
+    ///
+    /// - Parameters:
+    ///   - node: The node.
+    ///   - directory: A folder that nothing else uses, not even another store. It is created on first use; its parent must exist.
+    ///   - options: The settings.
+    /// - Throws: `invalidArgument`; `dataDirectory` if the folder is damaged or has a newer format; `inputOutput`; `busy` if the node
+    ///   already has a store with this prefix; `notSupported`; `closed`.
+    public init(on node: any ClusterNode, directory: String, options: Options = Options()) throws(GoferBrokeError) {
+        let operation = "open the file store"
+        let isPath = !directory.isEmpty && !directory.utf8.contains(0)
+        if let reason = isPath ? options.reasonToRefuse : "directory must be a path" {
+            throw GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason)
+        }
+        self.options = options
+        self.node = node
+        self.runtime = try node.requireRuntime(for: operation)
+        self.folder = FileFolder(path: directory)
+        self.group = DeltaLabel("\(options.prefix).files")
+        self.requestKey = RequestKey("\(options.prefix).files")
+        (self.disk, self.slowDisk) = (DiskQueue(for: node), DiskQueue(for: node))
+        (self.sendLimiter, self.receiveLimiter) = (FileRateLimiter(rate: options.rateLimit), FileRateLimiter(rate: options.rateLimit))
+        // First, so that a second store with this prefix fails before it touches the folder.
+        let service = try node.serve(self.requestKey) { bytes, _ in try await self.answer(PieceRequest(bytes)) }
+        do {
+            self.start(with: try self.folder.open())
+        } catch {
+            service.cancel()
+            var failure = GoferBrokeError(file: error)
+            failure.operation = operation
+            throw failure
+        }
+    }
+
+    // MARK: Publishing
+
+    /// Stores bytes on this node and publishes them, replacing any file with this name.
+    ///
+    /// When this returns, the file is on this node's disk, and the other members know the name unless they took over 2 s to confirm it.
+    /// No other member has the bytes until it fetches them.
+    ///
+    /// - Parameters:
+    ///   - name: 1 to 255 bytes without control characters.
+    ///   - bytes: The content.
+    ///   - pin: The members that should fetch the file by themselves.
+    /// - Throws: `invalidName`, `invalidArgument`, `tooBig`, `diskFull` (also for the quota), `tooManyKeys` beyond 1,024 files on this
+    ///   node, `inputOutput`, `timedOut` if the node has not joined its cluster, `cancelled`.
+    @discardableResult
+    public func put(_ name: String, bytes: [UInt8], pin: Pin? = nil) async throws(GoferBrokeError) -> File {
+        let upload = try await self.beginUpload(name, size: bytes.count, pin: pin)
+        try await upload.write(bytes)
+        return try await upload.finish()
+    }
+
+    /// As ``put(_:bytes:pin:)``, with a copy of a regular file. It reads one piece at a time.
+    @discardableResult
+    public func put(_ name: String, contentsOf path: String, pin: Pin? = nil) async throws(GoferBrokeError) -> File {
+        try await inFileOperation("put file \(name)") {
+            let size = try await self.disk.run { try FileFolder.size(of: path) }
+            let upload = try await self.beginUpload(name, size: size, pin: pin)
+            for offset in stride(from: 0, to: size, by: self.options.pieceSize) {
+                try await upload.write(self.disk.run { try FileFolder.read(path, offset..<min(size, offset + self.options.pieceSize)) })
+            }
+            return try await upload.finish()
+        }
+    }
+
+    /// Begins a ``put(_:bytes:pin:)`` of `size` bytes that arrive in parts, and reserves them in the quota.
+    public func beginUpload(_ name: String, size: Int, pin: Pin? = nil) async throws(GoferBrokeError) -> FileUpload {
+        try await inFileOperation("put file \(name)") {
+            _ = try Self.label(name)
+            if let pin, !Self.isText(pin.tag, sizes: 1...255) || !Self.isText(pin.value, sizes: 0...1_024) {
+                let rule = "a tag of 1 to 255 bytes and a value of at most 1,024 bytes, without control characters"
+                throw GoferBrokeError(file: .invalidArgument, "a pin needs \(rule)")
+            }
+            let limit = FileManifest.pieceCountMax * self.options.pieceSize
+            guard (0...limit).contains(size) else {
+                throw GoferBrokeError(file: size < 0 ? .invalidArgument : .tooBig, "the size must be 0 to \(limit) bytes, but is \(size)")
+            }
+            try await self.waitForRevisions()
+            return try await self.serially {
+                try self.checkQuota(adding: size)
+                let path = self.state.withLock { state in
+                    state.uploadCount += 1
+                    let path = "\(self.folder.path)/upload-\(state.uploadCount).tmp"
+                    state.uploadSizes[path] = size
+                    return path
+                }
+                let upload = FileUpload(store: self, name: name, size: size, pin: pin, path: path)
+                try await self.slowDisk.run {
+                    try self.folder.prepare()
+                    try FileFolder.resize(path, to: 0)
+                }
+                return upload
+            }
+        }
+    }
+
+    /// Removes a name from the cluster. Every holder deletes its copy, and one that is down does so when it returns.
+    ///
+    /// This node and the former holders remember the removal across restarts, until they need the room for other names.
+    ///
+    /// - Throws: `notFound`, `invalidName`, `tooManyKeys`, `diskFull`, `inputOutput`, `timedOut`, `cancelled`.
+    public func remove(_ name: String) async throws(GoferBrokeError) {
+        try await inFileOperation("remove file \(name)") {
+            let label = try Self.label(name)
+            try await self.waitForRevisions()
+            try await self.serially {
+                _ = try self.existing(label)
+                try await self.commit(FileRecord(state: .removed, revision: self.nextRevision(of: label)), for: label)
+            }
+            await self.waitUntilSeen(label)
+        }
+    }
+
+    // MARK: Reading
+
+    /// The published files that this node has heard of, in the order of their names' bytes.
+    public var files: [File] {
+        let members = self.node.members
+        return self.state.withLock { $0.names }.sorted().compactMap { self.view(of: $0, members: members).flatMap(self.describe) }
+    }
+
+    /// The published file with this name, if this node has heard of one.
+    public func file(named name: String) -> File? {
+        (try? Self.label(name)).flatMap { self.view(of: $0, members: self.node.members) }.flatMap(self.describe)
+    }
+
+    /// Counts since the store was made.
+    public var statistics: Statistics {
+        self.state.withLock { $0.statistics }
+    }
+
+    /// Makes this node a holder of the file, and waits until it has every piece.
+    ///
+    /// A download that has begun continues in the background if this call is cancelled or fails, and after a restart.
+    ///
+    /// - Throws: `notFound`, also if the file is removed or replaced meanwhile; `unreachable` if no holder is alive; `timedOut` if no
+    ///   piece arrives for ``Options/stallTimeout``; `diskFull` (also for the quota), `tooManyKeys`, `inputOutput`, `invalidName`,
+    ///   `cancelled`.
+    @discardableResult
+    public func fetch(_ name: String) async throws(GoferBrokeError) -> File {
+        try await inFileOperation("fetch file \(name)") {
+            let label = try Self.label(name)
+            if self.file(named: name) == nil { try? await self.node.waitUntilSynced(timeout: .seconds(5)) }
+            while true {
+                let (file, download) = try await self.serially {
+                    let download = try await self.hold(self.existing(label))
+                    return (try self.describe(self.existing(label)), download)
+                }
+                if let file, download == nil { return file }
+                guard let result = await download?.result.value() else { throw GoferBrokeError.fileCancelled }
+                try result.get()
+            }
+        }
+    }
+
+    /// Reads verified bytes of a fetched file, from `offset` to the end of the piece that contains it. At the end it returns none.
+    ///
+    /// A piece that is damaged on disk is fetched again first.
+    ///
+    /// - Throws: `notFound` if the file was removed or replaced, `invalidArgument` for an offset outside the file, and as ``fetch(_:)``.
+    public func read(_ file: File, at offset: Int) async throws(GoferBrokeError) -> [UInt8] {
+        try await inFileOperation("read file \(file.name)") {
+            guard (0...file.size).contains(offset) else {
+                throw GoferBrokeError(file: .invalidArgument, "the offset must be from 0 to \(file.size), but is \(offset)")
+            }
+            guard offset < file.size else { return [] }
+            for attempt in 0..<3 {
+                if attempt > 0, try await self.fetch(file.name).id != file.id { throw Self.superseded }
+                guard let id = self.record(of: DeltaLabel(file.name))?.id, id.hex == file.id, let content = self.content(id),
+                    let manifest = content.manifest, offset < manifest.size,
+                    let bytes = try await self.read(content, piece: offset / manifest.pieceSize, verifying: true)
+                else { continue }
+                return offset % manifest.pieceSize == 0 ? bytes : Array(bytes[(offset % manifest.pieceSize)...])
+            }
+            throw GoferBrokeError(file: .inputOutput, "the piece at offset \(offset) is damaged after each fetch; check the disk")
+        }
+    }
+
+    /// Fetches a file and copies it to `path`, which is replaced atomically. Only the owner may read the copy.
+    ///
+    /// - Throws: As ``fetch(_:)``.
+    @discardableResult
+    public func get(_ name: String, to path: String) async throws(GoferBrokeError) -> File {
+        try await inFileOperation("get file \(name)") {
+            let file = try await self.fetch(name)
+            let temporary = "\(path).\(String(UInt64.random(in: 0...UInt64.max), radix: 16)).tmp"
+            try await self.disk.run { try FileFolder.withFile(temporary, .writeOnly, [.create, .exclusiveCreate]) { _ in } }
+            defer { FileFolder.delete(temporary) }
+            var offset = 0
+            while offset < file.size {
+                let bytes = try await self.read(file, at: offset)
+                try await self.disk.run { [offset] in try FileFolder.write(bytes, to: temporary, at: offset) }
+                offset += bytes.count
+            }
+            try await self.slowDisk.run {
+                try FileFolder.sync(temporary)
+                try FileFolder.move(temporary, to: path)
+            }
+            return file
+        }
+    }
+}

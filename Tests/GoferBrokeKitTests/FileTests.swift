@@ -1,0 +1,313 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import GoferBroke
+import GoferBrokeSimulation
+import Testing
+
+@testable import GoferBrokeKit
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// Simulated nodes n0, n1, … whose stores are in a temporary folder. All but n0 have the tag role=api.
+private final class Fixture: Sendable {
+    static let pin = FileStore.Pin(tag: "role", value: "api")
+
+    let cluster: SimulatedCluster
+    let nodes: [SimulatedNode]
+    let root = FileManager.default.temporaryDirectory.path + "/gb-files-\(UUID())"
+
+    init(_ count: Int, bandwidth: UInt64 = 125_000_000) async throws {
+        var options = SimulatedCluster.Options(seed: 1)
+        options.bandwidth = bandwidth
+        let cluster = SimulatedCluster(options)
+        self.cluster = cluster
+        self.nodes = try (0..<count).map { try cluster.add("n\($0)", tags: $0 == 0 ? [:] : ["role": "api"]) }
+        try FileManager.default.createDirectory(atPath: self.root, withIntermediateDirectories: false)
+        try await self.wait { cluster.isAgreed }
+    }
+
+    deinit {
+        try? FileManager.default.removeItem(atPath: self.root)
+    }
+
+    func open(_ index: Int, quota: Int = 1 << 30, rateLimit: Int = 0) throws(GoferBrokeError) -> FileStore {
+        let options = FileStore.Options(quota: quota, rateLimit: rateLimit, pieceSize: 4_096)
+        return try FileStore(on: self.nodes[index], directory: "\(self.root)/\(index)", options: options)
+    }
+
+    func restart(_ index: Int) async throws {
+        self.cluster.restart(self.nodes[index])
+        try await self.wait { self.cluster.isAgreed }
+    }
+
+    func wait(sourceLocation: SourceLocation = #_sourceLocation, until condition: @Sendable () -> Bool) async throws {
+        try #require(
+            await self.cluster.run(until: condition, within: .seconds(90), every: .milliseconds(20)),
+            sourceLocation: sourceLocation
+        )
+    }
+
+    @discardableResult
+    func put(_ bytes: [UInt8], on store: FileStore, name: String = "f", pin: FileStore.Pin? = nil) async throws -> FileStore.File {
+        try await self.cluster.run { try await store.put(name, bytes: bytes, pin: pin) }
+    }
+
+    func get(from store: FileStore, name: String = "f") async throws -> [UInt8] {
+        _ = try await self.cluster.run { try await store.get(name, to: "\(self.root)/out") }
+        return try FileFolder.contents(of: "\(self.root)/out") ?? []
+    }
+
+    func contents(of index: Int) -> [String] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: "\(self.root)/\(index)")) ?? []).sorted()
+    }
+
+    func damage(_ file: FileStore.File, on index: Int, pieces: some Sequence<Int>) throws {
+        for piece in pieces {
+            try FileFolder.write(Array("damaged".utf8), to: "\(self.root)/\(index)/\(file.id).data", at: piece * 4_096)
+        }
+    }
+
+    func hasProblem(_ text: String) -> Bool {
+        self.cluster.trace.contains { $0.contains(text) }
+    }
+}
+
+/// Bytes whose pieces all differ. The last piece is short.
+private func sample(pieces: Int, seed: UInt8 = 0) -> [UInt8] {
+    var bytes = [UInt8](repeating: seed, count: pieces * 4_096 - 100)
+    for piece in 0..<pieces {
+        bytes[piece * 4_096] = UInt8(piece % 256)
+    }
+    return bytes
+}
+
+private func code(of body: () async throws -> Void) async -> GoferBrokeError.Code? {
+    do {
+        try await body()
+        return nil
+    } catch {
+        return (error as? GoferBrokeError)?.code
+    }
+}
+
+@Suite struct FileTests {
+    @Test func anUnusedStoreHasNoFolderAndNoKeys() async throws {
+        let test = try await Fixture(2)
+        let store = try test.open(0)
+        try await test.cluster.run(for: .seconds(2))
+        #expect(await code { _ = try await test.get(from: store) } == .notFound)
+        #expect(!FileManager.default.fileExists(atPath: "\(test.root)/0"))
+        #expect(test.nodes[1].deltas(of: "n0", lane: .user) == [])
+    }
+
+    @Test(arguments: [0, 1, 4_096, 4_097, 40_000])
+    func aFileArrivesUnchangedAndItsNameIsNoPath(size: Int) async throws {
+        let test = try await Fixture(2)
+        let (a, b, bytes) = (try test.open(0), try test.open(1), Array(sample(pieces: 10, seed: 7).prefix(size)))
+        try Data(bytes).write(to: URL(fileURLWithPath: "\(test.root)/in"))
+        let file = try await test.cluster.run { try await a.put("../é/..", contentsOf: "\(test.root)/in") }
+        #expect(try await test.get(from: b, name: "../é/..") == bytes)
+        #expect(b.files.map(\.holders) == [["n0", "n1"]])
+        #expect(test.contents(of: 1) == ["\(file.id).data", "\(file.id).manifest", "format", "index"].sorted())
+    }
+
+    @Test func pinnedMembersFetchFromEachOther() async throws {
+        let test = try await Fixture(9, bandwidth: 200_000)
+        let (stores, bytes) = (try (0..<9).map { try test.open($0) }, sample(pieces: 128))
+        try await test.put(bytes, on: stores[0], pin: Fixture.pin)
+        try await test.wait { stores.allSatisfy { $0.statistics.bytesReceived >= bytes.count || $0 === stores[0] } }
+        try await test.wait { stores[0].files.first?.holders.count == 9 }
+        print("files: the origin sent \(stores[0].statistics.bytesSent * 100 / bytes.count)% of one copy to 8 simulated nodes")
+        #expect(stores[0].statistics.bytesSent <= 2 * bytes.count)
+        #expect(stores.dropFirst().allSatisfy { $0.statistics.bytesReceived == bytes.count })
+        #expect(try await test.get(from: stores[8]) == bytes)
+    }
+
+    @Test func itCompletesWhenTheOriginIsKilledOnceEveryPieceIsElsewhere() async throws {
+        let test = try await Fixture(5)
+        let (stores, bytes) = (try (0..<5).map { try test.open($0, rateLimit: $0 == 0 ? 0 : 20_000) }, sample(pieces: 48))
+        try await test.put(bytes, on: stores[0], pin: Fixture.pin)
+        try await test.wait {
+            let held = stores.dropFirst().compactMap { $0.state.withLock { $0.contents.values.first } }.filter { $0.heldSize > 0 }.map(
+                \.held
+            )
+            return (0..<48).allSatisfy { piece in held.contains { $0[piece] } }
+        }
+        #expect(stores[0].files.first?.holders == ["n0"], "no other member is complete yet")
+        test.cluster.kill(test.nodes[0])
+        try await test.wait { stores[1].files.first?.holders == ["n1", "n2", "n3", "n4"] }
+        #expect(try await test.get(from: stores[4]) == bytes)
+    }
+
+    @Test func aCorruptedPieceIsDetectedAndFetchedElsewhere() async throws {
+        let test = try await Fixture(3)
+        let (stores, bytes) = (try (0..<3).map { try test.open($0) }, sample(pieces: 16))
+        let file = try await test.put(bytes, on: stores[0])
+        _ = try await test.get(from: stores[1])
+        try test.damage(file, on: 0, pieces: 0..<16)
+        #expect(try await test.get(from: stores[2]) == bytes)
+        #expect(stores[2].statistics.damagedPiecesReceived > 0)
+        // The origin repairs the pieces that were reported, and the rest when it reads them.
+        try await test.wait { stores[0].statistics.bytesReceived > 0 }
+        #expect(test.hasProblem("n0 has the problem file_damaged"))
+        #expect(try await test.get(from: stores[0]) == bytes)
+        try FileManager.default.removeItem(atPath: "\(test.root)/0/\(file.id).data")
+        #expect(try await test.get(from: stores[0]) == bytes)
+    }
+
+    @Test func aFileWithoutAnIntactCopyFailsClearly() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1))
+        try test.damage(await test.put(sample(pieces: 4), on: a), on: 0, pieces: [2])
+        #expect(await code { _ = try await test.get(from: b) } == .timedOut)
+        #expect(b.statistics.damagedPiecesReceived == 1)
+        #expect(b.files.first?.holders == [])
+        #expect(!FileManager.default.fileExists(atPath: "\(test.root)/out"))
+        test.cluster.kill(test.nodes[0])
+        #expect(await code { _ = try await test.get(from: b) } == .unreachable)
+    }
+
+    @Test func aRestartedNodeFetchesOnlyWhatIsMissingOrDamaged() async throws {
+        let test = try await Fixture(2)
+        let (a, b, bytes) = (try test.open(0), try test.open(1, rateLimit: 20_000), sample(pieces: 32))
+        let file = try await test.put(bytes, on: a, pin: Fixture.pin)
+        try await test.wait { b.statistics.bytesReceived > bytes.count / 2 }
+        test.cluster.kill(test.nodes[1])
+        let held = try #require(b.state.withLock { $0.contents.values.first }).held
+        try test.damage(file, on: 1, pieces: (0..<32).filter { held[$0] }.prefix(1))
+        try await test.restart(1)
+        let resumed = try test.open(1)
+        try await test.wait { a.files.first?.holders == ["n0", "n1"] }
+        #expect(resumed.statistics.bytesReceived == bytes.count - b.statistics.bytesReceived + 4_096)
+        #expect(try await test.get(from: resumed) == bytes)
+    }
+
+    @Test(arguments: [0, 1])
+    func theRateLimitHoldsInEachDirection(limited: Int) async throws {
+        let test = try await Fixture(2)
+        let stores = try (0..<2).map { try test.open($0, rateLimit: $0 == limited ? 4_096 : 0) }
+        try await test.put(sample(pieces: 11), on: stores[0])
+        let begin = test.cluster.now
+        _ = try await test.get(from: stores[1])
+        #expect((Duration.seconds(9.9)...Duration.seconds(12)).contains(test.cluster.now - begin))
+    }
+
+    @Test func theQuotaRefusesPutsFetchesAndPins() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1, quota: 10_000))
+        try await test.put(sample(pieces: 2), on: b, name: "own")
+        #expect(await code { try await test.put(sample(pieces: 1), on: b) } == .diskFull)
+        try await test.put(sample(pieces: 2, seed: 1), on: a, pin: Fixture.pin)
+        #expect(await code { _ = try await test.get(from: b) } == .diskFull)
+        #expect(test.hasProblem("n1 has the problem file_fetch_failed: f: the file needs 8092 bytes"))
+        try await test.cluster.run { try await a.remove("own") }
+        try await test.wait { a.files.map(\.holders) == [["n0", "n1"]] }
+    }
+
+    @Test func aPinAppliesToAMemberThatGetsTheTagLater() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1))
+        try await test.put(sample(pieces: 1), on: b, pin: Fixture.pin)
+        try await test.cluster.run(for: .seconds(2))
+        #expect(a.files.map(\.localSize) == [0])
+        try await test.cluster.run { try await test.nodes[0].setTag("role", to: "api") }
+        try await test.wait { b.files.first?.holders == ["n0", "n1"] }
+    }
+
+    @Test func manyPinnedFilesAllArrive() async throws {
+        let test = try await Fixture(2)
+        let a = try test.open(0)
+        for number in UInt8(0)..<7 {
+            try await test.put(sample(pieces: 1, seed: number % 6), on: a, name: "f\(number)", pin: Fixture.pin)
+        }
+        _ = try test.open(1)
+        try await test.wait { a.files.map(\.holders.count) == Array(repeating: 2, count: 7) }
+    }
+
+    @Test func aRemovalReachesAHolderThatWasDown() async throws {
+        let test = try await Fixture(3)
+        let stores = try (0..<3).map { try test.open($0) }
+        try await test.put(sample(pieces: 2), on: stores[0], pin: Fixture.pin)
+        try await test.wait { stores[0].files.first?.holders.count == 3 }
+        test.cluster.kill(test.nodes[2])
+        try await test.cluster.run { try await stores[1].remove("f") }
+        try await test.wait { test.contents(of: 0) == ["format", "index"] }
+        // Only the restarted n0 remembers the removal.
+        test.cluster.kill(test.nodes[1])
+        test.cluster.restart(test.nodes[1], keepsData: false)
+        test.cluster.kill(test.nodes[0])
+        test.cluster.restart(test.nodes[0], keepsData: false)
+        try await test.restart(2)
+        let (a, c) = (try test.open(0), try test.open(2))
+        try await test.wait { test.contents(of: 2) == ["format", "index"] }
+        #expect(a.files.isEmpty && c.files.isEmpty)
+        #expect(await code { try await test.cluster.run { try await c.remove("f") } } == .notFound)
+        try await test.put(sample(pieces: 1), on: c)
+        #expect(try await test.get(from: a) == sample(pieces: 1))
+    }
+
+    @Test func concurrentPutsEndWithOneWinnerAndALaterPutReplacesIt() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1))
+        test.cluster.split([[test.nodes[0]], [test.nodes[1]]])
+        let first = try await test.put(sample(pieces: 1, seed: 1), on: a)
+        let second = try await test.put(sample(pieces: 1, seed: 2), on: b)
+        test.cluster.heal()
+        let (winner, loser) = (max(first.id, second.id), first.id < second.id ? 0 : 1)
+        try await test.wait { a.files.map(\.id) == [winner] && b.files.map(\.id) == [winner] && test.contents(of: loser).count == 2 }
+        try await test.put(sample(pieces: 1, seed: 3), on: [a, b][loser])
+        #expect(try await test.get(from: [b, a][loser]) == sample(pieces: 1, seed: 3))
+        #expect(test.contents(of: 1 - loser).count == 4)
+    }
+
+    @Test func badArgumentsAndAbandonedUploadsLeaveNothing() async throws {
+        let test = try await Fixture(1)
+        #expect(await code { _ = try test.open(0, quota: 0) } == .invalidArgument)
+        let store = try test.open(0, quota: 10)
+        #expect(await code { _ = try test.open(0) } == .busy)
+        for name in ["", "a\nb", String(repeating: "x", count: 256)] {
+            #expect(await code { try await test.put([], on: store, name: name) } == .invalidName)
+        }
+        try await test.cluster.run {
+            #expect(await code { _ = try await store.beginUpload("f", size: .max) } == .tooBig)
+            #expect(await code { try await store.beginUpload("f", size: 10).write([UInt8](repeating: 0, count: 11)) } == .invalidArgument)
+            #expect(await code { try await store.beginUpload("f", size: 10).finish() } == .invalidArgument)
+            #expect(await code { try await store.put("f", contentsOf: test.root) } == .invalidArgument)
+        }
+        #expect(test.contents(of: 0) == ["format"])
+    }
+
+    @Test func aNewerOrDamagedFolderIsRefused() async throws {
+        let test = try await Fixture(1)
+        try await test.put([1], on: test.open(0))
+        test.cluster.kill(test.nodes[0])
+        try await test.restart(0)
+        try FileFolder.write([9], to: "\(test.root)/0/index", at: 3)
+        #expect(#expect(throws: GoferBrokeError.self) { try test.open(0) }?.reason.contains("index is damaged") == true)
+        try FileFolder.write(Array("goferbroke-files 2\n".utf8), to: "\(test.root)/0/format", at: 0)
+        #expect(#expect(throws: GoferBrokeError.self) { try test.open(0) }?.reason.contains("format version 2") == true)
+        #expect(test.contents(of: 0).count == 4)
+    }
+
+    @Test func malformedRecordsAndRequestsDoNoHarm() async throws {
+        let test = try await Fixture(2)
+        let store = try test.open(0)
+        try await test.put(sample(pieces: 2), on: store)
+        let record = try #require(store.record(of: "f"))
+        try await test.cluster.run {
+            let request = PieceRequest(kind: .piece, id: record.id, pieces: [2, Int(UInt32.max)]).encoded
+            for size in 0..<request.count {
+                let prefix = Array(request.prefix(size))
+                #expect(await code { _ = try await test.nodes[1].request(store.requestKey, prefix, to: "n0") } == .handlerFailed)
+            }
+            #expect(try PieceAnswer(await test.nodes[1].request(store.requestKey, request, to: "n0"), pieceCount: 2).bytes.isEmpty)
+            try await test.nodes[1].set(DeltaKey<[UInt8]>("kit.files", "f"), to: [1, 0] + [UInt8](repeating: 255, count: 60))
+        }
+        try await test.cluster.run(for: .seconds(1))
+        #expect(try await test.get(from: store) == sample(pieces: 2))
+    }
+}
