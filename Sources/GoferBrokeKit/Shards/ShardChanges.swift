@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// The stream of gained and lost shards.
+
+public import GoferBroke
+
+/// A change of the shards that this node owns. It has either gains and promotions, or losses and demotions. Each list is ascending.
+public struct ShardChange: Sendable, Hashable {
+    /// The shards to start.
+    public internal(set) var gained: [Int] = []
+    /// The shards to stop. They are released when you ask for the next change.
+    public internal(set) var lost: [Int] = []
+    /// The shards of which this node becomes the primary, including those that it gains as the primary.
+    public internal(set) var promoted: [Int] = []
+    /// The shards of which this node stops being the primary, including lost ones. The role is released like a lost shard.
+    public internal(set) var demoted: [Int] = []
+    /// The gained or promoted shards whose handoff reached a time limit. The old owner may still be active.
+    public internal(set) var timedOut: [Int] = []
+}
+
+/// The changes of the shards that this node owns; see ``Shards/changes``.
+public struct ShardChanges: AsyncSequence, Sendable {
+    /// One change.
+    public typealias Element = ShardChange
+
+    let shards: Shards
+
+    /// Makes an iterator. It continues where an earlier one stopped, and only one may be in use at a time.
+    public func makeAsyncIterator() -> AsyncIterator {
+        AsyncIterator(self.shards)
+    }
+
+    /// Iterates over the changes. Dropping it releases no shard.
+    public final class AsyncIterator: AsyncIteratorProtocol {
+        private let shards: Shards
+        private var isConsumer = false
+
+        fileprivate init(_ shards: Shards) {
+            self.shards = shards
+        }
+
+        deinit {
+            if self.isConsumer { self.shards.state.withLock { $0.hasConsumer = false } }
+        }
+
+        /// Releases the losses of the previous change, and waits for the next one.
+        ///
+        /// - Returns: Nil if the task is cancelled, or if the node has stopped and all shards were reported as lost.
+        /// - Throws: ``GoferBrokeError``: `busy` if another iterator is in use.
+        public func next() async throws(GoferBrokeError) -> ShardChange? {
+            self.isConsumer =
+                self.isConsumer
+                || self.shards.state.withLock { state in
+                    defer { state.hasConsumer = true }
+                    return !state.hasConsumer
+                }
+            guard self.isConsumer else {
+                let reason = "another loop is already reading them; read `changes` in one task only"
+                throw GoferBrokeError(code: .busy, operation: "read shard changes", reason: reason)
+            }
+            return await self.shards.nextChange()
+        }
+    }
+}
