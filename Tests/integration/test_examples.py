@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The examples join clusters of `gofer` nodes, set, read and watch; three C nodes alone are a cluster too.
 
-Where they are: C_NODE, with `member` beside it, and TEN_LINES (scripts/test builds and names them).
+Where they are: C_NODE, with `member` beside it, and the folder SWIFT_EXAMPLES (scripts/test builds and names them).
 """
 
 import os
@@ -17,7 +17,8 @@ from support import ROOT, Case, alive, interrupt, wait_until
 
 C_NODE = [os.environ.get("C_NODE", "")]
 C_MEMBER = os.path.join(os.path.dirname(C_NODE[0]), "member")
-TEN_LINES = os.environ.get("TEN_LINES", "")
+SWIFT_EXAMPLES = os.environ.get("SWIFT_EXAMPLES", "")
+TEN_LINES = os.path.join(SWIFT_EXAMPLES, "TenLines")
 
 
 @unittest.skipUnless(C_NODE[0], "C_NODE is not set")
@@ -218,7 +219,7 @@ class CMemberTests(Case):
         self.assert_all_notice(signal.SIGSTOP)
 
 
-@unittest.skipUnless(TEN_LINES, "TEN_LINES is not set")
+@unittest.skipUnless(SWIFT_EXAMPLES, "SWIFT_EXAMPLES is not set")
 class SwiftTests(Case):
     def test_ten_lines(self):
         first = self.place.found("n1", cluster="shop")
@@ -234,3 +235,28 @@ class SwiftTests(Case):
         node = self.place.run([TEN_LINES])
         node.expect(r"web-1 has 1 visitors")
         self.assertEqual(interrupt(node), 0)
+
+
+@unittest.skipUnless(SWIFT_EXAMPLES, "SWIFT_EXAMPLES is not set")
+class KitTests(Case):
+    """The examples of GoferBrokeKit. Each starts its own nodes, prints a few lines and exits."""
+
+    def output_of(self, name):
+        self.assertLessEqual(len((ROOT / "Examples/swift/Sources" / name / "main.swift").read_text().splitlines()), 40)
+        program = self.place.run([os.path.join(SWIFT_EXAMPLES, name)])
+        self.assertEqual(program.end(seconds=120), 0, program.text)
+        return program.text
+
+    def test_shards(self):
+        output = self.output_of("Shards")
+        self.assertRegex(output, r"(?s)web-2 starts \[.*web-2 stops \[.*web-1 starts \[")
+        self.assertRegex(output, r'cart-42 is in shard \d on \["web-1"\]; web-1 leaves')
+
+    def test_balancer(self):
+        before = r"(api-[12]) greets Ada\napi-[12] greets Grace\napi-[12] greets Alan\n\1 greets Ada\n"
+        after = r"api-2 greets Ada\napi-2 greets Grace\napi-2 greets Alan"
+        self.assertRegex(self.output_of("Balancer"), rf"^{before}api-1 has left\n{after}$")
+
+    def test_cache(self):
+        before = r"web-1 reads: (tea costs .*)\nweb-2 reads: \1\nweb-3 reads: \1\n"
+        self.assertRegex(self.output_of("Cache"), rf"^{before}invalidated on .*\nweb-3 reads: tea costs .*\nloads in the cluster: 2$")

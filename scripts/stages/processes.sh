@@ -82,10 +82,10 @@ stage_examples() {
         -DCMAKE_PREFIX_PATH="$c_scratch/installed" && cmake --build "$c_scratch/example" || return 1
     # A debug build reuses the modules of the swift-build stage.
     [ "$is_long" = no ] || mode=release
-    build_dependent_package Examples/swift -c "$mode" --product TenLines -j "$jobs" || return 1
+    build_dependent_package Examples/swift -c "$mode" -j "$jobs" || return 1
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
-    GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" TEN_LINES=$swift_scratch/$mode/TenLines \
+    GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$swift_scratch/$mode \
         GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
 }
 
