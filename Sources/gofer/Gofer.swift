@@ -51,7 +51,8 @@ struct Gofer: AsyncParsableCommand {
             NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
             WatchCommand.self, EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
             JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
-            TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, SimulateCommand.self, BenchCommand.self,
+            TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, FileCommand.self, SimulateCommand.self,
+            BenchCommand.self,
             ShardsCommand.self, VersionCommand.self,
         ]
     )

@@ -61,6 +61,7 @@ struct KeyConsumerTests {
     }
     /// What ``ScriptHandlers`` reads. Tests/integration/test_handlers.py shows the effect of each key.
     private static let scripts: Consumer = { _, node in String(describing: node.scripts) }
+    private static let files: Consumer = { _, node in String(describing: FileService.options(node)) }
     private static let log: Consumer = { _, node in
         "\(LogSink.Destination(node.logOutput)) from \(LogSink(node).level)"
     }
@@ -143,6 +144,8 @@ struct KeyConsumerTests {
         "node MaxHandlerOutputSize": scripts,
         "node MaxHandlerQueries": scripts,
         "node MaxHandlerQueueLength": scripts,
+        "node FileQuota": files,
+        "node FileRateLimit": files,
         "node Internal.LogOutput": log,
         "node Internal.DisableStartupMessage": startMessages,
         "node Internal.DisableInternalGossipSystemUpdate": facts,

@@ -73,6 +73,9 @@ stage_networks() {
     return $status
 }
 
+# 256 MB to eight hosts on links of 100 Mbit/s. It measures time, so it runs alone, and only in a long run.
+stage_file-spread() { integration_tests test_file_spread; }
+
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
     local mode=debug

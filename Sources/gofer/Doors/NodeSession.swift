@@ -28,6 +28,8 @@ struct NodeSession {
 
     /// Where the node was found.
     var door: String { self.connection.door }
+    /// The node's name.
+    var node: String { self.connection.node }
 
     /// Asks and waits for the one answer.
     func ask<Answer: Decodable>(

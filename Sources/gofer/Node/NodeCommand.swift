@@ -111,7 +111,7 @@ struct NodeCommand: AsyncParsableCommand {
     var clientSocket: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("Keeps this node's values and known addresses across restarts.", valueName: "directory"),
+        help: ArgumentHelp("Keeps this node's values, known addresses and files across restarts.", valueName: "directory"),
         completion: .directory
     )
     var dataDirectory: String?
@@ -185,6 +185,12 @@ struct NodeCommand: AsyncParsableCommand {
             logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         let node = try NodeCommand.makeNode(settings, logger: logger)
+        do {
+            try FileService.start(on: node, configuration: settings.node.configuration)
+        } catch {
+            await node.shutdown()
+            throw CommandFailure(error)
+        }
         NodeCommand.logDoors(node, logger)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger) { () throws(CommandFailure) in
             try NodeSettings.reload(flags, environment: environment)

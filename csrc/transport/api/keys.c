@@ -130,6 +130,8 @@ static const struct {
     {"MaxHandlerOutputSize", NULL},
     {"MaxHandlerQueries", NULL},
     {"MaxHandlerQueueLength", NULL},
+    {"FileQuota", NULL},
+    {"FileRateLimit", NULL},
     {"ClientTokenFile", NULL},
     {"ClientSocketUsers", NULL},
     {"Internal.LogOutput", NULL},

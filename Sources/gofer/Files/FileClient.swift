@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+// Moves files between this machine and a node's file store.
+
+internal import GoferBroke
+internal import SystemPackage
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+/// A conversation with the file store of one node.
+struct FileClient {
+    private static let chunkSize = 256 << 10
+
+    private let session: NodeSession
+    private var message = ClientRequestMessage(.request)
+
+    init(_ options: ClientOptions) throws(CommandFailure) {
+        // The timeout is for one step. The last step of a put waits until the whole file is on disk.
+        var options = options
+        options.timeout = options.timeout ?? "5m"
+        self.session = try options.session(forCall: &self.message)
+        self.message.name = FilePayload.requestName
+        self.message.node = self.session.node
+    }
+
+    @discardableResult
+    func ask(_ request: FileRequest, _ bytes: [UInt8] = []) throws -> (answer: FileAnswer, bytes: [UInt8]) {
+        var message = self.message
+        message.payload = ClientPayload(try FilePayload.join(request, bytes))
+        let reply: ReplyAnswer
+        do {
+            reply = try self.session.ask(message, ReplyAnswer.self).answer
+        } catch {
+            let (code, node) = (error.failure.code, self.session.node)
+            switch code {
+            case .unknownVerb: throw NodeSession.oldRelease(node, lacks: "file", code: code)
+            case .forbidden:
+                throw CommandFailure(.failed, code, "this client is read-only and cannot use gofer file; use a token that may write")
+            case .noHandler:
+                let advice = "run it as gofer node with --data-directory and a FileQuota above 0"
+                throw CommandFailure(.failed, code, "node \(node.quoted) has no file store; \(advice)")
+            default: throw error
+            }
+        }
+        let (header, bytes) = FilePayload.split(reply.payload.bytes)
+        return (try NodeSession.decode(header), bytes)
+    }
+
+    func list() throws -> [FileFacts] {
+        var files: [FileFacts] = []
+        while true {
+            let answer = try self.ask(FileRequest(op: .list, after: files.last?.name)).answer
+            files += try Self.present(answer.files)
+            if answer.done != false { return files }
+        }
+    }
+
+    func put(_ path: String, name: String, pin: FileFacts.Pin?, bar: ProgressBar) throws -> FileFacts {
+        // Without blocking, so that a named pipe is refused instead of awaited.
+        let file = try Self.local("read", path) { try FileDescriptor.open(path, .readOnly, options: .nonBlocking) }
+        defer { try? file.close() }
+        var status = stat()
+        guard fstat(file.rawValue, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
+            throw CommandFailure(.failed, .failed, "cannot read \(path.quoted): it is not a regular file")
+        }
+        let size = Int(status.st_size)
+        let upload = try Self.present(self.ask(FileRequest(op: .begin, name: name, size: size, pin: pin)).answer.upload)
+        var (buffer, offset) = ([UInt8](repeating: 0, count: Self.chunkSize), 0)
+        do {
+            bar.show(note: "sending")
+            while true {
+                let count = try Self.local("read", path) { try buffer.withUnsafeMutableBytes { try file.read(into: $0) } }
+                if count == 0, offset == size { break }
+                guard count > 0, count <= size - offset else {
+                    throw CommandFailure(.failed, .failed, "the size of \(path.quoted) changed while it was read; nothing was published")
+                }
+                try self.ask(FileRequest(op: .write, upload: upload), Array(buffer[..<count]))
+                offset += count
+                bar.show(Double(offset) / Double(size))
+            }
+        } catch {
+            if (error as? CommandFailure)?.status != .noNode { _ = try? self.ask(FileRequest(op: .abort, upload: upload)) }
+            throw error
+        }
+        return try Self.present(self.ask(FileRequest(op: .finish, upload: upload)).answer.file)
+    }
+
+    /// Replaces `path` atomically.
+    func get(_ name: String, to path: String, bar: ProgressBar) throws -> FileFacts {
+        var status = stat()
+        guard lstat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
+            throw CommandFailure(.failed, .failed, "cannot replace \(path.quoted): it is not a regular file; give the path of a file")
+        }
+        let folder = FilePath(path).removingLastComponent()
+        // Before the download, which may take long.
+        try Self.local("write", path) { if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) } }
+        let facts = try self.fetch(name, bar: bar)
+        let temporary = folder.appending(".gofer-\(String(UInt64.random(in: 0...UInt64.max), radix: 16)).tmp").string
+        let file = try Self.local("write", path) {
+            try FileDescriptor.open(
+                temporary,
+                .writeOnly,
+                options: [.create, .exclusiveCreate],
+                permissions: FilePermissions(rawValue: 0o666)
+            )
+        }
+        defer {
+            try? file.close()
+            unlink(temporary)
+        }
+        // A file that is replaced keeps its permissions.
+        if status.st_mode & S_IFMT == S_IFREG { fchmod(file.rawValue, status.st_mode & 0o777) }
+        var offset = 0
+        bar.show(note: "saving")
+        while offset < facts.size {
+            let bytes = try self.ask(FileRequest(op: .read, name: name, id: facts.id, offset: offset)).bytes
+            offset += try Self.present(bytes.isEmpty ? nil : bytes.count)
+            try Self.local("write", path) { _ = try file.writeAll(bytes) }
+            bar.show(Double(offset) / Double(facts.size))
+        }
+        try Self.local("write", path) { if fsync(file.rawValue) != 0 || rename(temporary, path) != 0 { throw Errno(rawValue: errno) } }
+        return facts
+    }
+
+    private func fetch(_ name: String, bar: ProgressBar) throws -> FileFacts {
+        while true {
+            let answer = try self.ask(FileRequest(op: .fetch, name: name)).answer
+            let facts = try Self.present(answer.file)
+            if answer.done != false { return facts }
+            bar.show(note: "fetching")
+            bar.show(Double(facts.localSize) / Double(max(facts.size, 1)))
+        }
+    }
+
+    private static func present<Value>(_ value: Value?) throws(CommandFailure) -> Value {
+        guard let value else { throw CommandFailure(.failed, .badAnswer, "cannot read the node's answer: a part is missing") }
+        return value
+    }
+
+    private static func local<Value>(_ verb: String, _ path: String, _ body: () throws -> Value) throws(CommandFailure) -> Value {
+        do {
+            return try body()
+        } catch {
+            throw CommandFailure(.failed, .failed, "cannot \(verb) \(path.quoted): \(error)")
+        }
+    }
+}

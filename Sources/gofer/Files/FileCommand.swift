@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer file
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// `gofer file`
+struct FileCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "file",
+        abstract: "Publishes files in the cluster and fetches them.",
+        discussion: """
+            The node needs a data directory, in which it keeps the files. Members fetch a file from each other in verified pieces. \
+            --timeout limits each step of a transfer and is 5m by default. See docs/USES.md.
+
+            Examples:
+
+              gofer file put model.bin --pin role=api
+              gofer file list
+              gofer file get model.bin /tmp/model.bin --node web-2
+              gofer file remove model.bin
+            """,
+        subcommands: [Put.self, Get.self, List.self, Remove.self]
+    )
+
+    struct Put: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "put",
+            abstract: "Sends a file to the node and publishes it, replacing any file of that name.",
+            discussion: """
+                Other members have no copy until they fetch the file. Use --pin to make them do so.
+
+                Examples:
+
+                  gofer file put model.bin
+                  gofer file put build/app.tar --name app-v42 --pin role=web
+                """
+        )
+
+        @Argument(help: "The file to send.", completion: .file()) var path: String
+        @Option(name: .long, help: "The name in the cluster (default: the last component of PATH).") var name: String?
+        @Option(name: .long, help: ArgumentHelp("Members with this tag fetch the file by themselves.", valueName: "tag=value"))
+        var pin: [String] = []
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            guard self.pin.count <= 1 else { throw CommandFailure.usage("--pin can be given only once") }
+            let pin = try ValueInput.tags(self.pin).first.map { FileFacts.Pin(tag: $0.key, value: $0.value) }
+            let name = self.name ?? String(decoding: self.path.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed(), as: UTF8.self)
+            try FileCommand.transfer("published", self.client) { try $0.put(self.path, name: name, pin: pin, bar: $1) }
+        }
+    }
+
+    struct Get: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "get",
+            abstract: "Makes the node fetch a file, and saves a copy.",
+            discussion: """
+                OUT is replaced only when the whole file has arrived. The node keeps the file and serves it to other members. The \
+                exit status is 2 if no file has this name.
+
+                Examples:
+
+                  gofer file get model.bin /tmp/model.bin
+                """
+        )
+
+        @Argument(help: "The file's name in the cluster.") var name: String
+        @Argument(help: "Where to save the copy.", completion: .file()) var out: String
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            guard !self.out.isEmpty, self.out != "-" else { throw CommandFailure.usage("OUT must be the path of a file") }
+            try FileCommand.transfer("saved", self.client) { try $0.get(self.name, to: self.out, bar: $1) }
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "Lists the cluster's files and the members that have them.",
+            discussion: """
+                HERE is the share of the file that the node has. HOLDERS are the live members that have all of it.
+
+                Examples:
+
+                  gofer file list
+                  gofer file list --json
+                """
+        )
+
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let files = try FileClient(self.client).list()
+            var table = Table(columns: [
+                .name("NAME"), .fixed("BYTES", right: true), .fixed("ID", sacrifice: 2), .fixed("HERE", right: true),
+                .flexible("PIN", sacrifice: 1), .flexible("HOLDERS"),
+            ])
+            table.rows = files.map { file in
+                let share = file.size > 0 ? "\(Int(min(max(Double(file.localSize) / Double(file.size), 0), 1) * 100))%" : "-"
+                let partial = file.partialHolders.isEmpty ? "" : " (\(file.partialHolders.count) partial)"
+                let holders = (file.holders.isEmpty ? "none" : file.holders.joined(separator: ",")) + partial
+                let pin = file.pin.map { "\($0.tag)=\($0.value)" } ?? "-"
+                return [file.name, "\(file.size)", String(file.id.prefix(12)), share, pin, holders].map { Table.Cell($0.shown()) }
+            }
+            try self.client.print(ClientJSON.encode(FileAnswer(files: files))) { table.rendered(for: $0) }
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "remove",
+            abstract: "Removes a file from the whole cluster.",
+            discussion: """
+                Every member deletes its copy. A member that is down does so when it returns. The exit status is 2 if no file has \
+                this name.
+
+                Examples:
+
+                  gofer file remove model.bin
+                """
+        )
+
+        @Argument(help: "The file's name in the cluster.") var name: String
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let answer = try FileClient(self.client).ask(FileRequest(op: .remove, name: self.name)).answer
+            try self.client.print(ClientJSON.encode(answer)) { _ in "removed \(self.name.shown())\n" }
+        }
+    }
+
+    private static func transfer(_ verb: String, _ options: ClientOptions, _ body: (FileClient, ProgressBar) throws -> FileFacts) throws {
+        let bar = ProgressBar(isShown: !options.json)
+        let result = Result { try body(FileClient(options), bar) }
+        bar.end()
+        let file = try result.get()
+        try options.print(ClientJSON.encode(file)) { _ in "\(verb) \(file.name.shown()): \(file.size) bytes, id \(file.id.shown())\n" }
+    }
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+// The file store of `gofer node`, and the request through which the node's own clients use it.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import GoferBrokeKit
+
+/// Serves `gofer file`. A client sends and receives bytes, and never names a path on the node.
+final class FileService: Sendable {
+    private struct Upload: Sendable {
+        let upload: FileUpload
+        var usedAt: Duration
+    }
+
+    private static let uploadCountMax = 8
+    private static let uploadIdleTime = Duration.seconds(30)
+    /// A fetch answers after this time at the latest, so that the client can show progress.
+    private static let progressInterval = Duration.milliseconds(250)
+    private static let pageSize = 32
+
+    private let store: FileStore
+    private let runtime: any NodeRuntime
+    private let uploads = Mutex<[Int: Upload]>([:])
+
+    private init(store: FileStore, runtime: any NodeRuntime) {
+        self.store = store
+        self.runtime = runtime
+    }
+
+    static func options(_ configuration: NodeConfiguration) -> FileStore.Options {
+        FileStore.Options(quota: configuration.files.quota, rateLimit: configuration.files.rateLimit)
+    }
+
+    /// Runs the store until the node stops. It does nothing without a data directory or with a `FileQuota` of 0.
+    static func start(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) {
+        guard !configuration.dataDirectory.isEmpty, configuration.files.quota > 0 else { return }
+        let store = try FileStore(on: node, directory: "\(configuration.dataDirectory)/files", options: self.options(configuration))
+        let service = FileService(store: store, runtime: try node.requireRuntime(for: "open the file store"))
+        try node.serve(RequestKey<[UInt8], [UInt8]>(FilePayload.requestName)) { [name = node.name] payload, sender in
+            guard sender.name.utf8.elementsEqual(name.utf8), !sender.isQuery else {
+                throw ClientFailure(.forbidden, "\(FilePayload.requestName) serves only requests of this node's own clients")
+            }
+            // A failure travels as an answer, because an error of a handler would lose its code.
+            do {
+                let (header, bytes) = FilePayload.split(payload)
+                return try await service.answer(ClientJSON.decode(FileRequest.self, from: header), bytes: bytes)
+            } catch let error as GoferBrokeError {
+                return try FilePayload.join(ClientFailure(error))
+            } catch let failure as ClientFailure {
+                return try FilePayload.join(failure)
+            }
+        }
+    }
+
+    private func answer(_ request: FileRequest, bytes: [UInt8]) async throws -> [UInt8] {
+        var answer = FileAnswer()
+        switch request.op {
+        case .begin:
+            answer.upload = try await self.begin(request)
+        case .write:
+            try await self.use(request, isLast: false) { try await $0.write(bytes) }
+        case .finish:
+            answer.file = FileFacts(try await self.use(request, isLast: true) { try await $0.finish() })
+        case .abort:
+            try await self.use(request, isLast: true) { _ in }
+        case .fetch:
+            answer = try await self.fetch(Self.required(request.name, "name"))
+        case .read:
+            let (name, id) = (try Self.required(request.name, "name"), try Self.required(request.id, "id"))
+            guard let file = self.store.file(named: name), file.id == id else {
+                throw ClientFailure(.notFound, "the file \(name.quoted) was removed or replaced meanwhile")
+            }
+            return try FilePayload.join(answer, await self.store.read(file, at: Self.required(request.offset, "offset")))
+        case .list:
+            let files = self.store.files.drop { !(request.after ?? "").utf8.lexicographicallyPrecedes($0.name.utf8) }
+            answer.files = files.prefix(Self.pageSize).map(FileFacts.init)
+            answer.done = files.count <= Self.pageSize
+        case .remove:
+            try await self.store.remove(Self.required(request.name, "name"))
+            answer.removed = request.name
+        }
+        return try FilePayload.join(answer)
+    }
+
+    private static func required<Value>(_ value: Value?, _ field: String) throws(ClientFailure) -> Value {
+        guard let value else { throw ClientFailure(.badRequest, "the field \"\(field)\" is missing") }
+        return value
+    }
+
+    private func fetch(_ name: String) async throws -> FileAnswer {
+        let result = await self.runtime.withTimeout(Self.progressInterval) { () -> Result<FileStore.File, GoferBrokeError>? in
+            do throws(GoferBrokeError) {
+                return .success(try await self.store.fetch(name))
+            } catch {
+                return .failure(error)
+            }
+        }
+        if let file = try result?.get() { return FileAnswer(file: FileFacts(file), done: true) }
+        // For an unknown name, the store waits a few seconds for the node to catch up, and then gives the error.
+        if let file = self.store.file(named: name) { return FileAnswer(file: FileFacts(file), done: false) }
+        return FileAnswer(file: FileFacts(try await self.store.fetch(name)), done: true)
+    }
+
+    private func begin(_ request: FileRequest) async throws -> Int {
+        let pin = request.pin.map { FileStore.Pin(tag: $0.tag, value: $0.value) }
+        let upload = try await self.store.beginUpload(
+            Self.required(request.name, "name"),
+            size: Self.required(request.size, "size"),
+            pin: pin
+        )
+        // Random, so that a client cannot continue another one's upload after the node has restarted.
+        let number = Int(self.runtime.random() >> 12)
+        let entry = Upload(upload: upload, usedAt: self.runtime.now)
+        let hasRoom = self.uploads.withLock { uploads in
+            guard uploads.count < Self.uploadCountMax else { return false }
+            uploads[number] = entry
+            return true
+        }
+        guard hasRoom else {
+            throw ClientFailure(.busy, "the node already receives \(Self.uploadCountMax) files, the limit; try again later")
+        }
+        self.runtime.spawn {
+            while let usedAt = self.uploads.withLock({ $0[number]?.usedAt }), self.runtime.now - usedAt < Self.uploadIdleTime {
+                guard (try? await self.runtime.sleep(for: .seconds(1))) != nil else { break }
+            }
+            self.end(number)
+        }
+        return number
+    }
+
+    /// An error ends the upload.
+    private func use<Value>(_ request: FileRequest, isLast: Bool, _ body: (FileUpload) async throws -> Value) async throws -> Value {
+        let (number, now) = (try Self.required(request.upload, "upload"), self.runtime.now)
+        let upload = self.uploads.withLock { uploads -> FileUpload? in
+            uploads[number]?.usedAt = now
+            return uploads[number]?.upload
+        }
+        guard let upload else { throw ClientFailure(.closed, "the upload has ended or was idle for 30 s; put the file again") }
+        var isOver = true
+        defer { if isOver { self.end(number) } }
+        let value = try await body(upload)
+        isOver = isLast
+        return value
+    }
+
+    private func end(_ number: Int) {
+        _ = self.uploads.withLock { $0.removeValue(forKey: number) }
+    }
+}

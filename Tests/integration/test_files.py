@@ -1,0 +1,128 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`gofer file` on real nodes."""
+
+import json
+import os
+import pty
+import random
+import subprocess
+
+from client import Client
+from support import GOFER, PATIENCE, SEED, Case, interrupt, wait_until
+
+
+class FileTests(Case):
+    def setUp(self):
+        super().setUp()
+        self.folder = self.place.folder
+        self.content = random.Random(SEED).randbytes(700_000)
+        (self.folder / "model.bin").write_bytes(self.content)
+
+    def data(self, name):
+        return ["--data-directory", str(self.folder / name)]
+
+    def stored(self, name):
+        return sorted(path.suffix or path.name for path in (self.folder / name / "files").iterdir())
+
+    def files(self, node):
+        return node.ask("file", "list", "--json").json["files"]
+
+    def test_put_get_list_and_remove(self):
+        a = self.place.found("a", *self.data("a"))
+        b = self.place.join("b", a, arguments=self.data("b"))
+        c = self.place.join("c", a, arguments=[*self.data("c"), "--tag", "role=api"])
+        self.assertEqual(self.files(a), [])
+        self.assertFalse((self.folder / "a/files").exists())
+
+        put = a.ask("file", "put", "./model.bin", "--pin", "role=api", "--json")
+        self.assert_exit(put, 0)
+        self.assertEqual((put.json["name"], put.json["size"], put.json["pin"]), ("model.bin", 700_000, {"tag": "role", "value": "api"}))
+        wait_until(lambda: [file["holders"] for file in self.files(b)] == [["a", "c"]], "c has fetched the pinned file")
+        self.assertRegex(b.ask("file", "list").output, r"model.bin +700000 +[0-9a-f]{12} +0% +role=api +a,c\n")
+
+        a.kill()
+        self.assert_exit(b.ask("file", "get", "model.bin", "out"), 0)
+        self.assertEqual((self.folder / "out").read_bytes(), self.content)
+        self.assert_exit(b.ask("file", "remove", "model.bin"), 0)
+        wait_until(lambda: self.stored("c") == ["format", "index"], "c has deleted its copy")
+        self.assert_exit(c.ask("file", "get", "model.bin", "out"), 2, "no file has this name")
+        self.assertEqual((self.folder / "out").read_bytes(), self.content)
+        self.place.join("a", b, arguments=self.data("a"))
+        wait_until(lambda: self.stored("a") == ["format", "index"], "a has deleted its copy after its restart")
+
+    def test_a_file_survives_a_restart_and_a_newer_format_is_refused(self):
+        a = self.place.found("a", *self.data("a"))
+        self.assert_exit(a.ask("file", "put", "model.bin", "--name", "../../x"), 0)
+        a.kill()
+        a = self.place.found("a", *self.data("a"))
+        self.assert_exit(a.ask("file", "get", "../../x", "out"), 0)
+        self.assertEqual((self.folder / "out").read_bytes(), self.content)
+        self.assertEqual(self.stored("a"), [".data", ".manifest", "format", "index"])
+        self.assertEqual(interrupt(a), 0)
+        (self.folder / "a/files/format").write_text("goferbroke-files 2\n")
+        a = self.place.launch("a", "--node-port", "0", *self.data("a"))
+        self.assertEqual(a.end(), 1)
+        self.assertIn("format version 2", a.text)
+
+    def test_errors_name_their_cause(self):
+        a = self.place.found("a", *self.data("a"))
+        self.place.environment["GOFERBROKE_FILE_QUOTA"] = "1KiB"
+        small = self.place.join("small", a, arguments=[*self.data("small"), "--tag", "role=api"])
+        self.place.environment["GOFERBROKE_FILE_QUOTA"] = "0"
+        off = self.place.join("off", a, arguments=self.data("off"))
+        self.assert_exit(off.ask("file", "list"), 1, "no file store", "--data-directory")
+        self.assertEqual(small.ask("file", "put", "model.bin", "--json").error_json["code"], "disk_full")
+        self.assert_exit(a.ask("file", "put", "missing"), 1, "cannot read", "missing")
+        self.assert_exit(a.ask("file", "put", "run"), 1, "not a regular file")
+        self.assert_exit(a.ask("file", "put", "model.bin", "--name", ""), 1, "1 to 255 bytes")
+        self.assert_exit(a.ask("file", "put", "model.bin", "--pin", "role"), 64)
+        self.assert_exit(a.ask("file", "remove", "model.bin"), 2)
+        self.assert_exit(a.ask("file", "put", "model.bin", "--pin", "role=api"), 0)
+        self.assert_exit(a.ask("file", "get", "model.bin", "run"), 1, "not a regular file")
+        self.assert_exit(a.ask("file", "get", "model.bin", "missing/out"), 1, "cannot write")
+        self.assert_exit(small.ask("file", "get", "model.bin", "out"), 1, "FileQuota")
+        wait_until(lambda: "file_fetch_failed" in small.ask("info", "--json").output, "the failed pin is a problem")
+
+    def test_only_own_clients_that_may_write_use_the_store(self):
+        tokens = self.place.file("tokens", f"{'r' * 32} read-only\n")
+        a = self.place.found("a", *self.data("a"), "--client-port", "0", "--client-token-file", tokens)
+        b = self.place.join("b", a)
+        self.assert_exit(a.ask("file", "put", "model.bin"), 0)
+        self.assert_exit(b.ask("request", "a", "gofer.file", '{"op":"remove","name":"model.bin"}'), 1, "own clients")
+        port = a.expect(r"node started.* clients=(\S+)")[1][1]
+        self.place.environment["GOFER_TOKEN_FILE"] = tokens
+        for command in (["put", "model.bin", "--name", "other"], ["remove", "model.bin"]):
+            self.assert_exit(self.place.gofer("file", *command, "--node", port), 1, "read-only")
+        del self.place.environment["GOFER_TOKEN_FILE"]
+        self.assertEqual([file["name"] for file in self.files(a)], ["model.bin"])
+
+    def test_uploads_are_bounded_and_lists_have_pages(self):
+        a = self.place.found("a", *self.data("a"))
+        with Client(a.socket) as client:
+
+            def ask(**request):
+                return json.loads(client.ask(verb="request", node="a", name="gofer.file", payload=json.dumps(request))["payload"])
+
+            uploads = [ask(op="begin", name="x", size=1)["upload"] for _ in range(8)]
+            self.assertEqual(ask(op="begin", name="x", size=1)["error"]["code"], "busy")
+            self.assertEqual(ask(op="begin", name="x")["error"]["code"], "bad_request")
+            for upload in uploads:
+                self.assertEqual(ask(op="abort", upload=upload), {})
+            wait_until(lambda: self.stored("a") == ["format"], "the uploads are deleted")
+            names = [f"empty-{number:02}" for number in range(34)]
+            for name in names:
+                ask(op="finish", upload=ask(op="begin", name=name, size=0)["upload"])
+        self.assertEqual([file["name"] for file in self.files(a)], names)
+
+    def test_a_terminal_gets_a_progress_bar(self):
+        a = self.place.found("a", *self.data("a"))
+        self.assertEqual(a.ask("file", "put", "model.bin").error, "")
+        ours, theirs = pty.openpty()
+        self.addCleanup(os.close, ours)
+        self.addCleanup(os.close, theirs)
+        subprocess.run(
+            [GOFER, "file", "get", "model.bin", "out", "--node", a.socket], env={**self.place.environment, "TERM": "xterm"},
+            cwd=self.folder, stdout=subprocess.DEVNULL, stderr=theirs, timeout=PATIENCE, check=True,
+        )
+        os.set_blocking(ours, False)
+        self.assertIn(b"%  saving", os.read(ours, 4096))
