@@ -260,3 +260,8 @@ class KitTests(Case):
     def test_cache(self):
         before = r"web-1 reads: (tea costs .*)\nweb-2 reads: \1\nweb-3 reads: \1\n"
         self.assertRegex(self.output_of("Cache"), rf"^{before}invalidated on .*\nweb-3 reads: tea costs .*\nloads in the cluster: 2$")
+
+    def test_files(self):
+        published = r"build published model: 2000000 bytes, id [0-9a-f]{12}\n"
+        fetched = r"web-1 fetched it; the holders are \[.*\]\n"
+        self.assertRegex(self.output_of("Files"), rf"^{published}{fetched}build has left, and web-2 got 2000000 bytes from web-1$")
