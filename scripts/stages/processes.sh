@@ -95,6 +95,7 @@ stage_examples() {
 stage_demo() {
     local obstacle
     GOFER=$(release_path gofer) scripts/demo && GOFER=$(release_path gofer) scripts/demo --secure || return 1
+    GOFER=$(release_path gofer) scripts/demo --uses || return 1
     obstacle=$(PYTHONPATH=Tests/integration python3 -B -c 'import network; print(network.obstacle() or "")') || return 1
     if [ -n "$obstacle" ]; then
         say "skipped: scripts/demo --nat: $obstacle"
