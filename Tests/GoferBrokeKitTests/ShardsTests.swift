@@ -31,6 +31,27 @@ import Testing
         #expect(test.running.allSatisfy { !$0.owned.isEmpty })
     }
 
+    @Test(arguments: [130, 133]) func aNodeThatRestartsWithoutSeedsWaitsToBeFound(downtime: Int) async throws {
+        let test = ShardsHarness()
+        let first = try test.add(3)[0]
+        try await test.settle()
+        test.cluster.leave(first)
+        try await test.cluster.run(for: .seconds(downtime))
+        test.cluster.restart(first, seeds: [])
+        try test.start(on: first)
+        try await test.settle()
+        #expect(test.overlaps == [])
+    }
+
+    @Test func aNodeThatStaysAloneTakesAllShardsAfterItsAloneTime() async throws {
+        let test = ShardsHarness()
+        try test.add(1)
+        try await test.cluster.run(for: .seconds(19))
+        #expect(test.changes.isEmpty)
+        try await test.cluster.run(for: .seconds(2))
+        #expect(test.isSettled)
+    }
+
     @Test(arguments: UInt64(1)...3) func randomChurnKeepsTheLimits(seed: UInt64) async throws {
         var state = seed &* 0x9e37_79b9_7f4a_7c15
         func random(_ bound: Int) -> Int {

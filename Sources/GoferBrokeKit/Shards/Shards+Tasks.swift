@@ -108,7 +108,15 @@ extension Shards {
         return answer
     }
 
+    private func waitForAnotherMember() async {
+        _ = await self.runtime.withTimeout(self.options.aloneTime) { () -> Bool? in
+            for await live in self.node.liveMembers() where live.count > 1 { return true }
+            return nil
+        }
+    }
+
     private func acquire() async {
+        await self.waitForAnotherMember()
         while await self.signals.acquire.wait() {
             var delay = Self.retryDelays.lowerBound
             while await self.runRound() {

@@ -37,6 +37,11 @@ public final class Shards: Sendable {
         public var settleTimeLimit: Duration
         /// How long a new owner waits for a release: above `settleTimeLimit`, for which the old owner may lag, and at most 24 hours.
         public var handoffTimeout: Duration
+        /// How long a node that starts without any other live member waits before it takes shards: 0 to 24 hours.
+        ///
+        /// A node whose only seed is itself is alone after a restart until the others dial it, which they do about every
+        /// `Cluster.ReconnectInterval`. Use 0 only if that cannot happen, as with a single node.
+        public var aloneTime: Duration
 
         /// Makes settings. ``Shards/init(on:options:)`` checks them.
         public init(
@@ -46,10 +51,12 @@ public final class Shards: Sendable {
             filter: MemberFilter = .live,
             settleTime: Duration = .seconds(1),
             settleTimeLimit: Duration = .seconds(5),
-            handoffTimeout: Duration = .seconds(30)
+            handoffTimeout: Duration = .seconds(30),
+            aloneTime: Duration = .seconds(20)
         ) {
             (self.name, self.count, self.replicas, self.filter) = (name, count, replicas, filter)
             (self.settleTime, self.settleTimeLimit, self.handoffTimeout) = (settleTime, settleTimeLimit, handoffTimeout)
+            self.aloneTime = aloneTime
         }
     }
 
@@ -90,6 +97,10 @@ public final class Shards: Sendable {
         let (settle, limit, timeout) = (options.settleTime, options.settleTimeLimit, options.handoffTimeout)
         guard settle >= .zero, settle <= limit, limit < timeout, timeout <= .seconds(86_400) else {
             let reason = "expected 0 <= settleTime <= settleTimeLimit < handoffTimeout <= 24 hours, found \(settle), \(limit), \(timeout)"
+            throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
+        }
+        guard (.zero ... .seconds(86_400)).contains(options.aloneTime) else {
+            let reason = "expected 0 <= aloneTime <= 24 hours, found \(options.aloneTime)"
             throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
         }
         let table = try ShardTable(members: [], count: options.count, replicas: options.replicas)
