@@ -297,14 +297,15 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
         let test = try await Fixture(2)
         let store = try test.open(0)
         try await test.put(sample(pieces: 2), on: store)
+        let key = RequestKey<[UInt8], [UInt8]>("kit.files")
         let record = try #require(store.record(of: "f"))
         try await test.cluster.run {
             let request = PieceRequest(kind: .piece, id: record.id, pieces: [2, Int(UInt32.max)]).encoded
             for size in 0..<request.count {
                 let prefix = Array(request.prefix(size))
-                #expect(await code { _ = try await test.nodes[1].request(store.requestKey, prefix, to: "n0") } == .handlerFailed)
+                #expect(await code { _ = try await test.nodes[1].request(key, prefix, to: "n0") } == .handlerFailed)
             }
-            #expect(try PieceAnswer(await test.nodes[1].request(store.requestKey, request, to: "n0"), pieceCount: 2).bytes.isEmpty)
+            #expect(try PieceAnswer(await test.nodes[1].request(key, request, to: "n0"), pieceCount: 2).bytes.isEmpty)
             try await test.nodes[1].set(DeltaKey<[UInt8]>("kit.files", "f"), to: [1, 0] + [UInt8](repeating: 255, count: 60))
         }
         try await test.cluster.run(for: .seconds(1))

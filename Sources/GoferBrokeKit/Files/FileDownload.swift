@@ -172,7 +172,8 @@ final class FileDownload: Sendable {
     }
 
     private func ask(_ holder: FileHolder, _ request: PieceRequest) async throws -> [UInt8] {
-        try await self.store.node.request(self.store.requestKey, request.encoded, to: holder.name, timeout: Self.requestTimeout, bulk: true)
+        let (node, blob) = (self.store.node, FileBlob(deltaBytes: request.encoded))
+        return try await node.request(self.store.requestKey, blob, to: holder.name, timeout: Self.requestTimeout, bulk: true).bytes
     }
 
     private func note(_ error: any Error, from holder: FileHolder) {
