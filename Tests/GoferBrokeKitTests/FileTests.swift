@@ -12,6 +12,10 @@ import Testing
     import Foundation
 #endif
 
+#if canImport(Glibc)
+    import Glibc
+#endif
+
 /// Simulated nodes n0, n1, … whose stores are in a temporary folder. All but n0 have the tag role=api.
 private final class Fixture: Sendable {
     static let pin = FileStore.Pin(tag: "role", value: "api")
@@ -281,6 +285,20 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
         #expect(test.contents(of: 0) == ["format"])
     }
 
+    /// Every later release must open this folder. Never write it again; add another one for a new format.
+    @Test func aFolderInFormat1Opens() async throws {
+        let test = try await Fixture(1)
+        let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        try FileManager.default.copyItem(atPath: "\(tests.path)/Compatibility/file-store-1", toPath: "\(test.root)/0")
+        let store = try test.open(0)
+        #expect(try await test.get(from: store, name: "letters") == Array(String(repeating: "abcdefghi\n", count: 60).utf8))
+        #expect(store.files.map(\.name) == ["letters"] && store.files.map(\.pin) == [Fixture.pin])
+        let removal = try #require(store.record(of: "removed"))
+        #expect(removal.state == .removed && removal.history.map(\.revision) == [2])
+        try await test.put([1], on: store)
+        #expect(store.record(of: "f")?.revision == 4)
+    }
+
     @Test func aNewerOrDamagedFolderIsRefused() async throws {
         let test = try await Fixture(1)
         try await test.put([1], on: test.open(0))
@@ -312,3 +330,170 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
         #expect(try await test.get(from: store) == sample(pieces: 2))
     }
 }
+
+@Suite struct FileRevisionTests {
+    /// n1 changes the name twice and stops. n0 restarts alone, and puts the name before n1 returns.
+    private func putWhileAlone(_ test: Fixture, _ b: FileStore, removes: Bool, bytes: [UInt8] = [3]) async throws -> FileStore {
+        try await test.put([1], on: b)
+        if removes { try await test.cluster.run { try await b.remove("f") } } else { try await test.put([2], on: b) }
+        try await test.cluster.run(for: .seconds(1))
+        test.cluster.kill(test.nodes[1])
+        test.cluster.restart(test.nodes[0], seeds: [])
+        let a = try test.open(0)
+        try await test.put(bytes, on: a)
+        try await test.restart(1)
+        let returned = try test.open(1)
+        try await test.cluster.run(for: .seconds(5))
+        #expect(a.files.map(\.id) == returned.files.map(\.id))
+        return a
+    }
+
+    @Test(arguments: [[1], [3]] as [[UInt8]])
+    func aRemovalSparesAPutThatItNeverSaw(bytes: [UInt8]) async throws {
+        let test = try await Fixture(2)
+        let a = try await self.putWhileAlone(test, test.open(1), removes: true, bytes: bytes)
+        #expect(try await test.get(from: a) == bytes)
+        try await test.cluster.run { try await a.remove("f") }
+        #expect(a.files.isEmpty && test.contents(of: 0) == ["format", "index"])
+    }
+
+    @Test func theHighestRevisionSurvivesARestart() async throws {
+        let test = try await Fixture(2)
+        try await test.put([0], on: test.open(0), name: "other")
+        let a = try await self.putWhileAlone(test, test.open(1), removes: false)
+        #expect(try await test.get(from: a) == [3])
+    }
+
+    @Test func aPutThatLosesToAnUnseenPutIsReported() async throws {
+        let test = try await Fixture(2)
+        _ = try test.open(0)
+        let a = try await self.putWhileAlone(test, test.open(1), removes: false)
+        #expect(try await test.get(from: a) == [2])
+        #expect(test.hasProblem("n0 has the problem file_conflict: f"))
+    }
+
+    @Test(arguments: [3, 12])
+    func aRemovalReachesAHolderThatMissedSeveralPuts(count: UInt8) async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1))
+        try await test.put([0], on: b)
+        test.cluster.kill(test.nodes[1])
+        for number in 1...count {
+            try await test.put([number], on: a)
+        }
+        try await test.cluster.run { try await a.remove("f") }
+        try await test.restart(1)
+        _ = try test.open(1)
+        try await test.wait { test.contents(of: 1) == ["format", "index"] }
+        #expect(a.files.isEmpty)
+        if count == 3 { #expect(!test.hasProblem("file_conflict")) }
+    }
+
+    @Test(arguments: [Int.max, Int.max - 1, 1 << 62, (1 << 62) - 1])
+    func aHugeRevisionBlocksNoName(revision: Int) async throws {
+        let test = try await Fixture(2)
+        let (a, record) = (try test.open(0), FileRecord(state: .absent, revision: revision))
+        try await test.cluster.run { try await test.nodes[1].set(DeltaKey<[UInt8]>("kit.files", "f"), to: record.encoded) }
+        try await test.wait { a.files.count == 1 }
+        for name in ["f", "g"] {
+            for number in UInt8(0)..<3 {
+                try await test.put([number], on: a, name: name)
+                #expect(try await test.get(from: a, name: name) == [number])
+            }
+            try await test.cluster.run { try await a.remove(name) }
+        }
+        #expect(a.files.isEmpty)
+    }
+}
+
+@Suite struct FileStallTests {
+    @Test func anotherDownloadAtTheRateLimitHidesNoStall() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1, rateLimit: 4_096))
+        try test.damage(await test.put(sample(pieces: 4), on: a), on: 0, pieces: [2])
+        try await test.put(sample(pieces: 100, seed: 1), on: a, name: "big", pin: Fixture.pin)
+        let failure = Mutex<GoferBrokeError.Code?>(nil)
+        try test.nodes[1].requireRuntime(for: "test").spawn {
+            let result = await code { try await b.fetch("f") }
+            failure.withLock { $0 = result }
+        }
+        try await test.wait { failure.withLock { $0 } != nil }
+        #expect(failure.withLock { $0 } == .timedOut)
+        #expect(b.file(named: "big")?.holders == ["n0"], "the other download still runs")
+    }
+
+    @Test func failedRequestsAreNoProgressAndUseNoRate() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1, rateLimit: 100))
+        let file = try await test.put(sample(pieces: 4), on: a)
+        // The holder still lists its pieces, but cannot read them.
+        try FileManager.default.removeItem(atPath: "\(test.root)/0/\(file.id).data")
+        try FileManager.default.createDirectory(atPath: "\(test.root)/0/\(file.id).data", withIntermediateDirectories: false)
+        let begin = test.cluster.now
+        #expect(await code { _ = try await test.get(from: b) } == .timedOut)
+        #expect(test.cluster.now - begin < .seconds(35))
+        #expect(b.receiveLimiter.delay(now: b.runtime.now) == .zero)
+    }
+
+    @Test func downloadsThatWaitForTheRateLimitDoNotStall() async throws {
+        let test = try await Fixture(2)
+        let (a, b) = (try test.open(0), try test.open(1, rateLimit: 120))
+        try await test.put(sample(pieces: 2), on: a, name: "pinned", pin: Fixture.pin)
+        try await test.put(sample(pieces: 1, seed: 1), on: a, pin: Fixture.pin)
+        try await test.wait { b.files.map(\.holders.count) == [2, 2] }
+        #expect(!test.hasProblem("file_fetch_failed"))
+    }
+}
+
+#if canImport(Glibc)
+    /// Runs `body` with a tmpfs of 9 MiB at `path`. Returns false without the right to mount.
+    @discardableResult
+    private func withSmallDisk(at path: String, _ body: () async throws -> Void) async throws -> Bool {
+        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: false)
+        defer { rmdir(path) }
+        guard mount("tmpfs", path, "tmpfs", 0, "size=9m") == 0 else { return false }
+        defer { umount2(path, Int32(MNT_DETACH)) }
+        var status = statvfs()
+        try #require(statvfs(path, &status) == 0 && status.f_blocks * status.f_frsize == 9 << 20)
+        try await body()
+        return true
+    }
+
+    @Suite(
+        .enabled("mounting a tmpfs needs root") {
+            try await withSmallDisk(at: FileManager.default.temporaryDirectory.path + "/gb-disk-\(UUID())") {}
+        }
+    )
+    struct FileDiskTests {
+        @Test(arguments: [0, 1])
+        func aRemovalFreesAFullDisk(remover: Int) async throws {
+            let test = try await Fixture(2)
+            try await withSmallDisk(at: "\(test.root)/1") {
+                let stores = [try test.open(0), try test.open(1)]
+                try await test.put(sample(pieces: 4), on: stores[1])
+                let filler = "\(test.root)/1/filler"
+                try FileFolder.resize(filler, to: 0)
+                #expect(await code { try FileFolder.write([UInt8](repeating: 1, count: 9 << 20), to: filler, at: 0) } == .diskFull)
+                try await test.cluster.run { try await stores[remover].remove("f") }
+                try await test.wait { test.contents(of: 1) == ["filler", "format", "index"] }
+                #expect(try stores[1].folder.open().entries.map(\.record.state) == [.removed])
+            }
+        }
+
+        @Test func transfersLeaveAReserveOnTheDisk() async throws {
+            let test = try await Fixture(2)
+            try await withSmallDisk(at: "\(test.root)/1") {
+                let (a, b) = (try test.open(0), try test.open(1, rateLimit: 4_096))
+                #expect(await code { _ = try await test.cluster.run { try await b.beginUpload("u", size: 2 << 20) } } == .diskFull)
+                let upload = try await test.cluster.run { try await b.beginUpload("u", size: 600_000) }
+                try await test.cluster.run { try await upload.write([UInt8](repeating: 1, count: 300_000)) }
+                try await test.put(sample(pieces: 70), on: a, name: "fits", pin: Fixture.pin)
+                try await test.wait { b.statistics.bytesReceived > 0 }
+                // This one would fit beside either unfinished transfer, but not beside both.
+                try await test.put(sample(pieces: 70, seed: 1), on: a)
+                #expect(await code { _ = try await test.get(from: b) } == .diskFull)
+                withExtendedLifetime(upload) {}
+            }
+        }
+    }
+#endif

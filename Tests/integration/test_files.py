@@ -64,6 +64,19 @@ class FileTests(Case):
         self.assertEqual(a.end(), 1)
         self.assertIn("format version 2", a.text)
 
+    def test_a_node_that_restarts_without_its_store_is_no_holder(self):
+        a = self.place.found("a", *self.data("a"))
+        b = self.place.join("b", a, arguments=[*self.data("b"), "--tag", "role=api"])
+        self.assert_exit(a.ask("file", "put", "model.bin", "--pin", "role=api"), 0)
+        wait_until(lambda: [file["holders"] for file in self.files(a)] == [["a", "b"]], "b has fetched the file")
+        self.assertEqual(interrupt(b), 0)
+        self.place.environment["GOFERBROKE_FILE_QUOTA"] = "0"
+        b = self.place.join("b", a, arguments=self.data("b"))
+        # Once a has this later value, it also has the keys that b has restored.
+        self.assert_exit(b.ask("set", "test", "back", "yes"), 0)
+        wait_until(lambda: "yes" in a.ask("get", "b", "test", "back").output, "a has heard from b")
+        wait_until(lambda: [file["holders"] for file in self.files(a)] == [["a"]], "b is no holder")
+
     def test_errors_name_their_cause(self):
         a = self.place.found("a", *self.data("a"))
         self.place.environment["GOFERBROKE_FILE_QUOTA"] = "1KiB"

@@ -27,6 +27,12 @@ final class FileRateLimiter: Sendable {
             return start - now
         }
     }
+
+    /// Takes back the booking of a transfer that did not happen.
+    func refund(_ size: Int) {
+        guard self.rate > 0 else { return }
+        self.freeAt.withLock { freeAt in freeAt = freeAt.map { $0 - .seconds(size) / self.rate } }
+    }
 }
 
 /// One attempt to complete a ``FileContent``.
@@ -100,19 +106,30 @@ final class FileDownload: Sendable {
     /// Returns the time until more requests may be due.
     private func sendRequests(_ swarm: inout FileSwarm, _ manifest: FileManifest, now: Duration) -> Duration {
         let limiter = self.store.receiveLimiter
-        while limiter.delay(now: now) == .zero {
-            guard let request = swarm.next(held: self.content.held, now: now, random: self.random) else {
+        while true {
+            let (delay, held) = (limiter.delay(now: now), self.content.held)
+            // Without a useful piece, requests only ask what the holders have, and need not wait.
+            if delay > .zero, swarm.hasUsefulPiece(held: held) {
+                // Waiting for this node's own rate limit is not a stall, unless the requests fail.
+                if !swarm.hasFailed { self.noteProgress() }
+                // After a failure one request goes out of turn, so that other downloads cannot make this one time out.
+                if !swarm.hasFailed || swarm.requestCount > 0 { return delay }
+            }
+            guard let request = swarm.next(held: held, now: now, random: self.random) else {
                 return swarm.wakeTime(after: now).map { $0 - now } ?? .seconds(1)
             }
-            if let piece = request.pieces.min() { _ = limiter.book(manifest.range(of: piece).count, now: now) }
+            let size = request.pieces.min().map { manifest.range(of: $0).count } ?? 0
+            _ = limiter.book(size, now: now)
             self.store.runtime.spawn {
                 let outcome = await self.exchange(request, manifest)
+                switch outcome {
+                case .failed, .answered(_, hasPiece: false): limiter.refund(size)
+                case .damaged, .answered: break
+                }
                 self.state.withLock { $0.finished.append((request, outcome)) }
                 self.signal.raise()
             }
         }
-        self.noteProgress()  // Waiting for this node's own rate limit is not a stall.
-        return limiter.delay(now: now)
     }
 
     private func random() -> Int {

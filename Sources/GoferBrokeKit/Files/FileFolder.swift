@@ -2,12 +2,13 @@
 // The file store's folder on disk.
 //
 //     format        "goferbroke-files 1"
-//     index         this node's names and records, oldest first, and then the SHA-256 of those bytes
+//     index         the highest revision seen (u64), this node's names and records, oldest first, and the SHA-256 of those bytes
 //     ID.manifest   ID is the content id in hexadecimal
 //     ID.data       the file's bytes; missing pieces are holes
 //     *.tmp         unfinished writes
 //
-// Content is written before the index refers to it, and deleted afterwards. Opening deletes what the index does not refer to.
+// Content is written before the index refers to it, and deleted afterwards unless the disk is full. Opening deletes what the index does
+// not refer to.
 
 internal import Dispatch
 internal import GoferBroke
@@ -25,6 +26,12 @@ internal import SystemPackage
 struct FileEntry: Sendable, Equatable {
     let name: DeltaLabel
     var record: FileRecord
+}
+
+/// The contents of the file `index`.
+struct FileIndex: Sendable {
+    var highestRevision = 0
+    var entries: [FileEntry] = []
 }
 
 /// Runs blocking work outside Swift's cooperative thread pool. It has no thread while it is idle.
@@ -55,8 +62,8 @@ struct FileFolder: Sendable {
     func manifest(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).manifest" }
 
     /// Reads the index and deletes leftovers. It creates nothing.
-    func open() throws -> [FileEntry] {
-        guard let format = try Self.contents(of: "\(self.path)/format") else { return [] }
+    func open() throws -> FileIndex {
+        guard let format = try Self.contents(of: "\(self.path)/format") else { return FileIndex() }
         let text = String(decoding: format.prefix(40).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         guard text.hasPrefix(Self.formatPrefix), let version = Int(text.dropFirst(Self.formatPrefix.count)), version >= 1 else {
             throw self.damaged("format")
@@ -65,12 +72,12 @@ struct FileFolder: Sendable {
             let cause = "\(self.path) has format version \(version), and this release reads only version 1"
             throw GoferBrokeError(file: .dataDirectory, "\(cause); run a newer release, or move that folder away")
         }
-        let entries = try self.readIndex()
-        let kept = Set(entries.filter(\.record.isHeld).flatMap { [self.data($0.record.id), self.manifest($0.record.id)] })
+        let index = try self.readIndex()
+        let kept = Set(index.entries.filter(\.record.isHeld).flatMap { [self.data($0.record.id), self.manifest($0.record.id)] })
         for file in self.files() where [".data", ".manifest", ".tmp"].contains(where: file.hasSuffix) && !kept.contains(file) {
             unlink(file)
         }
-        return entries
+        return index
     }
 
     /// Creates the folder if it does not exist yet.
@@ -85,21 +92,34 @@ struct FileFolder: Sendable {
         try Self.sync("\(self.path)/..")
     }
 
-    func writeIndex(_ entries: [FileEntry]) throws {
-        let bytes = entries.flatMap { FileBytes.counted($0.name.bytes) + FileBytes.counted($0.record.encoded) }
+    /// The bytes that can still be written, or nil if the file system does not say. The folder need not exist yet.
+    func freeSize() -> Int? {
+        let parent = FilePath(self.path).removingLastComponent().string
+        var status = statvfs()
+        guard statvfs(self.path, &status) == 0 || statvfs(parent.isEmpty ? "." : parent, &status) == 0, status.f_blocks > 0 else {
+            return nil
+        }
+        let (size, isTooBig) = Int(clamping: status.f_bavail).multipliedReportingOverflow(by: Int(clamping: status.f_frsize))
+        return isTooBig ? nil : size
+    }
+
+    func write(_ index: FileIndex) throws {
+        let entries = index.entries.flatMap { FileBytes.counted($0.name.bytes) + FileBytes.counted($0.record.encoded) }
+        let bytes = FileBytes.number(index.highestRevision, width: 8) + entries
         try self.prepare()
         try self.replace("\(self.path)/index", with: bytes + FileDigest(of: bytes).bytes)
     }
 
-    private func readIndex() throws -> [FileEntry] {
-        guard let bytes = try Self.contents(of: "\(self.path)/index") else { return [] }
+    private func readIndex() throws -> FileIndex {
+        guard let bytes = try Self.contents(of: "\(self.path)/index") else { return FileIndex() }
         let body = Array(bytes.dropLast(FileDigest.size))
         guard try FileDigest(of: body).bytes[...] == bytes.suffix(FileDigest.size) else { throw self.damaged("index") }
         var (reader, entries) = (FileBytes(body), [FileEntry]())
+        let highestRevision = try reader.number(width: 8)
         while !reader.isAtEnd {
             entries.append(FileEntry(name: DeltaLabel(bytes: try reader.counted()), record: try FileRecord(reader.counted())))
         }
-        return entries
+        return FileIndex(highestRevision: highestRevision, entries: entries)
     }
 
     private func damaged(_ file: String) -> GoferBrokeError {

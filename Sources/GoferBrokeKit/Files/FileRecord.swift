@@ -6,7 +6,8 @@ package import GoferBroke
 /// What one member says about one name. It is the value of the member's key with that name.
 ///
 /// Format: version 1 (u8), state (u8), revision (u64), content id (32 bytes), size (u64), and the key and the value of the pin, each
-/// after its length (u16). An empty key means no pin.
+/// after its length (u16). An empty key means no pin. Then come the nonce (u64), a count (u8), and that many earlier changes, each as its
+/// revision (u64) and its nonce (u64).
 struct FileRecord: Sendable, Equatable {
     enum State: Int {
         case removed
@@ -21,22 +22,31 @@ struct FileRecord: Sendable, Equatable {
     var id = FileDigest(bytes: [UInt8](repeating: 0, count: FileDigest.size))
     var size = 0
     var pin: FileStore.Pin?
+    /// A random number, because members that have not heard of each other can choose the same revision.
+    var nonce = 0
+    /// The latest changes of the name that the author of this one knew, highest revision first.
+    var history: [FileChange] = []
 
+    var change: FileChange { FileChange(revision: self.revision, nonce: self.nonce) }
     var isHeld: Bool { self.state == .partial || self.state == .complete }
 
     var encoded: [UInt8] {
         let head = [1, UInt8(self.state.rawValue)] + FileBytes.number(self.revision, width: 8)
-        return head + self.id.bytes + FileBytes.number(self.size, width: 8) + self.encodedPin
+        let content = self.id.bytes + FileBytes.number(self.size, width: 8) + self.encodedPin
+        let history = self.history.flatMap { FileBytes.number($0.revision, width: 8) + FileBytes.number($0.nonce, width: 8) }
+        return head + content + FileBytes.number(self.nonce, width: 8) + FileBytes.number(self.history.count, width: 1) + history
     }
 
     private var encodedPin: [UInt8] {
         FileBytes.counted(Array((self.pin?.tag ?? "").utf8)) + FileBytes.counted(Array((self.pin?.value ?? "").utf8))
     }
 
-    /// The order in which all members choose among the records of a name. A removal has the id 0, so it loses a tie.
-    func isOlder(than other: FileRecord) -> Bool {
+    /// The order in which all members choose among concurrent changes of a name. A put beats a removal.
+    func loses(to other: FileRecord) -> Bool {
+        guard (self.state == .removed) == (other.state == .removed) else { return self.state == .removed }
         guard self.revision == other.revision else { return self.revision < other.revision }
-        return (self.id.bytes + self.encodedPin).lexicographicallyPrecedes(other.id.bytes + other.encodedPin)
+        let (own, others) = (self.id.bytes + self.encodedPin, other.id.bytes + other.encodedPin)
+        return own == others ? self.nonce < other.nonce : own.lexicographicallyPrecedes(others)
     }
 
     func with(_ state: State) -> FileRecord {
@@ -57,6 +67,10 @@ extension FileRecord {
             let tag = String(validating: tag, as: UTF8.self), let value = String(validating: value, as: UTF8.self)
         else { throw FileBytes.malformed }
         self.pin = tag.isEmpty ? nil : FileStore.Pin(tag: tag, value: value)
+        self.nonce = try reader.number(width: 8)
+        self.history = try (0..<reader.number(width: 1)).map { _ in
+            FileChange(revision: try reader.number(width: 8), nonce: try reader.number(width: 8))
+        }
     }
 }
 

@@ -20,8 +20,12 @@ extension FileStore {
     /// A holder refuses a request that would wait longer for its rate limit, so that the receiver can ask another one.
     private static let sendDelayMax = Duration.seconds(2)
 
-    func start(with entries: [FileEntry]) {
-        self.state.withLock { $0.entries = entries }
+    func start(with index: FileIndex) {
+        let entries = index.entries
+        self.state.withLock { state in
+            state.entries = entries
+            (state.highestRevision, state.storedRevision) = (index.highestRevision, index.highestRevision)
+        }
         for record in entries.map(\.record) where record.isHeld && self.content(record.id) == nil {
             let content = FileContent(id: record.id, size: record.size, folder: self.folder)
             self.state.withLock { $0.contents[record.id] = content }
@@ -77,6 +81,9 @@ extension FileStore {
                 self.noteFailure(GoferBrokeError(file: error), of: name)
             }
         }
+        // An unused store creates no folder. A failed write is repeated after the next change.
+        let (entries, isStale) = self.state.withLock { ($0.entries, $0.storedRevision < $0.highestRevision) }
+        if isStale, !entries.isEmpty { try? await self.writeIndex(entries) }
     }
 
     /// Returns whether nothing is left to do for the name.
@@ -87,15 +94,32 @@ extension FileStore {
             self.state.withLock { if !$0.changedNames.contains(name) { $0.names.remove(name) } }
             return true
         }
+        self.noteRevision(view.history.highestRevision)
         let isRemoved = view.record.state == .removed
         let isHeld = own?.isHeld == true && own?.id == view.record.id
-        if let own, own.isOlder(than: view.record), !isHeld {
-            try await self.commit(view.record.with(isRemoved ? .removed : .absent), for: name)
+        // A removal that the winner did not know stays, because a holder that is down may still need it.
+        if let own, !isHeld, own.state == .removed ? view.history.isReplaced(own) : own.isHeld || own.change != view.record.change {
+            self.reportConflict(in: view)
+            let record = view.record.with(isRemoved ? .removed : .absent)
+            if record != own { try await self.commit(record, for: name) }
         }
         let isPinned = view.record.pin.map { pin in members.contains { $0.isSelf && $0.tags[pin.tag] == pin.value } } ?? false
         let download = !isRemoved && (isHeld || isPinned) ? try await self.hold(view, isInBackground: true) : nil
         try await self.gossip(self.record(of: name), for: name)
         return download == nil
+    }
+
+    /// Call it before this node adopts the winning record, which may delete the only copy of a put that had succeeded.
+    private func reportConflict(in view: FileView) {
+        guard let lost = self.record(of: view.name), lost.state == .complete, lost.id != view.record.id, !view.history.isListed(lost)
+        else { return }
+        self.runtime.report(
+            .fileConflict,
+            message: "deleting a file because of a put or removal that may have been made without knowing it",
+            detail: "\(view.name): the content \(lost.id.hex) of revision \(lost.revision) has lost",
+            advice: "Check which content the name has now, and put the file again if it is the wrong one.",
+            quietTime: .seconds(3_600)
+        )
     }
 
     /// Makes this node a holder. Returns the download to wait for, if there is one. Call it in ``serially(_:)``.
@@ -105,10 +129,11 @@ extension FileStore {
         let (known, running, downloadCount) = self.state.withLock { ($0.contents[id], $0.downloads[id], $0.downloads.count) }
         if known == nil {
             guard !others.isEmpty else { throw FileDownload.noHolder }
-            try self.checkQuota(adding: view.record.size)
+            try await self.checkRoom(adding: view.record.size)
         }
         let content = known ?? FileContent(id: id, size: view.record.size, folder: self.folder)
         let record = view.record.with(content.isComplete ? .complete : .partial)
+        self.reportConflict(in: view)
         if record != self.record(of: view.name) { try await self.commit(record, for: view.name) }
         self.state.withLock { $0.contents[id] = content }
         running?.setHolders(others)

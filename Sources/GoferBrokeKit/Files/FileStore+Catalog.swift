@@ -8,10 +8,15 @@ struct FileView: Sendable {
     let name: DeltaLabel
     let record: FileRecord
     let holders: [FileHolder]
+    let history: FileHistory
 }
 
 extension FileStore {
     static let superseded = GoferBrokeError(file: .notFound, "the file was removed or replaced meanwhile")
+    /// Transfers leave this many bytes free, for the index and for the node's own data.
+    private static let diskReserve = 8 << 20
+    /// Only a faulty member reaches this revision. It must not use up the revisions of other names.
+    private static let sharedRevisionLimit = 1 << 62
 
     static func label(_ name: String) throws -> DeltaLabel {
         guard self.isText(name, sizes: 1...255) else {
@@ -41,12 +46,14 @@ extension FileStore {
         let records = members.compactMap { member in
             (member.isSelf ? self.record(of: name) : self.gossipedRecord(of: name, from: member.name)).map { (member: member, record: $0) }
         }
-        guard let winner = records.map(\.record).max(by: { $0.isOlder(than: $1) }) else { return nil }
+        let history = FileHistory(records.map(\.record))
+        guard let winner = history.winner else { return nil }
         let holders = records.filter { $0.record.isHeld && $0.record.id == winner.id && MemberFilter.live.matches($0.member) }
         return FileView(
             name: name,
             record: winner,
-            holders: holders.map { FileHolder(name: $0.member.name, isComplete: $0.record.state == .complete) }
+            holders: holders.map { FileHolder(name: $0.member.name, isComplete: $0.record.state == .complete) },
+            history: history
         )
     }
 
@@ -85,17 +92,37 @@ extension FileStore {
         _ = try? await self.node.receipt(group: self.group, key: name, timeout: .seconds(2))
     }
 
-    func nextRevision(of name: DeltaLabel) throws -> Int {
-        let revision = self.view(of: name, members: self.node.members)?.record.revision ?? 0
-        guard revision < Int.max else { throw GoferBrokeError(file: .tooBig, "the name has its highest revision; use another name") }
-        return revision + 1
+    func noteRevision(_ revision: Int) {
+        guard revision < Self.sharedRevisionLimit else { return }
+        self.state.withLock { $0.highestRevision = max($0.highestRevision, revision) }
     }
 
-    func checkQuota(adding size: Int) throws {
-        let used = self.state.withLock { $0.contents.values.reduce(0) { $0 + $1.size } + $0.uploadSizes.values.reduce(0, +) }
-        guard size > self.options.quota - used else { return }
-        let cause = "the file needs \(size) bytes, and \(self.node.name) already uses \(used) of its quota of \(self.options.quota) bytes"
-        throw GoferBrokeError(file: .diskFull, "\(cause); remove files, or raise the quota (FileQuota in gofer node)")
+    /// The record of a change that replaces all that this node knows of the name.
+    func newRecord(_ state: FileRecord.State, of name: DeltaLabel) -> FileRecord {
+        let history = self.view(of: name, members: self.node.members)?.history ?? FileHistory([])
+        let highest = max(history.highestRevision, self.state.withLock { $0.highestRevision })
+        // At the highest revision, the history alone orders the changes.
+        let revision = min(highest, Int.max - 1) + 1
+        return FileRecord(state: state, revision: revision, nonce: Int(self.runtime.random() >> 1), history: history.latestChanges)
+    }
+
+    /// Checks the quota and the disk. Call it in ``serially(_:)``.
+    func checkRoom(adding size: Int) async throws {
+        let (contents, uploads) = self.state.withLock { (Array($0.contents.values), $0.uploadSizes) }
+        let used = contents.reduce(0) { $0 + $1.size } + uploads.values.reduce(0, +)
+        guard size <= self.options.quota - used else {
+            let cause =
+                "the file needs \(size) bytes, and \(self.node.name) already uses \(used) of its quota of \(self.options.quota) bytes"
+            throw GoferBrokeError(file: .diskFull, "\(cause); remove files, or raise the quota (FileQuota in gofer node)")
+        }
+        try await self.slowDisk.run {
+            let toDownload = contents.reduce(0) { $0 + $1.size - $1.heldSize }
+            let toUpload = uploads.reduce(0) { $0 + $1.value - ((try? FileFolder.size(of: $1.key)) ?? 0) }
+            let reserved = toDownload + toUpload + Self.diskReserve
+            guard let free = self.folder.freeSize(), size > free - reserved else { return }
+            let cause = "the file needs \(size) bytes, and the disk of \(self.folder.path) has \(free) free"
+            throw GoferBrokeError(file: .diskFull, "\(cause), of which \(reserved) are reserved; free disk space or remove files")
+        }
     }
 
     // MARK: Changes
@@ -129,7 +156,8 @@ extension FileStore {
     func publish(_ upload: FileUpload, as name: String, id: FileDigest, manifest: FileManifest, pin: Pin?) async throws -> File {
         let label = DeltaLabel(name)
         try await self.serially {
-            let record = FileRecord(state: .complete, revision: try self.nextRevision(of: label), id: id, size: manifest.size, pin: pin)
+            var record = self.newRecord(.complete, of: label)
+            (record.id, record.size, record.pin) = (id, manifest.size, pin)
             let content = self.content(id) ?? FileContent(id: id, size: manifest.size, folder: self.folder)
             self.state.withLock { state in
                 state.contents[id] = content
@@ -139,7 +167,7 @@ extension FileStore {
                 try await self.slowDisk.run { try content.create(manifest, upload: upload.path) }
                 try await self.commit(record, for: label)
             } catch {
-                await self.deleteUnusedContent()
+                await self.deleteContent(unusedBy: self.state.withLock { $0.entries })
                 throw error
             }
             self.noteChange(of: content)
@@ -161,19 +189,41 @@ extension FileStore {
             }
             self.noteChange(of: [entries.remove(at: oldest).name])
         }
-        // The disk comes first: other members delete the previous revision as soon as they see this one.
-        try await self.slowDisk.run { [entries] in try self.folder.writeIndex(entries) }
+        self.noteRevision(record.revision)
         do {
-            try await self.gossip(record, for: name)
-        } catch {
-            try? await self.slowDisk.run { try self.folder.writeIndex(before) }
-            throw error
+            try await self.store(entries, gossiping: record, for: name)
+        } catch let error as GoferBrokeError where error.code == .diskFull {
+            // Otherwise a full disk could never be freed, because the new index needs room.
+            guard let old = self.record(of: name), old.isHeld, !entries.contains(where: { $0.record.isHeld && $0.record.id == old.id })
+            else { throw error }
+            await self.deleteContent(unusedBy: entries)
+            // If the second attempt fails too, this node must not go on offering what it has deleted.
+            self.state.withLock { $0.entries = before.map { $0.name == name ? FileEntry(name: name, record: old.with(.absent)) : $0 } }
+            self.noteChange(of: [name])
+            try await self.store(entries, gossiping: record, for: name)
         }
         self.state.withLock { [entries] state in
             state.entries = entries
             state.names.insert(name)
         }
-        await self.deleteUnusedContent()
+        await self.deleteContent(unusedBy: entries)
+    }
+
+    private func store(_ entries: [FileEntry], gossiping record: FileRecord, for name: DeltaLabel) async throws {
+        // The disk comes first: other members delete the previous revision as soon as they see this one.
+        try await self.writeIndex(entries)
+        do {
+            try await self.gossip(record, for: name)
+        } catch {
+            try? await self.writeIndex(self.state.withLock { $0.entries })
+            throw error
+        }
+    }
+
+    func writeIndex(_ entries: [FileEntry]) async throws {
+        let index = FileIndex(highestRevision: self.state.withLock { $0.highestRevision }, entries: entries)
+        try await self.slowDisk.run { try self.folder.write(index) }
+        self.state.withLock { $0.storedRevision = index.highestRevision }
     }
 
     func gossip(_ record: FileRecord?, for name: DeltaLabel) async throws {
@@ -182,9 +232,9 @@ extension FileStore {
         try await self.node.set(group: self.group, key: name, type: .bytes, bytes: record.encoded, expiresAfter: nil)
     }
 
-    private func deleteUnusedContent() async {
+    private func deleteContent(unusedBy entries: [FileEntry]) async {
         let unused = self.state.withLock { state -> [(FileContent, FileDownload?)] in
-            let used = Set(state.entries.filter(\.record.isHeld).map(\.record.id))
+            let used = Set(entries.filter(\.record.isHeld).map(\.record.id))
             let unused = state.contents.values.filter { !used.contains($0.id) }.sorted { $0.id.hex < $1.id.hex }
             state.contents = state.contents.filter { used.contains($0.key) }
             return unused.map { ($0, state.downloads.removeValue(forKey: $0.id)) }

@@ -9,6 +9,8 @@ extension FileStore {
         /// The store uses the key group and the request name `PREFIX.files`. 1 to 200 bytes without control characters.
         public var prefix: String
         /// The most bytes that this node stores. Unfinished uploads and downloads count with their full size.
+        ///
+        /// The store also refuses a file that would leave less than 8 MiB free on the disk.
         public var quota: Int
         /// The most bytes of pieces per second that this node sends, and the most that it receives. 0 means no limit.
         public var rateLimit: Int
@@ -95,4 +97,6 @@ extension Problem.Code {
     public static let fileFetchFailed = Self(rawValue: "file_fetch_failed")
     /// A stored piece of a file no longer matches its hash.
     public static let fileDamaged = Self(rawValue: "file_damaged")
+    /// This node deleted its copy of a file because of a put or removal whose author may not have known that file.
+    public static let fileConflict = Self(rawValue: "file_conflict")
 }

@@ -13,14 +13,18 @@ internal import SystemPackage
 /// Only names and holders are gossiped. The bytes travel in pieces that are verified with SHA-256, and a member serves its pieces while
 /// it still downloads. A name is text and never becomes part of a path.
 ///
-/// Each put or removal gives its name a revision above all that the node has seen. The highest revision wins on every member, and
-/// holders delete the content that lost. Among concurrent changes a put beats a removal, and the higher content id beats the lower.
+/// A put or removal replaces the changes of its name that the node has seen, and holders delete the content that was replaced. Among
+/// changes that did not see each other, a put beats a removal, then the higher revision wins, and then the higher content id. A holder
+/// that deletes a file for that reason reports the problem `file_conflict`.
 ///
 /// The store ends with its node. Until a file is published it causes no gossip, and has no timer, thread or folder.
 public final class FileStore: Sendable {
     struct State: Sendable {
         /// The index on disk.
         var entries: [FileEntry] = []
+        /// The highest revision that this node has seen of any name, and the one in the index.
+        var highestRevision = 0
+        var storedRevision = 0
         var contents: [FileDigest: FileContent] = [:]
         var downloads: [FileDigest: FileDownload] = [:]
         /// The sizes of unfinished uploads, by path.
@@ -136,7 +140,7 @@ public final class FileStore: Sendable {
             }
             try await self.waitForRevisions()
             return try await self.serially {
-                try self.checkQuota(adding: size)
+                try await self.checkRoom(adding: size)
                 let path = self.state.withLock { state in
                     state.uploadCount += 1
                     let path = "\(self.folder.path)/upload-\(state.uploadCount).tmp"
@@ -164,7 +168,7 @@ public final class FileStore: Sendable {
             try await self.waitForRevisions()
             try await self.serially {
                 _ = try self.existing(label)
-                try await self.commit(FileRecord(state: .removed, revision: self.nextRevision(of: label)), for: label)
+                try await self.commit(self.newRecord(.removed, of: label), for: label)
             }
             await self.waitUntilSeen(label)
         }

@@ -50,6 +50,8 @@ struct FileSwarm: Sendable {
     /// Pieces that an open request may bring.
     private var reserved: PieceSet
     private(set) var requestCount = 0
+    /// Whether the last request for a piece ended without an intact one.
+    private(set) var hasFailed = false
 
     init(pieceCount: Int) {
         self.pieceCount = pieceCount
@@ -97,6 +99,13 @@ struct FileSwarm: Sendable {
         return nil
     }
 
+    /// Whether a source has a piece that is neither held nor requested.
+    func hasUsefulPiece(held: PieceSet) -> Bool {
+        self.sources.contains { source in
+            held.bytes.indices.contains { source.held.bytes[$0] & ~held.bytes[$0] & ~self.reserved.bytes[$0] != 0 }
+        }
+    }
+
     /// The next time at which a source becomes due.
     func wakeTime(after now: Duration) -> Duration? {
         self.sources.filter { $0.requestCount == 0 }.map { max($0.pollAt, $0.pausedUntil) }.filter { $0 > now }.min()
@@ -104,6 +113,7 @@ struct FileSwarm: Sendable {
 
     mutating func finish(_ request: Request, _ outcome: Outcome, now: Duration) {
         self.requestCount -= 1
+        if case .answered(_, hasPiece: true) = outcome { self.hasFailed = false } else if !request.pieces.isEmpty { self.hasFailed = true }
         for piece in request.pieces {
             self.reserved[piece] = false
         }

@@ -31,9 +31,10 @@ final class FileService: Sendable {
         FileStore.Options(quota: configuration.files.quota, rateLimit: configuration.files.rateLimit)
     }
 
-    /// Runs the store until the node stops. It does nothing without a data directory or with a `FileQuota` of 0.
+    /// Runs the store until the node stops. There is no store without a data directory or with a `FileQuota` of 0.
     static func start(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) {
-        guard !configuration.dataDirectory.isEmpty, configuration.files.quota > 0 else { return }
+        guard !configuration.dataDirectory.isEmpty else { return }
+        guard configuration.files.quota > 0 else { return try self.withdrawRecords(on: node, configuration: configuration) }
         let store = try FileStore(on: node, directory: "\(configuration.dataDirectory)/files", options: self.options(configuration))
         let service = FileService(store: store, runtime: try node.requireRuntime(for: "open the file store"))
         try node.serve(RequestKey<FileBlob, FileBlob>(FilePayload.requestName)) { [name = node.name] payload, sender in
@@ -48,6 +49,16 @@ final class FileService: Sendable {
                 return FileBlob(deltaBytes: try FilePayload.join(ClientFailure(error)))
             } catch let failure as ClientFailure {
                 return FileBlob(deltaBytes: try FilePayload.join(failure))
+            }
+        }
+    }
+
+    /// The data directory restores the keys of an earlier store, and they would list this node as a holder.
+    private static func withdrawRecords(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) {
+        let group = DeltaLabel("\(self.options(configuration).prefix).files")
+        try node.requireRuntime(for: "turn the file store off").spawn {
+            for delta in node.deltas(of: node.name) ?? [] where delta.group == group {
+                try? await node.delete(group: group, key: delta.key)
             }
         }
     }
