@@ -334,6 +334,7 @@ final class Simulation {
                 // What has gone out now may be superseded by what the host answers to it.
                 self.history.note(place, engine)
             }
+            engine.actForBuiltInDetector(now: place.clock(self.now))
             self.carryOut(place, engine)
         }
         guard let engine = place.engine else { return }

@@ -160,7 +160,8 @@ extension Simulation {
         let since = self.now > DeathWatch.window ? self.now - DeathWatch.window : 0
         let tables = self.pathTables(since: since)
         var part = [Int32](repeating: -1, count: self.places.count)
-        let well = self.places.filter { self.isWell($0, since: since) }
+        // A node that has not joined yet is no path between others: it knows only its seeds, and nobody may know its address.
+        let well = self.places.filter { $0.isJoined && self.isWell($0, since: since) }
         // Who can't be dialled joins nobody with others: after a split it may take it long to find both.
         var rest = well.filter { !$0.isHidden }.map(\.slot)
         var number: Int32 = 0

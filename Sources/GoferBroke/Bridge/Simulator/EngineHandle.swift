@@ -305,8 +305,12 @@ package final class EngineHandle {
                 }
             }
         }
-        self.builtInDetector?.act(on: self.engine, now: now, trace: self.traceDetector)
         return wasAny
+    }
+
+    /// Carries out what the built-in detector decided during the last flush.
+    package func actForBuiltInDetector(now: UInt64) {
+        self.builtInDetector?.act(on: self.engine, now: now, trace: self.traceDetector)
     }
 
     // MARK: Looking
