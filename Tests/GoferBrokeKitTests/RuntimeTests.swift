@@ -43,6 +43,7 @@ import Testing
         #expect(b.member(named: "a")?.tags == ["draining": "true"])
         try await cluster.run(for: .seconds(2))
         #expect(b.member(named: "a")?.status == .left)
+        #expect(cluster.trace.contains { $0.contains("a has the problem leave_timed_out") })
     }
 
     @Test func liveMembersFollowTagsAndDeaths() async throws {

@@ -33,13 +33,23 @@ package final class LeaveHooks: Sendable {
             return end
         }
         runtime.spawn {
-            _ = await runtime.withTimeout(timeout) { () -> Bool? in
+            let isDone = await runtime.withTimeout(timeout) { () -> Bool? in
                 for end in ends {
                     await end.value()
                 }
                 return true
             }
-            if !Task.isCancelled { leave() }
+            guard !Task.isCancelled else { return }
+            if isDone == nil {
+                runtime.report(
+                    Problem.Code(rawValue: "leave_timed_out"),
+                    message: "leaving before the application has finished its work; requests may fail",
+                    detail: "a closure given to beforeLeaving still runs after \(timeout)",
+                    advice: "raise LeaveTimeout, or drain before leaving",
+                    quietTime: .seconds(60)
+                )
+            }
+            leave()
         }
     }
 }
