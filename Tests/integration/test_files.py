@@ -5,6 +5,7 @@ import json
 import os
 import pty
 import random
+import signal
 import subprocess
 
 from client import Client
@@ -76,6 +77,37 @@ class FileTests(Case):
         self.assert_exit(b.ask("set", "test", "back", "yes"), 0)
         wait_until(lambda: "yes" in a.ask("get", "b", "test", "back").output, "a has heard from b")
         wait_until(lambda: [file["holders"] for file in self.files(a)] == [["a"]], "b is no holder")
+
+    def test_an_interrupted_transfer_leaves_nothing_behind(self):
+        a = self.place.found("a", *self.data("a"))
+        large = self.folder / "large"
+        large.write_bytes(bytes(32_000_000))
+
+        def during(is_running, act, *arguments):
+            """Holds the command still, so that it cannot end before `act` has run."""
+            command = subprocess.Popen([GOFER, "file", *arguments, "--node", a.socket], cwd=self.folder, stderr=subprocess.PIPE, text=True)
+            while not is_running():
+                self.assertIsNone(command.poll())
+            command.send_signal(signal.SIGSTOP)
+            act(command)
+            command.send_signal(signal.SIGCONT)
+            errors = command.communicate(timeout=PATIENCE)[1]
+            return command.returncode, errors
+
+        def is_receiving():
+            return any(self.folder.glob("a/files/*.tmp"))
+
+        def terminate(command):
+            command.terminate()
+
+        self.assertEqual(during(is_receiving, terminate, "put", "large")[0], -signal.SIGTERM)
+        wait_until(lambda: not is_receiving(), "the upload is discarded")
+        status, errors = during(is_receiving, lambda _: os.utime(large, (1, 1)), "put", "large")
+        self.assertEqual((status, "changed while it was read" in errors, self.files(a)), (1, True, []))
+
+        self.assert_exit(a.ask("file", "put", "large"), 0)
+        self.assertEqual(during(lambda: any(self.folder.glob(".gofer-*")), terminate, "get", "large", "out")[0], -signal.SIGTERM)
+        self.assertEqual([*self.folder.glob(".gofer-*"), *self.folder.glob("out")], [])
 
     def test_errors_name_their_cause(self):
         a = self.place.found("a", *self.data("a"))

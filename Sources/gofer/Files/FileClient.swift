@@ -68,12 +68,25 @@ struct FileClient {
         guard fstat(file.rawValue, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             throw CommandFailure(.failed, .failed, "cannot read \(path.quoted): it is not a regular file")
         }
+        // An upload that is not aborted keeps its share of the quota until it times out.
+        return try Interruption.delayed { try self.send(file, status, path: path, name: name, pin: pin, bar: bar) }
+    }
+
+    private func send(
+        _ file: FileDescriptor,
+        _ status: stat,
+        path: String,
+        name: String,
+        pin: FileFacts.Pin?,
+        bar: ProgressBar
+    ) throws -> FileFacts {
         let size = Int(status.st_size)
         let upload = try Self.present(self.ask(FileRequest(op: .begin, name: name, size: size, pin: pin)).answer.upload)
         var (buffer, offset) = ([UInt8](repeating: 0, count: Self.chunkSize), 0)
         do {
             bar.show(note: "sending")
             while true {
+                try Interruption.check()
                 let count = try Self.local("read", path) { try buffer.withUnsafeMutableBytes { try file.read(into: $0) } }
                 if count == 0, offset == size { break }
                 guard count > 0, count <= size - offset else {
@@ -82,6 +95,10 @@ struct FileClient {
                 try self.ask(FileRequest(op: .write, upload: upload), Array(buffer[..<count]))
                 offset += count
                 bar.show(Double(offset) / Double(size))
+            }
+            var now = stat()
+            guard fstat(file.rawValue, &now) == 0, Self.modificationTime(now) == Self.modificationTime(status) else {
+                throw CommandFailure(.failed, .failed, "\(path.quoted) changed while it was read; nothing was published")
             }
         } catch {
             if (error as? CommandFailure)?.status != .noNode { _ = try? self.ask(FileRequest(op: .abort, upload: upload)) }
@@ -94,12 +111,19 @@ struct FileClient {
     func get(_ name: String, to path: String, bar: ProgressBar) throws -> FileFacts {
         var status = stat()
         guard lstat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
-            throw CommandFailure(.failed, .failed, "cannot replace \(path.quoted): it is not a regular file; give the path of a file")
+            let kind = status.st_mode & S_IFMT == S_IFLNK ? "a symbolic link" : "not a regular file"
+            throw CommandFailure(.failed, .failed, "cannot replace \(path.quoted): it is \(kind); give the path of a file")
         }
         let folder = FilePath(path).removingLastComponent()
         // Before the download, which may take long.
         try Self.local("write", path) { if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) } }
         let facts = try self.fetch(name, bar: bar)
+        try Interruption.delayed { try self.save(facts, to: path, replacing: status, bar: bar) }
+        return facts
+    }
+
+    private func save(_ facts: FileFacts, to path: String, replacing status: stat, bar: ProgressBar) throws {
+        let folder = FilePath(path).removingLastComponent()
         let temporary = folder.appending(".gofer-\(String(UInt64.random(in: 0...UInt64.max), radix: 16)).tmp").string
         let file = try Self.local("write", path) {
             try FileDescriptor.open(
@@ -118,13 +142,13 @@ struct FileClient {
         var offset = 0
         bar.show(note: "saving")
         while offset < facts.size {
-            let bytes = try self.ask(FileRequest(op: .read, name: name, id: facts.id, offset: offset)).bytes
+            try Interruption.check()
+            let bytes = try self.ask(FileRequest(op: .read, name: facts.name, id: facts.id, offset: offset)).bytes
             offset += try Self.present(bytes.isEmpty ? nil : bytes.count)
             try Self.local("write", path) { _ = try file.writeAll(bytes) }
             bar.show(Double(offset) / Double(facts.size))
         }
         try Self.local("write", path) { if fsync(file.rawValue) != 0 || rename(temporary, path) != 0 { throw Errno(rawValue: errno) } }
-        return facts
     }
 
     private func fetch(_ name: String, bar: ProgressBar) throws -> FileFacts {
@@ -135,6 +159,14 @@ struct FileClient {
             bar.show(note: "fetching")
             bar.show(Double(facts.localSize) / Double(max(facts.size, 1)))
         }
+    }
+
+    private static func modificationTime(_ status: stat) -> [Int] {
+        #if canImport(Darwin)
+            [status.st_mtimespec.tv_sec, status.st_mtimespec.tv_nsec]
+        #else
+            [status.st_mtim.tv_sec, status.st_mtim.tv_nsec]
+        #endif
     }
 
     private static func present<Value>(_ value: Value?) throws(CommandFailure) -> Value {

@@ -28,7 +28,8 @@ struct FileCommand: ParsableCommand {
             commandName: "put",
             abstract: "Sends a file to the node and publishes it, replacing any file of that name.",
             discussion: """
-                Other members have no copy until they fetch the file. Use --pin to make them do so.
+                Other members have no copy until they fetch the file. Use --pin to make them do so. A put without --pin \
+                removes the pin of the file that it replaces.
 
                 Examples:
 

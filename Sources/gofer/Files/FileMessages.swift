@@ -4,16 +4,18 @@
 internal import GoferBroke
 internal import GoferBrokeKit
 
-/// A payload is one line of JSON, a line feed, and then the bytes of the file, if there are any.
+/// A payload is one line of JSON, a separator, and then the bytes of the file, if there are any.
 enum FilePayload {
     static let requestName = "gofer.file"
+    /// It is never part of UTF-8, so the payload travels as base64. As a JSON string, zeros would take six times their size.
+    private static let binarySeparator: UInt8 = 0xff
 
     static func join(_ header: some Encodable, _ bytes: [UInt8] = []) throws(ClientFailure) -> [UInt8] {
-        try ClientJSON.encode(header) + [UInt8(ascii: "\n")] + bytes
+        try ClientJSON.encode(header) + [bytes.isEmpty ? UInt8(ascii: "\n") : Self.binarySeparator] + bytes
     }
 
     static func split(_ payload: [UInt8]) -> (header: [UInt8], bytes: [UInt8]) {
-        guard let end = payload.firstIndex(of: UInt8(ascii: "\n")) else { return (payload, []) }
+        guard let end = payload.firstIndex(where: { $0 == UInt8(ascii: "\n") || $0 == Self.binarySeparator }) else { return (payload, []) }
         return (Array(payload[..<end]), Array(payload[(end + 1)...]))
     }
 }
