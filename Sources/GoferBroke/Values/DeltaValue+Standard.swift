@@ -47,14 +47,15 @@ extension Array: DeltaValue where Element: DeltaValue & Codable {
     ///
     /// - Throws: ``GoferBrokeError`` with the code `encoding` if JSON cannot represent an element, such as a NaN.
     public func deltaBytes() throws(GoferBrokeError) -> [UInt8] {
-        // The cast alone would also succeed for an empty array of any type.
-        if Element.self == UInt8.self, let bytes = self as? [UInt8] { return bytes }
+        // `as?` would cast each byte on its own.
+        if Element.self == UInt8.self { return unsafeBitCast(self, to: [UInt8].self) }
         return try Coded(self).deltaBytes()
     }
 
     /// Returns nil if the bytes are not the JSON of such an array. A `[UInt8]` accepts any bytes.
     public init?(deltaBytes: [UInt8]) {
-        guard let array = Element.self == UInt8.self ? deltaBytes as? Self : Coded<Self>(deltaBytes: deltaBytes)?.value else { return nil }
+        let array = Element.self == UInt8.self ? unsafeBitCast(deltaBytes, to: Self.self) : Coded<Self>(deltaBytes: deltaBytes)?.value
+        guard let array else { return nil }
         self = array
     }
 }

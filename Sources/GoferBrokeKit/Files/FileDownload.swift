@@ -48,7 +48,7 @@ final class FileDownload: Sendable {
 
     static let noHolder = GoferBrokeError(
         file: .unreachable,
-        "no live member has the missing pieces; start a holder, or put the file again"
+        "no live member has intact copies of the missing pieces; start a holder, or put the file again"
     )
     private static let requestTimeout = Duration.seconds(60)
 
@@ -189,8 +189,7 @@ final class FileDownload: Sendable {
     }
 
     private func ask(_ holder: FileHolder, _ request: PieceRequest) async throws -> [UInt8] {
-        let (node, blob) = (self.store.node, FileBlob(deltaBytes: request.encoded))
-        return try await node.request(self.store.requestKey, blob, to: holder.name, timeout: Self.requestTimeout, bulk: true).bytes
+        try await self.store.node.request(self.store.requestKey, request.encoded, to: holder.name, timeout: Self.requestTimeout, bulk: true)
     }
 
     private func note(_ error: any Error, from holder: FileHolder) {

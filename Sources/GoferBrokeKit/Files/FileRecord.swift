@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The formats of the file store that members exchange. Numbers are big-endian, and readers ignore bytes after the known fields.
 
-package import GoferBroke
+internal import GoferBroke
 
 /// What one member says about one name. It is the value of the member's key with that name.
 ///
@@ -127,21 +127,6 @@ extension PieceAnswer {
         self.held = try PieceSet(bytes: reader.counted(), capacity: pieceCount)
         self.piece = try reader.number(width: 4)
         self.bytes = try reader.take(reader.number(width: 4))
-    }
-}
-
-/// The payload of a request or an answer. Unlike `[UInt8]`, it is converted without a dynamic cast of each byte.
-package struct FileBlob: DeltaValue {
-    package static var deltaValueType: DeltaValueType { .bytes }
-
-    package let bytes: [UInt8]
-
-    package init(deltaBytes: [UInt8]) {
-        self.bytes = deltaBytes
-    }
-
-    package func deltaBytes() -> [UInt8] {
-        self.bytes
     }
 }
 

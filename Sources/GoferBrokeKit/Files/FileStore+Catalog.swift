@@ -113,7 +113,8 @@ extension FileStore {
         guard size <= self.options.quota - used else {
             let cause =
                 "the file needs \(size) bytes, and \(self.node.name) already uses \(used) of its quota of \(self.options.quota) bytes"
-            throw GoferBrokeError(file: .diskFull, "\(cause); remove files, or raise the quota (FileQuota in gofer node)")
+            let removal = size > self.options.quota ? "" : uploads.isEmpty ? "remove files, or " : "wait for unfinished uploads, or "
+            throw GoferBrokeError(file: .diskFull, "\(cause); \(removal)raise the quota (FileQuota in gofer node)")
         }
         try await self.slowDisk.run {
             let toDownload = contents.reduce(0) { $0 + $1.size - $1.heldSize }

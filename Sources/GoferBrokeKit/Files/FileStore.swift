@@ -49,7 +49,7 @@ public final class FileStore: Sendable {
     let runtime: any NodeRuntime
     let folder: FileFolder
     let group: DeltaLabel
-    let requestKey: RequestKey<FileBlob, FileBlob>
+    let requestKey: RequestKey<[UInt8], [UInt8]>
     /// For single pieces.
     let disk: DiskQueue
     /// For work that can take seconds, so that pieces do not wait for it.
@@ -82,7 +82,7 @@ public final class FileStore: Sendable {
         (self.disk, self.slowDisk) = (DiskQueue(for: node), DiskQueue(for: node))
         (self.sendLimiter, self.receiveLimiter) = (FileRateLimiter(rate: options.rateLimit), FileRateLimiter(rate: options.rateLimit))
         // First, so that a second store with this prefix fails before it touches the folder.
-        let service = try node.serve(self.requestKey) { blob, _ in FileBlob(deltaBytes: try await self.answer(PieceRequest(blob.bytes))) }
+        let service = try node.serve(self.requestKey) { bytes, _ in try await self.answer(PieceRequest(bytes)) }
         do {
             self.start(with: try self.folder.open())
         } catch {

@@ -37,18 +37,18 @@ final class FileService: Sendable {
         guard configuration.files.quota > 0 else { return try self.withdrawRecords(on: node, configuration: configuration) }
         let store = try FileStore(on: node, directory: "\(configuration.dataDirectory)/files", options: self.options(configuration))
         let service = FileService(store: store, runtime: try node.requireRuntime(for: "open the file store"))
-        try node.serve(RequestKey<FileBlob, FileBlob>(FilePayload.requestName)) { [name = node.name] payload, sender in
+        try node.serve(RequestKey<[UInt8], [UInt8]>(FilePayload.requestName)) { [name = node.name] payload, sender in
             guard sender.name.utf8.elementsEqual(name.utf8), !sender.isQuery else {
                 throw ClientFailure(.forbidden, "\(FilePayload.requestName) serves only requests of this node's own clients")
             }
             // A failure travels as an answer, because an error of a handler would lose its code.
             do {
-                let (header, bytes) = FilePayload.split(payload.bytes)
-                return FileBlob(deltaBytes: try await service.answer(ClientJSON.decode(FileRequest.self, from: header), bytes: bytes))
+                let (header, bytes) = FilePayload.split(payload)
+                return try await service.answer(ClientJSON.decode(FileRequest.self, from: header), bytes: bytes)
             } catch let error as GoferBrokeError {
-                return FileBlob(deltaBytes: try FilePayload.join(ClientFailure(error)))
+                return try FilePayload.join(ClientFailure(error))
             } catch let failure as ClientFailure {
-                return FileBlob(deltaBytes: try FilePayload.join(failure))
+                return try FilePayload.join(failure)
             }
         }
     }
