@@ -24,7 +24,7 @@ public final class BalancedServer: Sendable {
     private let runtime: any NodeRuntime
     private let drainKey: RequestKey<[UInt8], [UInt8]>
     private let quietTime: Duration
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     /// Makes a server, and makes the node drain before it leaves.
     ///

@@ -29,10 +29,10 @@ final class BalancerState: Sendable {
         }
     }
 
-    private let state: Mutex<State>
+    private let state: Lock<State>
 
     init(_ picker: MemberPicker) {
-        self.state = Mutex(State(picker: picker))
+        self.state = Lock(State(picker: picker))
     }
 
     var picker: MemberPicker { self.state.withLock { $0.picker } }

@@ -16,9 +16,9 @@ final class DrainResponder: Sendable {
         let name: [UInt8]
     }
 
-    private static let registrations = Mutex<[Registration]>([])
+    private static let registrations = Lock<[Registration]>([])
 
-    private let balancers = Mutex<[BalancerState]>([])
+    private let balancers = Lock<[BalancerState]>([])
 
     static func key(name: String, operation: String) throws(GoferBrokeError) -> RequestKey<[UInt8], [UInt8]> {
         guard (1...200).contains(name.utf8.count), !name.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })

@@ -20,7 +20,7 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     /// The cache's tag, key group and request name.
     let label: String
     let loader: @Sendable (String) async throws -> Value
-    let state: Mutex<CacheState>
+    let state: Lock<CacheState>
 
     /// Starts the cache on a node. It sets the tag `PREFIX.cache.NAME`, by which the other members find it.
     ///
@@ -47,7 +47,7 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
         let runtime = try node.requireRuntime(for: operation)
         (self.node, self.runtime, self.options, self.label, self.loader) = (node, runtime, options, label, loader)
         let members = node.members(matching: .tag(label, Self.tagValue))
-        self.state = Mutex(CacheState(options: options, members: members, origin: runtime.random(), now: runtime.now))
+        self.state = Lock(CacheState(options: options, members: members, origin: runtime.random(), now: runtime.now))
         try node.serve(self.requestKey) { try await self.answer($0, from: $1.name) }
         runtime.spawn { await self.followMembers() }
         runtime.spawn { await self.maintain() }

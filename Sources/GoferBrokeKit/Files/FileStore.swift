@@ -56,7 +56,7 @@ public final class FileStore: Sendable {
     let slowDisk: DiskQueue
     let sendLimiter: FileRateLimiter
     let receiveLimiter: FileRateLimiter
-    let state = Mutex(State())
+    let state = Lock(State())
     let changes = NodeSignal()
 
     /// Opens the store, offers the files in it, and resumes unfinished downloads.

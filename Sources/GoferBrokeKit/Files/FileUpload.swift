@@ -20,7 +20,7 @@ public final class FileUpload: Sendable {
     private let pin: FileStore.Pin?
     let path: String
     /// Nil during a call, after an error and after the end.
-    private let progress = Mutex<Progress?>(Progress())
+    private let progress = Lock<Progress?>(Progress())
 
     init(store: FileStore, name: String, size: Int, pin: FileStore.Pin?, path: String) {
         self.store = store

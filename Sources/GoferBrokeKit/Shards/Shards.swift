@@ -85,7 +85,7 @@ public final class Shards: Sendable {
     public let options: Options
     let node: any ClusterNode
     let runtime: any NodeRuntime
-    let state: Mutex<State>
+    let state: Lock<State>
     /// One for each task that waits.
     let signals = (settle: NodeSignal(), acquire: NodeSignal(), mismatch: NodeSignal(), consumer: NodeSignal(), leave: NodeSignal())
 
@@ -107,7 +107,7 @@ public final class Shards: Sendable {
         self.options = options
         self.node = node
         self.runtime = try node.requireRuntime(for: "start shards")
-        self.state = Mutex(State(table: table, handoff: ShardHandoff(options: options)))
+        self.state = Lock(State(table: table, handoff: ShardHandoff(options: options)))
         try self.start()
     }
 
