@@ -33,7 +33,8 @@ enum Interruption {
             for (number, handler) in previous {
                 signal(number, handler)
             }
-            if case let number = Self.received.load(ordering: .relaxed), number != 0 { raise(number) }
+            // Not `raise`, because this thread blocks signals.
+            if case let number = Self.received.load(ordering: .relaxed), number != 0 { kill(getpid(), number) }
         }
         return try body()
     }

@@ -237,8 +237,9 @@ struct gb_node {
     gb_command_list taken;  /* commands being carried out */
     uint32_t waiting_count; /* answers that wait, of all clients */
     bool is_members_dirty;
-    bool has_unlisted_values; /* gb_node_watch found values whose owner is not a member yet */
-    gb_time_us members_at;    /* last picture */
+    /* gb_node_watch found values whose owner is not a member yet. Atomic, so tests can set it. */
+    _Atomic bool has_unlisted_values;
+    gb_time_us members_at; /* last picture */
     bool is_stats_dirty;
     gb_time_us stats_at;
     gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */

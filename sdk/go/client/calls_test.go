@@ -121,6 +121,10 @@ func TestMembersTagsEventsAndLeave(t *testing.T) {
 	equal(t, tags, map[string]string{"zone": "eu"})
 
 	info, err := b.Info(ctx)
+	// The node's counters are up to half a second old. The context ends this loop.
+	for err == nil && info.Members[Alive] < 2 {
+		info, err = b.Info(ctx)
+	}
 	check(t, err)
 	equal(t, []any{info.Node, b.Node(), b.Cluster(), info.Members[Alive]}, []any{"b", "b", "shop", 2})
 	var explained map[string]any
