@@ -26,8 +26,6 @@ extension PhiAccrualDetector {
             self.details[detail].standing.append(accusation)
             self.accused.insert(slot)
             self.accusedByUs.insert(slot)
-            // Earlier checks may have raised the backoff to the whole suspicion time, and the member would die without a recheck.
-            self.hastenCheck(detail)
             self.publish(accusation, of: slot)
         }
         self.isComponentStale = true

@@ -54,6 +54,10 @@ extension PhiAccrualDetector {
         }
         guard accusingCount * 2 > judges.count else { return }
         let detail = self.ensureDetail(slot)
+        if judges == [self.selfSlot], self.details[detail].backoff >= self.timing.suspicionMaximum {
+            // Earlier checks raised the backoff to the whole suspicion time, so the only observer would decide without a recheck.
+            self.hastenCheck(detail)
+        }
         let accusing = self.details[detail].standing.filter { $0.judgesSince != nil }
         // Since when as many as make a majority of the present judges have counted: what one or two said alone, while the others were
         // out of reach, adds nothing to the word of those who are back.
