@@ -37,6 +37,17 @@ def wait_until(condition, what, seconds=PATIENCE):
         time.sleep(0.01)
 
 
+def is_stopped(pid):
+    """Whether no thread of the process runs any more."""
+    states = []
+    for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat"):
+        try:
+            states.append(stat.read_text().rpartition(")")[2].split()[0])
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # the thread has ended
+    return all(state in "TZX" for state in states)
+
+
 class Answer:
     """How a command ended."""
 
@@ -95,6 +106,9 @@ class Process:
 
     def send(self, number):
         self.popen.send_signal(number)
+        if number == signal.SIGSTOP:
+            # The kernel wakes one thread, which then stops the others. On a busy machine they keep running until it is scheduled.
+            wait_until(lambda: is_stopped(self.popen.pid), "all threads have stopped")
 
     def kill(self):
         self.popen.kill()
