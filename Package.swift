@@ -25,16 +25,19 @@ let package = Package(
         .library(name: "GoferBrokeSimulation", targets: ["GoferBrokeSimulation"]),
         .library(name: "GoferBroke", targets: ["GoferBroke", "GoferBrokeMembership"]),
         .library(name: "GoferBrokeKit", targets: ["GoferBrokeKit"]),
+        .library(name: "GoferBrokeHTTP", targets: ["GoferBrokeHTTP"]),
         .executable(name: "gofer", targets: ["gofer"]),
     ],
     dependencies: [
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.3.0"),
-        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0"),
+        // Its default trait, JSON, would link all of Foundation.
+        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.11.0"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.7.0"),
+        .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-service-context", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.6.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
@@ -104,6 +107,23 @@ let package = Package(
             ],
             swiftSettings: swiftSettings
         ),
+        .target(
+            name: "GoferBrokeHTTP",
+            dependencies: [
+                "GoferBroke",
+                "GoferBrokeConfiguration",
+                "GoferBrokeMembership",
+                .product(name: "Instrumentation", package: "swift-distributed-tracing"),
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "ServiceContextModule", package: "swift-service-context"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                .product(name: "Tracing", package: "swift-distributed-tracing"),
+            ],
+            swiftSettings: swiftSettings
+        ),
         .executableTarget(
             name: "gofer",
             dependencies: [
@@ -111,6 +131,7 @@ let package = Package(
                 "COpenSSL",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
+                "GoferBrokeHTTP",
                 "GoferBrokeKit",
                 "GoferBrokeSimulation",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -119,6 +140,7 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "SystemPackage", package: "swift-system"),
+                .product(name: "Tracing", package: "swift-distributed-tracing"),
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             swiftSettings: swiftSettings,

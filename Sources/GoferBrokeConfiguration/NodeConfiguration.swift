@@ -101,6 +101,7 @@ public struct NodeConfiguration: KeyedConfiguration {
     /// The key `Handlers` and its limits.
     package var scripts = Scripts()
     package var files = Files()
+    package var http = HTTP()
 
     /// Creates a configuration with every default.
     public init() {}
@@ -175,7 +176,7 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Every key of the document with the property it fills.
     public static let settings: [Setting<NodeConfiguration>] =
-        general + scriptSettings + fileSettings + securitySettings + internals + fallbackSecuritySettings + withoutMeaning
+        general + scriptSettings + fileSettings + httpSettings + securitySettings + internals + fallbackSecuritySettings + withoutMeaning
 
     private static let general: [Setting<NodeConfiguration>] = [
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),

@@ -23,6 +23,7 @@
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/send_queue.h"
+#include "engine/replication/trace.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "state/map.h"
@@ -82,6 +83,17 @@ gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice
         return GB_ECLOSED;
     }
     return self_set_fact(e, group, key, value);
+}
+
+gb_err gb_engine_trace(gb_engine *e, gb_time_us now, gb_slice mark)
+{
+    uint64_t before = gb_map_version(e->self, GB_LANE_MEMBERSHIP);
+    gb_err err = gb_engine_set_fact(e, now, gb_slice_from_str(GB_GROUP_TRACE),
+                                    gb_slice_from_str(GB_KEY_TRACE_MARK), mark);
+    if (err == GB_OK) {
+        trace_note(e, e->self, before, NULL, false);
+    }
+    return err;
 }
 
 void gb_engine_set_strict_scope(gb_engine *e, uint32_t scope)

@@ -29,6 +29,9 @@ void gb_engine_mark_seeds_stored(gb_engine *engine);
 gb_err gb_engine_set_fact(gb_engine *engine, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value);
 
+/* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
+gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
+
 /* From now on the driver gets the GB_EFFECT_TUNNEL_… effects, and GB_EFFECT_SEND and
  * GB_EFFECT_CLOSE for relayed links too, so that it can run TLS inside a tunnel. */
 void gb_engine_wrap_tunnels(gb_engine *engine);

@@ -330,6 +330,7 @@
 #define stalls_link_opened gb_internal_stalls_link_opened
 #define sync_check gb_internal_sync_check
 #define sync_reset gb_internal_sync_reset
+#define trace_note gb_internal_trace_note
 #define traversal_deinit gb_internal_traversal_deinit
 #define traversal_work gb_internal_traversal_work
 #define tunnel_carrier_lost gb_internal_tunnel_carrier_lost

@@ -46,6 +46,9 @@ enum {
                                    code and text say why a reload was refused */
     GB_EVENT_LINK_STALLED = 16, /* name, generation, count (stalls in a row): links to this member
                                    open, and then stop carrying data, as with a wrong MTU */
+    GB_EVENT_TRACE = 17,        /* name, generation (its origin), text (the mark), accuser (the
+                                   neighbour that sent it; empty at the origin), flags (GB_TRACE_…):
+                                   a mark of gb_node_trace has arrived */
     /* --- facts for the host's detector (only where has_detector was given) --- */
     GB_EVENT_LINK_OPENED = 20, /* name, generation */
     GB_EVENT_LINK_CLOSED = 21, /* name, generation, cause */
@@ -95,6 +98,13 @@ enum {
 /* gb_event.flags of GB_EVENT_REFUSED */
 #define GB_REFUSED_IS_DIALLED 0x01u /* this node dialled; otherwise the peer did */
 #define GB_REFUSED_IS_CLIENT 0x02u  /* on the client port or socket */
+
+/* gb_event.flags of GB_EVENT_TRACE: the mark was not pushed, so this node asked for it. */
+#define GB_TRACE_IS_PULLED 0x01u
+/* A node's latest trace mark is a string in GB_LANE_MEMBERSHIP under this group and key. */
+#define GB_GROUP_TRACE "trace"
+#define GB_KEY_TRACE_MARK "mark"
+#define GB_TRACE_MARK_SIZE_MAX 64
 
 /* gb_event.flags of GB_EVENT_CLIENT_REQUEST. The host must refuse a request that changes anything.
  */

@@ -43,5 +43,6 @@
 #include "goferbroke/node.h"
 #include "goferbroke/config.h"
 #include "goferbroke/values.h"
+#include "goferbroke/diagnostics.h"
 
 #endif

@@ -44,6 +44,7 @@ package enum NodeEvent: Sendable {
     /// Links to the member opened and then stopped carrying data, `count` times in a row.
     case linkStalled(member: String, count: Int)
     case call(CallEvent)
+    case traced(TraceArrival)
 }
 
 /// Deltas of which the core tells, in its terms: some more than asked for.
@@ -150,6 +151,8 @@ extension NodeEvent {
             self = .securityReloaded(event.code == GB_OK.rawValue ? nil : error)
         case GB_EVENT_LINK_STALLED:
             self = .linkStalled(member: name, count: Int(clamping: event.count))
+        case GB_EVENT_TRACE:
+            self = .traced(TraceArrival(event))
         case GB_EVENT_CALL...GB_EVENT_CALL_DONE:
             guard let call = CallEvent(event, name: name) else { return nil }
             self = .call(call)

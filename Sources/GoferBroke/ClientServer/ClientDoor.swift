@@ -164,10 +164,7 @@ package final class ClientDoor: Sendable {
         guard let backend = self.state.withLock({ $0.backend }) else { return }
         do throws(ClientFailure) {
             let message = try ClientRequestMessage(payload: request.payload)
-            guard !request.isReadOnly || ClientVerb.readOnly.contains(message.verb) else {
-                let advice = "use a read-write token or certificate"
-                throw ClientFailure(.forbidden, "this client is read-only and cannot use \(message.verb.rawValue); \(advice)")
-            }
+            try message.checkAccess(isReadOnly: request.isReadOnly)
             let asker = Asker(request)
             if message.verb.isStream {
                 try self.checkRoom(for: asker, isCall: false)
@@ -188,6 +185,25 @@ package final class ClientDoor: Sendable {
         }
     }
 
+    /// Serves a request that came without a connection of the core, such as one over HTTP. All such requests count as one client's.
+    func answer(
+        _ message: ClientRequestMessage,
+        isReadOnly: Bool,
+        on backend: any ClientBackend,
+        send: ClientSend
+    ) async throws(ClientFailure) -> [UInt8] {
+        try message.checkAccess(isReadOnly: isReadOnly)
+        // No connection has this id.
+        let link: UInt64 = 0
+        if message.verb.isStream { return try ClientJSON.encode(EndAnswer(try await self.sendItems(message, link: link, send: send))) }
+        guard message.isCall else { return try await self.payload(of: message, link: link, from: backend) }
+        return try ClientJSON.encode(try await ClientDoor.prepareCall(message, on: backend)())
+    }
+
+    func info(of backend: any ClientBackend) -> InfoAnswer {
+        backend.clientInfo(started: self.started, uptime: self.begin.duration(to: .now))
+    }
+
     /// Before its last answer goes out: whoever has that may use the id again.
     private func free(_ asker: Asker) {
         self.state.withLock { state in
@@ -206,7 +222,7 @@ package final class ClientDoor: Sendable {
     ) async throws(ClientFailure) -> [UInt8] {
         switch message.verb {
         case .members: return try ClientJSON.encode(backend.clientMembers())
-        case .info: return try ClientJSON.encode(backend.clientInfo(started: self.started, uptime: self.begin.duration(to: .now)))
+        case .info: return try ClientJSON.encode(self.info(of: backend))
         case .security: return try ClientJSON.encode(backend.clientSecurity())
         case .configShow: return try ClientJSON.encode(backend.clientConfiguration())
         case .leave: return try ClientJSON.encode(backend.clientLeaveAnswer())
@@ -236,7 +252,7 @@ package final class ClientDoor: Sendable {
                 throw ClientFailure(.badRequest, "config_set takes its key and value as strings")
             }
             return try ClientJSON.encode(try await backend.clientConfigure(key: key, text: text))
-        case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .request, .event, .waitSynced:
+        case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .request, .event, .waitSynced:
             throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream or a call")
         }
     }
@@ -384,7 +400,7 @@ package final class ClientDoor: Sendable {
                 await self.deliver(asker, payload: try item.payload(), isLast: false)
             }
             self.free(asker)
-            await self.finish(asker, with: EndAnswer(reason: Task.isCancelled ? "cancelled" : isComplete ? EndAnswer.complete : "closed"))
+            await self.finish(asker, with: EndAnswer(isComplete))
         } catch {
             self.free(asker)
             await self.finish(asker, with: error)
@@ -396,6 +412,8 @@ package final class ClientDoor: Sendable {
         guard let messaging = self.state.withLock({ $0.backend })?.clientMessaging else { return false }
         switch message.verb {
         case .query: return try await messaging.query(message, send: send)
+        case .survey: return try await messaging.survey(message, send: send)
+        case .trace: return try await messaging.trace(message, send: send)
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
         case .serve: try await self.services.serve(message.name ?? "", link: link, on: messaging, send: send)
         default:
@@ -457,7 +475,20 @@ package final class ClientDoor: Sendable {
     }
 }
 
+extension EndAnswer {
+    /// The end of the stream that the current task has sent.
+    fileprivate init(_ isComplete: Bool) {
+        self.init(reason: Task.isCancelled ? "cancelled" : isComplete ? EndAnswer.complete : "closed")
+    }
+}
+
 extension ClientRequestMessage {
+    fileprivate func checkAccess(isReadOnly: Bool) throws(ClientFailure) {
+        guard isReadOnly, !ClientVerb.readOnly.contains(self.verb) else { return }
+        let advice = "use a read-write token or certificate"
+        throw ClientFailure(.forbidden, "this client is read-only and cannot use \(self.verb.rawValue); \(advice)")
+    }
+
     /// Whether the one answer waits for other members.
     fileprivate var isCall: Bool { self.wait != nil || [.request, .event, .waitSynced].contains(self.verb) }
 

@@ -8,7 +8,7 @@ typealias ClientSend = (ClientItem) async throws(ClientFailure) -> Bool
 
 /// Serves the verbs for tags and calls. An open stream does not keep the node alive.
 package struct ClientMessaging: Sendable {
-    private typealias RawKey = RequestKey<[UInt8], [UInt8]>
+    typealias RawKey = RequestKey<[UInt8], [UInt8]>
 
     private weak var weakNode: GossipNode?
 
@@ -17,7 +17,7 @@ package struct ClientMessaging: Sendable {
         self.weakNode = node
     }
 
-    private func node() throws(ClientFailure) -> GossipNode {
+    func node() throws(ClientFailure) -> GossipNode {
         guard let node = self.weakNode else { throw ClientFailure(.closed, "the node has stopped") }
         return node
     }
@@ -124,7 +124,18 @@ package struct ClientMessaging: Sendable {
 
     /// Returns whether every selected member has had its element.
     func query(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
-        var answers = try self.startQuery(message).makeAsyncIterator()
+        let (filter, timeout) = (try Self.filter(of: message, on: try self.node()), try message.callTimeout())
+        let answers = try self.startQuery(RawKey(message.name ?? ""), message.payload?.bytes ?? [], to: filter, timeout: timeout)
+        return try await Self.forward(answers, send: send) { ClientItem($0) }
+    }
+
+    /// Sends the element that `item` makes of each outcome, if it makes one. Returns whether the query came to its end.
+    static func forward(
+        _ answers: QueryAnswers<[UInt8]>,
+        send: ClientSend,
+        item: (QueryAnswer<[UInt8]>) -> ClientItem?
+    ) async throws(ClientFailure) -> Bool {
+        var answers = answers.makeAsyncIterator()
         while true {
             let answer: QueryAnswer<[UInt8]>?
             do throws(GoferBrokeError) {
@@ -134,15 +145,17 @@ package struct ClientMessaging: Sendable {
                 throw ClientFailure(error)
             }
             guard let answer else { return true }
-            guard try await send(ClientItem(answer)) else { return false }
+            guard let item = item(answer) else { continue }
+            guard try await send(item) else { return false }
         }
     }
 
-    private func startQuery(_ message: ClientRequestMessage) throws(ClientFailure) -> QueryAnswers<[UInt8]> {
+    func startQuery(_ key: RawKey, _ payload: [UInt8], to filter: MemberFilter, timeout: Duration) throws(ClientFailure)
+        -> QueryAnswers<[UInt8]>
+    {
         let node = try self.node()
-        let (filter, timeout) = (try Self.filter(of: message, on: node), try message.callTimeout())
         do throws(GoferBrokeError) {
-            return try node.query(RawKey(message.name ?? ""), message.payload?.bytes ?? [], to: filter, timeout: timeout)
+            return try node.query(key, payload, to: filter, timeout: timeout)
         } catch {
             throw ClientFailure(error)
         }
@@ -186,7 +199,7 @@ extension ClientItem {
         ClientItem("started", EventAnswer(time: .now()))
     }
 
-    fileprivate init(_ answer: QueryAnswer<[UInt8]>) {
+    init(_ answer: QueryAnswer<[UInt8]>) {
         switch answer.result {
         case .success(let bytes):
             self.init("answer", ReplyAnswer(node: answer.member, payload: ClientPayload(bytes)))

@@ -55,17 +55,22 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case serve
     /// Answer one call of a `serve` stream.
     case answer
+    /// A stream of what each member reports about itself.
+    case survey
+    /// A stream of the hops by which a marked update reached the members.
+    case trace
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
     package static let readOnly: Set<Self> = [
         .members, .get, .watch, .events, .info, .explain, .configShow, .list, .monitor, .security, .tags, .waitSynced, .userEvents,
+        .survey,
     ]
 
     /// Whether the answer is a stream.
-    package var isStream: Bool { [.watch, .events, .list, .monitor, .query, .userEvents, .serve].contains(self) }
+    package var isStream: Bool { [.watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace].contains(self) }
 
     /// The fields that a request may have beside `verb`, and whether each must be there.
-    fileprivate var fields: [(name: String, isRequired: Bool)] {
+    package var fields: [(name: String, isRequired: Bool)] {
         let change = [("sync", false), ("wait", false), ("timeout_ms", false)]
         switch self {
         case .members, .events, .info, .configShow, .leave, .security, .tags: return []
@@ -81,7 +86,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .configSet: return [("key", true), ("value", true)]
         case .tagsSet: return [("tags", true)]
         case .tagsDelete: return [("keys", true)]
-        case .waitSynced: return [("timeout_ms", false)]
+        case .waitSynced, .trace: return [("timeout_ms", false)]
+        case .survey: return [("check", false), ("timeout_ms", false)]
         case .request: return [("node", true), ("name", true), ("payload", false), ("bulk", false), ("timeout_ms", false)]
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
         case .userEvents: return [("name", false)]
@@ -137,6 +143,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var code: String?
     /// The cause that goes with `code`.
     package var message: String?
+    /// Whether the members of a survey also compare their state and dial each other.
+    package var check: Bool?
 
     /// Makes a request.
     package init(
@@ -208,6 +216,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.call = try container.field("call", "the number of a call")
         self.code = try container.field("code", "a string")
         self.message = try container.field("message", "a string")
+        self.check = try container.field("check", "true or false")
         if self.verb.isStream, self.key != nil, self.group == nil {
             throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes a key only together with a group")
         }
@@ -252,6 +261,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.call, forKey: Field(stringValue: "call"))
         try container.encodeIfPresent(self.code, forKey: Field(stringValue: "code"))
         try container.encodeIfPresent(self.message, forKey: Field(stringValue: "message"))
+        try container.encodeIfPresent(self.check, forKey: Field(stringValue: "check"))
     }
 
     /// The type of the value, by its name.

@@ -25,8 +25,14 @@ public final class Messenger: Sendable {
         let queue: Mailbox<UserEventBuffer>
     }
 
+    private struct Open: Sendable {
+        let queue: Mailbox<OutcomeBuffer>
+        let kind: Call.Kind
+        let begun: ContinuousClock.Instant
+    }
+
     private struct State: Sendable {
-        var open: [UInt64: Mailbox<OutcomeBuffer>] = [:]
+        var open: [UInt64: Open] = [:]
         var served: [String: Served] = [:]
         /// A cancelled handler stays here until it returns, so that handlers that ignore cancellation cannot pile up.
         var running: [UInt64: Running] = [:]
@@ -34,6 +40,7 @@ public final class Messenger: Sendable {
         var subscribers: [Subscriber] = []
         var lastID: UInt64 = 0
         var isStopped = false
+        var statistics = MessengerCounts()
     }
 
     private static let messageSizeMax = 1_024
@@ -47,6 +54,14 @@ public final class Messenger: Sendable {
     package init(node: String, backend: any CallBackend) {
         self.node = node
         self.backend = backend
+    }
+
+    var statistics: MessengerCounts {
+        self.state.withLock { state in
+            var statistics = state.statistics
+            (statistics.open, statistics.running) = (state.open.count, state.running.count)
+            return statistics
+        }
     }
 
     // MARK: From the backend
@@ -64,10 +79,15 @@ public final class Messenger: Sendable {
                 subscriber.queue.update { $0.append(call) }
             }
         case .answer(let outcome):
-            let queue = self.state.withLock { $0.open[outcome.id] }
+            let queue = self.state.withLock { $0.open[outcome.id]?.queue }
             queue?.update { $0.append(.answer(member: outcome.member, outcome.result)) }
         case .done(let outcome, _):
-            let queue = self.state.withLock { $0.open.removeValue(forKey: outcome.id) }
+            let queue = self.state.withLock { state -> Mailbox<OutcomeBuffer>? in
+                guard let open = state.open.removeValue(forKey: outcome.id) else { return nil }
+                if case .failure = outcome.result { state.statistics.failed[open.kind, default: 0] += 1 }
+                if open.kind == .request { state.statistics.requestDurations.record(open.begun.duration(to: .now)) }
+                return open.queue
+            }
             queue?.update { $0.append(.end(outcome.result)) }
             queue?.finish()
         }
@@ -83,13 +103,13 @@ public final class Messenger: Sendable {
     /// Fails open and later calls with `closed`, cancels and releases the handlers, and ends the sequences of user events.
     package func stop() {
         let last = self.state.withLock { state -> State in
-            defer { state = State(isStopped: true) }
+            defer { state = State(isStopped: true, statistics: state.statistics) }
             return state
         }
         // In a fixed order, so that a simulation can be repeated.
         for id in last.open.keys.sorted() {
-            last.open[id]?.update { $0.append(.end(.failure(.closed("")))) }
-            last.open[id]?.finish()
+            last.open[id]?.queue.update { $0.append(.end(.failure(.closed("")))) }
+            last.open[id]?.queue.finish()
         }
         for id in last.running.keys.sorted() {
             last.running[id]?.task?.cancel()
@@ -111,7 +131,8 @@ public final class Messenger: Sendable {
             try self.backend.start(call) { id in
                 let isOpen = self.state.withLock { state -> Bool in
                     guard !state.isStopped else { return false }
-                    state.open[id] = queue
+                    state.open[id] = Open(queue: queue, kind: call.kind, begun: .now)
+                    state.statistics.started[call.kind, default: 0] += 1
                     return true
                 }
                 openID = isOpen ? id : nil
@@ -126,7 +147,7 @@ public final class Messenger: Sendable {
 
     /// Does nothing if the call has ended.
     func cancel(_ id: UInt64) {
-        guard let queue = self.state.withLock({ $0.open.removeValue(forKey: id) }) else { return }
+        guard let queue = self.state.withLock({ $0.open.removeValue(forKey: id)?.queue }) else { return }
         queue.finish()
         self.backend.cancel(id)
     }
@@ -173,6 +194,7 @@ public final class Messenger: Sendable {
         let (served, hasRoom) = self.state.withLock { state -> (Served?, Bool) in
             guard let served = state.served[call.sender.topic] ?? state.served[Call.anyTopic] else { return (nil, false) }
             guard state.running.count < Call.countMax, state.runningByteCount + call.payload.count <= Call.byteCountMax else {
+                state.statistics.refused += 1
                 return (served, false)
             }
             state.running[call.id] = Running(byteCount: call.payload.count)
@@ -186,6 +208,7 @@ public final class Messenger: Sendable {
             let isWanted = self.state.withLock { state -> Bool in
                 guard let running = state.running.removeValue(forKey: call.id) else { return false }
                 state.runningByteCount -= running.byteCount
+                if case .value = reply { state.statistics.handled += 1 } else { state.statistics.handlerFailures += 1 }
                 return true
             }
             // After `stop`, the caller should learn that this node is gone, not that its handler was cancelled.

@@ -37,6 +37,8 @@ public final class GossipNode: Service {
     struct State {
         var leaveTimeout: Duration
         var isStarted = false
+        /// Set before the closures of `beforeLeaving` run, and `isLeaving` after them.
+        var hasBegunLeaving = false
         var isLeaving = false
         var isJoined = false
         var isFoundingCluster = false
@@ -58,6 +60,7 @@ public final class GossipNode: Service {
         /// As it was last reported.
         var ownPauseTime = Duration.zero
         var facts = SystemFacts()
+        var lastHousekeeping = ContinuousClock.now
 
         /// Whether a node that may begin a cluster does so now that no seed answers; true once.
         mutating func beginsCluster(isSeed: Bool) -> Bool {
@@ -99,6 +102,7 @@ public final class GossipNode: Service {
     let hub = Hub()
     let spawned = SpawnedTasks()
     let leaveHooks = LeaveHooks()
+    let inspector = Inspector()
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
@@ -166,6 +170,7 @@ public final class GossipNode: Service {
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
         handle.activate(self)
+        self.serveInspections()
         for handler in configuration.handlers {
             self.add(handler)
         }
@@ -315,6 +320,7 @@ public final class GossipNode: Service {
     }
 
     func beginLeave() {
+        self.state.withLock { $0.hasBegunLeaving = true }
         self.leaveHooks.run(on: self.processRuntime, timeout: self.state.withLock { $0.leaveTimeout }) { [weak self] in self?.leaveNow() }
     }
 

@@ -12,6 +12,7 @@
 #include "engine/replication/graft.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
+#include "engine/replication/trace.h"
 #include "engine/replication/tree.h"
 #include "state/map.h"
 
@@ -115,6 +116,10 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         link->is_parent = true;
     }
     push_changed(e, p, lane, result->version_before, link);
+    if (lane == GB_LANE_MEMBERSHIP && result->version_before > 0) {
+        /* A mark that comes with a member's first record is an old one. */
+        trace_note(e, p, result->version_before, link, (deltas->flags & GB_DELTAS_PULLED) != 0);
+    }
     const gb_pull_state *pull = pull_state(peer, lane);
     uint64_t staged_version;
     uint64_t staged_floor;

@@ -52,7 +52,7 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
     return copy;
 }
 
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value)
+static gb_err post_and_wait(gb_node *node, gb_command_kind kind, gb_awaited awaited)
 {
     gb_loop *loop = node->loop;
     if (atomic_load(&node->is_closed)) {
@@ -65,7 +65,6 @@ gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_sl
     if (command == NULL) {
         return GB_ENOMEM;
     }
-    gb_awaited awaited = {.key = key, .value = value};
     command->as.awaited = &awaited;
     gb_err err = gb_command_post(node, command);
     if (err != GB_OK) {
@@ -77,6 +76,16 @@ gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_sl
     }
     (void)pthread_mutex_unlock(&loop->mutex);
     return awaited.result;
+}
+
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value)
+{
+    return post_and_wait(node, kind, (gb_awaited){.key = key, .value = value});
+}
+
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
+{
+    return post_and_wait(node, GB_COMMAND_RUN, (gb_awaited){.work = work, .argument = argument});
 }
 
 static gb_err post_simple(gb_node *node, gb_command_kind kind)

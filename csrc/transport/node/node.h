@@ -5,6 +5,7 @@
  *   loop_open.c   opens the loop that nodes run on
  *   commands.c    what threads of the host post
  *   calls.c       requests, queries, user events and receipts
+ *   diagnostics.c  traces, lane versions and token checks
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, own changes, flushing the engine
  *   conn_owner.c  passes connection events to the engine
@@ -55,13 +56,19 @@ typedef enum gb_command_kind {
     GB_COMMAND_SET_TAG,
     GB_COMMAND_DELETE_TAG,
     GB_COMMAND_REFRESH_MEMBERS,
+    GB_COMMAND_RUN,
     GB_COMMAND_DROP_LINK, /* test_hooks.h */
 } gb_command_kind;
+
+/* Work for the loop's thread. */
+typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
 
 /* A command whose thread waits for the result. It lies on that thread's stack. */
 typedef struct gb_awaited {
     gb_slice key; /* of a tag, or a topic */
     gb_slice value;
+    gb_command_work *work; /* of GB_COMMAND_RUN */
+    void *argument;
     /* under loop->mutex */
     bool is_done;
     gb_err result;
@@ -275,6 +282,8 @@ gb_err gb_command_post(gb_node *node, gb_command *command);
 /* Posts a command that uses gb_awaited, and returns its result.
  * Further errors: GB_ECLOSED, GB_EBUSY (the loop's thread), GB_EFULL, GB_ENOMEM. */
 gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value);
+/* Runs `work` on the loop, and returns its result. Further errors: as gb_command_await. */
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 
 /* calls.c. Loop thread. Only the first takes its command. */
 void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);

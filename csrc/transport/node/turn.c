@@ -188,6 +188,8 @@ static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now
         result = gb_engine_set_tag(node->engine, now, awaited->key, awaited->value);
     } else if (command->kind == GB_COMMAND_DELETE_TAG) {
         result = gb_engine_delete_tag(node->engine, now, awaited->key);
+    } else if (command->kind == GB_COMMAND_RUN) {
+        result = awaited->work(node, awaited->argument, now);
     } else if (command->kind == GB_COMMAND_REFRESH_MEMBERS) {
         node->has_unlisted_values = node->has_unlisted_values || has_unlisted_values(node);
         result = replace_members(node);
@@ -257,6 +259,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_SET_TAG:
     case GB_COMMAND_DELETE_TAG:
     case GB_COMMAND_REFRESH_MEMBERS:
+    case GB_COMMAND_RUN:
         run_awaited(node, command, now);
         break;
     case GB_COMMAND_DROP_LINK:

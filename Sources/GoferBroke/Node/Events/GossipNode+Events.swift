@@ -13,6 +13,7 @@ extension GossipNode: NodeEventSink {
 
     func handle(_ event: NodeEvent) {
         if case .call(let call) = event { return self.callBackend.deliver(call, to: self.messenger) }
+        if case .fact(.probeResult(let name, _, nil, let outcome, _), _) = event, self.inspector.takes(outcome, of: name) { return }
         self.observe(event)
         self.carryOut { $0.handle(event, reading: self.handle, now: self.detector.time) }
         switch event {
@@ -65,6 +66,7 @@ extension GossipNode: NodeEventSink {
         case .linkStalled(let member, let count):
             self.observeProblem(.linkStalls, subject: member, detail: "member \(member), stalls in a row: \(count)")
         case .member: self.networkState.withLock { $0.membersCheckedFor = nil }
+        case .traced(let arrival): self.inspector.note(arrival)
         case .delta, .fact, .call: break
         }
     }

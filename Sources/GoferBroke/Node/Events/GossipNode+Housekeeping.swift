@@ -7,6 +7,7 @@ internal import Logging
 
 extension GossipNode {
     func doHousekeeping(time: UInt64) {
+        self.state.withLock { $0.lastHousekeeping = .now }
         let statistics = self.handle.statistics()
         self.metrics.record(statistics, phi: self.detector.linkedPhis())
         self.tellWork()

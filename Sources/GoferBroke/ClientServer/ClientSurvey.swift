@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// How a node serves the verbs `survey` and `trace`.
+
+extension ClientMessaging {
+    /// Returns whether every live member has had its element.
+    func survey(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
+        let timeout = try message.callTimeout()
+        guard message.check == true else {
+            return try await self.gather(Inspection(), from: .live, timeout: timeout, send: send) { _, found in
+                ClientItem("report", found.report)
+            }
+        }
+        // The first round finds out what each member has written, and the second whether all others have it.
+        var first: [NodeName: InspectionReport] = [:]
+        let isComplete = try await self.gather(Inspection(), from: .live, timeout: timeout, send: send) { name, found in
+            first[NodeName(name)] = found
+            return nil
+        }
+        guard isComplete, !first.isEmpty else { return isComplete }
+        let live = try self.node().members.filter { $0.status < .dead }
+        let inspection = Inspection(expected: live.map { .init(name: $0.name, version: first[NodeName($0.name)]?.version) })
+        let filter = MemberFilter(names: Set(first.keys.map(\.text)))
+        let patience = min(timeout + GossipNode.inspectionPatience + .seconds(1), Call.timeoutMax)
+        return try await self.gather(inspection, from: filter, timeout: patience, send: send) { name, found in
+            var report = found.report
+            // The first round is quicker, so it bounds the skew more tightly.
+            report.clockSkew = first[NodeName(name)]?.report.clockSkew
+            return ClientItem("report", report)
+        }
+    }
+
+    /// Returns whether every live member has had its element.
+    func trace(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
+        let timeout = try message.callTimeout()
+        let mark = String(UInt64.random(in: .min ... .max), radix: 16)
+        let handle = try self.node().handle
+        do throws(GoferBrokeError) {
+            try handle.trace(mark: mark)
+        } catch {
+            throw ClientFailure(error)
+        }
+        // The query must not compete with the update that it measures.
+        try? await Task.sleep(for: .milliseconds(250))
+        return try await self.ask(Inspection(trace: mark), of: .live, timeout: timeout, send: send) { (name, hop: TraceHop) in
+            var hop = hop
+            hop.node = name
+            return ClientItem("hop", hop)
+        }
+    }
+
+    private func gather(
+        _ inspection: Inspection,
+        from filter: MemberFilter,
+        timeout: Duration,
+        send: ClientSend,
+        item: (String, InspectionReport) -> ClientItem?
+    ) async throws(ClientFailure) -> Bool {
+        let asked = ClientTime.now().milliseconds
+        return try await self.ask(inspection, of: filter, timeout: timeout, send: send) { (name, found: InspectionReport) in
+            var found = found
+            let (clock, answered) = (min(max(found.report.clock, 0), .max / 2), ClientTime.now().milliseconds)
+            found.report.node = name
+            found.report.clockSkew = clock < asked ? clock - asked : max(clock - answered, 0)
+            return item(name, found)
+        }
+    }
+
+    /// Sends the element that `item` makes of each answer, and `failed` for each member without one.
+    private func ask<Answer: Decodable>(
+        _ inspection: Inspection,
+        of filter: MemberFilter,
+        timeout: Duration,
+        send: ClientSend,
+        item: (String, Answer) -> ClientItem?
+    ) async throws(ClientFailure) -> Bool {
+        let answers = try self.startQuery(Inspection.key, try ClientJSON.encode(inspection), to: filter, timeout: timeout)
+        return try await Self.forward(answers, send: send) { answer in
+            guard case .success(let bytes) = answer.result else { return ClientItem(answer) }
+            guard let decoded = try? ClientJSON.decode(Answer.self, from: bytes) else {
+                let code = ClientFailure.Code.badAnswer.rawValue
+                return ClientItem("failed", NoReplyAnswer(node: answer.member, code: code, message: "its answer is not a report"))
+            }
+            return item(answer.member, decoded)
+        }
+    }
+}

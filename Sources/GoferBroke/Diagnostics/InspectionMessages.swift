@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+// The payloads that nodes exchange for surveys and traces. They are JSON, and a reader ignores fields that it does not know.
+
+/// The input of the request and query that every Swift node serves. Without a field it asks for a report.
+struct Inspection: Codable, Sendable {
+    struct Expected: Codable, Sendable {
+        var name: String
+        /// What that member has reported about itself; nil if it did not answer.
+        var version: StateVersion?
+    }
+
+    static let key = RequestKey<[UInt8], [UInt8]>("gofer.inspect")
+
+    /// Asks for a report with a check against the asking node's live members.
+    var expected: [Expected]?
+    /// Asks for a ``TraceHop`` for this mark.
+    var trace: String?
+    /// Asks for the ``TraceTime`` of this mark.
+    var time: String?
+}
+
+/// The answer to an ``Inspection`` that asks for a report.
+struct InspectionReport: Codable, Sendable {
+    var report: NodeReport
+    /// Of the member's own state.
+    var version: StateVersion?
+}
+
+struct TraceTime: Codable, Sendable {
+    /// Microseconds since the mark arrived; nil if it has not.
+    var age: Int64?
+}

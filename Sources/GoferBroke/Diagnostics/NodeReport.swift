@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// What members say about themselves in a survey or a trace, as JSON. docs/CLIENT.md describes the fields.
+
+/// One member's answer to `survey`.
+package struct NodeReport: Codable, Sendable, Hashable {
+    /// An open link.
+    package struct Link: Codable, Sendable, Hashable {
+        package var peer: String
+        /// `direct`, `punched` or `relayed`.
+        package var kind: String
+        /// In microseconds. Nil until a heartbeat has measured it.
+        package var roundTrip: Int64?
+        package var phi: Double
+
+        private enum CodingKeys: String, CodingKey {
+            case peer, kind, phi
+            case roundTrip = "round_trip_us"
+        }
+    }
+
+    /// The outcome of a new connection to another member.
+    package struct Dial: Codable, Sendable, Hashable {
+        package var peer: String
+        /// `answered`, `refused`, `unreachable`, `other_identity` or `restarted`.
+        package var outcome: String
+    }
+
+    /// What only a survey with `check` finds out. Each list has at most 16 names.
+    package struct Check: Codable, Sendable, Hashable {
+        /// Members whose values or configuration entries this member still lacked 2 seconds after they had reported them.
+        package var behind: [String]
+        /// Members that are live for the asking node and not for this one: `dead`, `left` or `unknown`.
+        package var disputed: [String: String]
+        /// Members that are live for this one and not for the asking node.
+        package var unexpected: [String]
+        package var dials: [Dial]
+    }
+
+    package var node: String
+    package var info: InfoAnswer
+    /// At most 64.
+    package var links: [Link]
+    /// The member's wall clock, in milliseconds since 1970.
+    package var clock: Int64
+    /// Set by the asking node: the member's clock is ahead of its own by at least this many milliseconds, or behind if negative.
+    package var clockSkew: Int64?
+    package var check: Check?
+
+    private enum CodingKeys: String, CodingKey {
+        case node, info, links, check
+        case clock = "clock_ms"
+        case clockSkew = "clock_skew_ms"
+    }
+}
+
+/// How the marked update of `trace` reached one member.
+package struct TraceHop: Codable, Sendable, Hashable {
+    package var node: String
+    /// The neighbour that it came from; nil for the origin.
+    package var parent: String?
+    /// Whether the member had to ask for it.
+    package var pulled: Bool
+    /// Microseconds from its arrival at the parent to its arrival here. Nil if the parent did not say when it had it.
+    package var delay: Int64?
+    /// The most by which `delay` can be wrong, in microseconds, because the two clocks are compared over the network.
+    package var uncertainty: Int64?
+
+    private enum CodingKeys: String, CodingKey {
+        case node, parent, pulled
+        case delay = "delay_us"
+        case uncertainty = "uncertainty_us"
+    }
+}

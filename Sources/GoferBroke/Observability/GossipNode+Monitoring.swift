@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// What health checks, exporters and the HTTP server read from a node.
+
+internal import GoferBrokeConfiguration
+package import GoferBrokeMembership
+
+extension GossipNode {
+    /// Whether the event loop and the thread that handles its events are making progress.
+    ///
+    /// Both take part in a check once a second. This is false if the last one was more than 5 seconds ago, and after the node has stopped.
+    /// Use it for a liveness probe or a watchdog. A custom failure detector must ask for a tick at least every 2 seconds.
+    public var isResponsive: Bool {
+        self.state.withLock { $0.end == nil && $0.lastHousekeeping.duration(to: .now) <= .seconds(5) }
+    }
+
+    /// Whether the node is part of a cluster and has not begun to leave. It turns false before the closures of `beforeLeaving` run.
+    public var isServing: Bool {
+        self.state.withLock { $0.isJoined && !$0.hasBegunLeaving && $0.end == nil }
+    }
+
+    package var isJoined: Bool { self.state.withLock { $0.isJoined } }
+
+    /// The local health is 0 (well) to 8.
+    package var detectorWork: (statistics: DetectorStatistics, localHealth: Int) { self.detector.work() }
+
+    package var callCounts: MessengerCounts { self.messenger?.statistics ?? MessengerCounts() }
+
+    /// Of the exchanges that this node began.
+    package var exchangeDurations: DurationHistogram { self.metrics.exchangeDurations.withLock { $0 } }
+
+    /// The codes of the problems that the node itself can report.
+    package static var problemCodes: [(code: Problem.Code, severity: Problem.Severity)] { ProblemKind.all.map { ($0.code, $0.severity) } }
+
+    /// Whether `host` stands only for loopback addresses. It resolves a name, so it may block.
+    package static func isLoopback(_ host: String) -> Bool { ListenAddress.isLoopback(host) }
+
+    /// Whether a client token is read-only. Nil if it is not valid, which no token is while the node has none.
+    package func isReadOnly(token: [UInt8]) -> Bool? { self.handle.isReadOnly(token: token) }
+
+    /// Sets or deletes a text in the group `system`. Members get it with their next exchanges, because that lane is not pushed.
+    package func setFact(_ key: DeltaLabel, to text: String?) throws(GoferBrokeError) {
+        guard let text else { return try self.handle.delete(lane: .system, group: SystemFacts.group, key: key) }
+        try self.handle.set(lane: .system, group: SystemFacts.group, key: key, type: .string, bytes: Array(text.utf8), timeToLive: 0)
+    }
+
+    /// A text in a member's group `system`.
+    package func fact(_ key: DeltaLabel, of member: String) -> String? {
+        self.handle.value(lane: .system, group: SystemFacts.group, key: key, type: .string, from: member)
+            .flatMap { String(validating: $0, as: UTF8.self) }
+    }
+
+    /// Serves one request of the client protocol in the caller's task, and returns the JSON of its last answer.
+    ///
+    /// `send` gets the elements of a stream. It should wait while its reader is slow, and return false to end the stream. Cancelling
+    /// the task cancels the request. The caller bounds how many requests run. After the answer to `leave`, it must call ``leave()``.
+    package func answer(
+        _ message: ClientRequestMessage,
+        isReadOnly: Bool,
+        send: (ClientItem) async throws(ClientFailure) -> Bool
+    ) async throws(ClientFailure) -> [UInt8] {
+        try await self.clientDoor.answer(message, isReadOnly: isReadOnly, on: self, send: send)
+    }
+}

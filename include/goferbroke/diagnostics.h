@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* diagnostics.h: what a host needs to monitor a node. Any thread may call these functions, except
+ * the loop's. */
+#ifndef GOFERBROKE_DIAGNOSTICS_H
+#define GOFERBROKE_DIAGNOSTICS_H
+
+#include <goferbroke/node.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Publishes `mark` (1 to GB_TRACE_MARK_SIZE_MAX bytes, as in a name) in GB_LANE_MEMBERSHIP. This
+ * node, and each member that the mark reaches, gets GB_EVENT_TRACE. A mark replaces the previous
+ * one, and repeating that one sends nothing. Waits for the loop. Errors: GB_EINVAL, GB_ECLOSED,
+ * GB_EKEYS, GB_EFULL, GB_ENOMEM. */
+GB_EXTERN gb_err gb_node_trace(gb_node *node, gb_slice mark);
+
+/* How much of one member's state a node has. Frozen, because the caller allocates it. */
+typedef struct gb_member_versions {
+    gb_slice name;                   /* set by the caller */
+    uint64_t generation;             /* 0 if the name is unknown */
+    uint64_t version[GB_LANE_COUNT]; /* the node has each lane up to this version */
+} gb_member_versions;
+
+/* Fills `count` entries, all as of the same moment. Waits for the loop.
+ * Errors: GB_EINVAL, GB_ECLOSED, GB_EFULL, GB_ENOMEM. */
+GB_EXTERN gb_err gb_node_read_versions(gb_node *node, gb_member_versions *entries, size_t count);
+
+/* Checks a token against the client tokens in force, for a host that has its own endpoint for
+ * clients. The time taken does not depend on the tokens' contents. `is_read_only` is set if the
+ * result is true. Without client tokens the result is false. */
+GB_EXTERN bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
