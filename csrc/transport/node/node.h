@@ -8,6 +8,7 @@
  *   diagnostics.c  traces, lane versions and token checks
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, own changes, flushing the engine
+ *   client_answers.c  connected clients, and the answers that wait for them
  *   conn_owner.c  passes connection events to the engine
  *   admission.c   limits on incoming connections
  *   security.c    credentials in force, their status, and refusals
@@ -284,6 +285,14 @@ gb_err gb_command_post(gb_node *node, gb_command *command);
 gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value);
 /* Runs `work` on the loop, and returns its result. Further errors: as gb_command_await. */
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
+
+/* client_answers.c. Loop thread. Gives a client a slot, so that any thread can answer it. Returns
+ * false if none is free. */
+bool gb_node_learn_client(gb_node *node, uint64_t link);
+void gb_node_forget_client(gb_node *node, uint64_t link);
+/* Takes `command`. It is sent after the answers that wait for the same client. */
+void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_retry_answers(gb_node *node, gb_time_us now);
 
 /* calls.c. Loop thread. Only the first takes its command. */
 void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);

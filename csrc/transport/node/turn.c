@@ -29,96 +29,6 @@ static void node_on_timer(gb_timer *timer, gb_time_us now);
 static void node_begin_close(gb_node *node);
 static bool node_apply_pending(gb_node *node, gb_time_us now);
 
-/* ---- Clients ------------------------------------------------------------------------------------
- */
-
-static gb_client_slot *client_slot(gb_node *node, uint64_t link)
-{
-    for (uint32_t i = 0; i < node->client_count_max; i++) {
-        if (atomic_load(&node->clients[i].link) == link) {
-            return &node->clients[i];
-        }
-    }
-    return NULL;
-}
-
-/* A client asks for the first time: from now on it can be answered. */
-static bool client_learn(gb_node *node, uint64_t link)
-{
-    if (client_slot(node, link) != NULL) {
-        return true;
-    }
-    gb_client_slot *slot = client_slot(node, 0);
-    if (slot == NULL) {
-        return false;
-    }
-    atomic_store(&slot->link, link);
-    return true;
-}
-
-static void client_forget(gb_node *node, uint64_t link)
-{
-    gb_client_slot *slot = client_slot(node, link);
-    if (slot != NULL) {
-        atomic_store(&slot->link, 0);
-    }
-}
-
-/* Takes the answer; false: the link is full, and it stays. */
-static bool client_send(gb_node *node, gb_command *command, gb_time_us now)
-{
-    gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
-    /* While the socket is full, stream items stay in the backlog. The link would queue megabytes.
-     */
-    if (command->as.send.frame_type == GB_FRAME_CLIENT_ITEM && conn != NULL &&
-        conn->state == GB_CONN_OPEN && conn->is_in_flight) {
-        return false;
-    }
-    gb_err err =
-        gb_engine_client_send(node->engine, now, command->as.send.link, command->as.send.frame_type,
-                              command->as.send.request_id, command->as.send.payload);
-    if (err == GB_EFULL) {
-        return false;
-    }
-    if (err == GB_ENOMEM) {
-        /* An answer that is missing in the middle would be worse than an end. */
-        if (conn != NULL) {
-            gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
-        }
-    }
-    (void)atomic_fetch_sub(&node->clients[command->as.send.slot].queued,
-                           sizeof *command + command->as.send.payload.len);
-    gb_free(node->allocator, command);
-    return true;
-}
-
-/* Behind those that wait for the same client, and no others. */
-static void client_answer(gb_node *node, gb_command *command, gb_time_us now)
-{
-    gb_command_list *waiting = &node->clients[command->as.send.slot].waiting;
-    if (waiting->count > 0 || !client_send(node, command, now)) {
-        gb_command_list_push(waiting, command);
-        node->waiting_count++;
-    }
-}
-
-static void clients_retry(gb_node *node, gb_time_us now)
-{
-    for (uint32_t i = 0; i < node->client_count_max && node->waiting_count > 0; i++) {
-        gb_command_list *waiting = &node->clients[i].waiting;
-        for (gb_command *first; (first = waiting->first) != NULL;) {
-            gb_command *next = first->next;
-            if (!client_send(node, first, now)) {
-                break;
-            }
-            waiting->first = next;
-            waiting->end = next == NULL ? &waiting->first : waiting->end;
-            waiting->count--;
-            node->waiting_count--;
-        }
-    }
-}
-
 /* ---- Commands -----------------------------------------------------------------------------------
  */
 
@@ -243,7 +153,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         report_own_seeds(node, command, now);
         break;
     case GB_COMMAND_CLIENT_SEND:
-        client_answer(node, command, now);
+        gb_node_answer_client(node, command, now);
         return;
     case GB_COMMAND_CALL:
         gb_node_run_call(node, command, now);
@@ -501,8 +411,8 @@ static void node_observe(gb_node *node, const gb_event *event)
 static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *close_link)
 {
     if (event->kind == GB_EVENT_CLIENT_CLOSED) {
-        client_forget(node, event->link);
-    } else if (event->kind == GB_EVENT_CLIENT_REQUEST && !client_learn(node, event->link)) {
+        gb_node_forget_client(node, event->link);
+    } else if (event->kind == GB_EVENT_CLIENT_REQUEST && !gb_node_learn_client(node, event->link)) {
         *close_link = event->link;
         return;
     }
@@ -657,7 +567,7 @@ void gb_node_flush(gb_loop_task *task)
     gb_time_us now = gb_now();
     gb_node_start_receipts(node, now);
     for (int round = 0; round < FLUSH_ROUNDS_MAX; round++) {
-        clients_retry(node, now);
+        gb_node_retry_answers(node, now);
         gb_engine_flush(node->engine, now);
         gb_effect effect;
         while (gb_engine_effect_next(node->engine, &effect)) {

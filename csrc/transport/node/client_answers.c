@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_answers.c: the table of connected clients, and the answers that wait for them. */
+#include "transport/node/node.h"
+
+#include "platform/alloc.h"
+#include "transport/net/conn.h"
+
+static gb_client_slot *client_slot(gb_node *node, uint64_t link)
+{
+    for (uint32_t i = 0; i < node->client_count_max; i++) {
+        if (atomic_load(&node->clients[i].link) == link) {
+            return &node->clients[i];
+        }
+    }
+    return NULL;
+}
+
+bool gb_node_learn_client(gb_node *node, uint64_t link)
+{
+    if (client_slot(node, link) != NULL) {
+        return true;
+    }
+    gb_client_slot *slot = client_slot(node, 0);
+    if (slot == NULL) {
+        return false;
+    }
+    atomic_store(&slot->link, link);
+    return true;
+}
+
+void gb_node_forget_client(gb_node *node, uint64_t link)
+{
+    gb_client_slot *slot = client_slot(node, link);
+    if (slot != NULL) {
+        atomic_store(&slot->link, 0);
+    }
+}
+
+/* Takes the answer; false: the link is full, and it stays. */
+static bool client_send(gb_node *node, gb_command *command, gb_time_us now)
+{
+    gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
+    /* While the socket is full, stream items stay in the backlog. The link would queue megabytes.
+     */
+    if (command->as.send.frame_type == GB_FRAME_CLIENT_ITEM && conn != NULL &&
+        conn->state == GB_CONN_OPEN && conn->is_in_flight) {
+        return false;
+    }
+    gb_err err =
+        gb_engine_client_send(node->engine, now, command->as.send.link, command->as.send.frame_type,
+                              command->as.send.request_id, command->as.send.payload);
+    if (err == GB_EFULL) {
+        return false;
+    }
+    if (err == GB_ENOMEM) {
+        /* An answer that is missing in the middle would be worse than an end. */
+        if (conn != NULL) {
+            gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
+        }
+    }
+    (void)atomic_fetch_sub(&node->clients[command->as.send.slot].queued,
+                           sizeof *command + command->as.send.payload.len);
+    gb_free(node->allocator, command);
+    return true;
+}
+
+void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now)
+{
+    gb_command_list *waiting = &node->clients[command->as.send.slot].waiting;
+    if (waiting->count > 0 || !client_send(node, command, now)) {
+        gb_command_list_push(waiting, command);
+        node->waiting_count++;
+    }
+}
+
+void gb_node_retry_answers(gb_node *node, gb_time_us now)
+{
+    for (uint32_t i = 0; i < node->client_count_max && node->waiting_count > 0; i++) {
+        gb_command_list *waiting = &node->clients[i].waiting;
+        for (gb_command *first; (first = waiting->first) != NULL;) {
+            gb_command *next = first->next;
+            if (!client_send(node, first, now)) {
+                break;
+            }
+            waiting->first = next;
+            waiting->end = next == NULL ? &waiting->first : waiting->end;
+            waiting->count--;
+            node->waiting_count--;
+        }
+    }
+}
