@@ -9,6 +9,8 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 swift_scratch="$root/.build"
 # The package and the Swift example share it; a cached manifest would be that of whichever was built last.
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
+# No test reads the index or line numbers, and they take a good part of the build's time. Stack traces still have function names.
+swift_options+=(--disable-index-store -debug-info-format none)
 # Package.swift reads this. It is set for every script, because builds with different flags would invalidate each other.
 export GOFERBROKE_WARNINGS_AS_ERRORS=1
 c_scratch="$root/.build-c"
@@ -64,11 +66,12 @@ need_packages() {
     done
     [ ${#missing[@]} -gt 0 ] || return 0
     say "installing system packages with apt-get: ${missing[*]}"
-    # Debian would start an unauthenticated Serf agent on all addresses. The tests need only the program.
-    if [[ " ${missing[*]} " == *" serf "* ]] && [ -d /run/systemd/system ]; then
-        say "masking serf.service, so that the package starts no agent"
-        as_root systemctl mask serf.service >>"$log" 2>&1 || die "systemctl mask serf.service failed, see $log"
-    fi
+    # Debian would start these as unauthenticated servers on all addresses. The tests need only the programs.
+    for package in serf prometheus; do
+        [[ " ${missing[*]} " == *" $package "* && -d /run/systemd/system ]] || continue
+        say "masking $package.service, so that the package starts no server"
+        as_root systemctl mask "$package.service" >>"$log" 2>&1 || die "systemctl mask $package.service failed, see $log"
+    done
     if ! compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null; then
         as_root apt-get update -q </dev/null >>"$log" 2>&1 || die "apt-get update failed, see $log"
     fi
@@ -96,6 +99,7 @@ demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
 # of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
 # an independent TLS peer, a name server, a tool that empties the tables of a NAT router, Serf, whose scripts must run unchanged,
-# and what the Go and Python packages are built with.
+# what the Go and Python packages are built with, and the consumers of the metrics, the web page and the OpenAPI file.
 test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
-    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf golang-go python3-dev patchelf)
+    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf golang-go python3-dev patchelf
+    prometheus chromium chromium-driver fonts-dejavu-core python3-jsonschema)
