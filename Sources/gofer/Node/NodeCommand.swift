@@ -4,6 +4,7 @@
 internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeConfiguration
+internal import GoferBrokeHTTP
 internal import Logging
 internal import ServiceLifecycle
 internal import Synchronization
@@ -111,6 +112,14 @@ struct NodeCommand: AsyncParsableCommand {
     var clientSocket: String?
     @Option(
         name: .long,
+        help: ArgumentHelp(
+            "Serves metrics, health checks, a JSON API and a web page. A port alone means localhost. See docs/MONITORING.md.",
+            valueName: "host:port"
+        )
+    )
+    var http: String?
+    @Option(
+        name: .long,
         help: ArgumentHelp("Keeps this node's values, known addresses and files across restarts.", valueName: "directory"),
         completion: .directory
     )
@@ -157,6 +166,7 @@ struct NodeCommand: AsyncParsableCommand {
                 advertise: self.advertise
             )
             flags.tags = self.tag
+            flags.http = self.http
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
             flags.security = self.security.given
@@ -191,7 +201,8 @@ struct NodeCommand: AsyncParsableCommand {
             await node.shutdown()
             throw CommandFailure(error)
         }
-        NodeCommand.logDoors(node, logger)
+        let http = try await NodeHTTP.start(on: node)
+        NodeCommand.logDoors(node, logger, http: http?.address)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger) { () throws(CommandFailure) in
             try NodeSettings.reload(flags, environment: environment)
         }
@@ -199,7 +210,7 @@ struct NodeCommand: AsyncParsableCommand {
         var quiet = logger
         quiet.logLevel = sink.level <= .trace ? .trace : .error
         // Without a bound of its own: a node leaves within its LeaveTimeout, which may change meanwhile.
-        let group = ServiceGroupConfiguration(
+        var group = ServiceGroupConfiguration(
             services: [
                 .init(service: reload),
                 .init(service: node, successTerminationBehavior: .gracefullyShutdownGroup),
@@ -207,6 +218,8 @@ struct NodeCommand: AsyncParsableCommand {
             gracefulShutdownSignals: [.sigterm, .sigint],
             logger: quiet
         )
+        // Services stop in reverse order, so the server answers while the node leaves.
+        if let http { group.services.insert(.init(service: http), at: 0) }
         do {
             try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
                 try await ServiceGroup(configuration: group).run()
@@ -267,11 +280,12 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     /// Says where clients find the node, unless its configuration wants no such line.
-    static func logDoors(_ node: GossipNode, _ logger: Logger) {
+    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil) {
         guard !node.nodeConfiguration.isStartupMessageOff else { return }
         var metadata: Logger.Metadata = ["node": "\(node.name)", "cluster": "\(node.cluster)"]
         if let port = node.clientPort { metadata["clients"] = "\(Endpoint(host: node.nodeConfiguration.host, port: port))" }
         if let path = node.clientSocketPath { metadata["client-socket"] = "\(path)" }
+        if let http { metadata["http"] = "\(http)" }
         logger.info("node started", metadata: metadata.merging(node.security.logMetadata) { first, _ in first })
     }
 }

@@ -25,6 +25,7 @@ struct NodeFlags: Sendable, Equatable {
     var isRelayOff = false
     var handlers: [String] = []
     var tags: [String] = []
+    var http: String?
     /// The values of ``NodeSecurityOptions``, by flag.
     var security: [String: String] = [:]
 
@@ -66,7 +67,7 @@ struct NodeFlags: Sendable, Equatable {
         for setting in security where setting.value?.allSatisfy(\.isWhitespace) == true {
             throw .usage("\(setting.flag) is empty; give a value or omit the option")
         }
-        return try NodeFlags.checked(self.nodeSettings + security, NodeConfiguration.self)
+        return try NodeFlags.checked(self.nodeSettings + security + NodeHTTP.settings(of: self.http), NodeConfiguration.self)
     }
 
     /// Values by key of the cluster document, each checked.

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// /v1/prometheus-targets: the cluster's HTTP servers, in the format of Prometheus' HTTP service discovery.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import Logging
+internal import NIOCore
+internal import NIOHTTP1
+
+enum PrometheusTargets {
+    private struct Group: Encodable {
+        var targets: [String]
+        var labels: [String: String]
+    }
+
+    /// The host fact: `IP:PORT`, or `:PORT` if the server listens on all addresses.
+    private static let key: DeltaLabel = "http_address"
+
+    static func publish(_ address: SocketAddress, on node: GossipNode) {
+        guard let endpoint = address.endpoint else { return }
+        do {
+            try node.setFact(self.key, to: address.isWildcard ? ":\(endpoint.port)" : endpoint.description)
+        } catch {
+            node.logger.warning("cannot publish the HTTP address; Prometheus will not discover this node", metadata: ["error": "\(error)"])
+        }
+    }
+
+    static func withdraw(on node: GossipNode) {
+        // This fails if the node has stopped, and then nothing is left to withdraw.
+        try? node.setFact(self.key, to: nil)
+    }
+
+    /// Dead members stay in the list, so that an alert on `up == 0` can fire.
+    static func response(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
+        let members = node.members
+        let ownHost = members.first(where: \.isSelf)?.address?.host
+        var groups: [Group] = []
+        for member in members.sorted(by: { $0.name < $1.name }) where member.status != .left {
+            let gossipHost = member.address?.host
+            guard let fact = node.fact(self.key, of: member.name), let target = self.target(fact, gossipHost: gossipHost) else { continue }
+            if self.isLoopback(target.host) {
+                // The address means the member only to a client on the member's machine.
+                let isHere = member.isSelf || gossipHost.map { $0 == ownHost || self.isLoopback($0) } == true
+                guard request.isLocal, isHere else { continue }
+            }
+            var labels = ["cluster": node.cluster, "node": member.name]
+            for (key, value) in member.tags.sorted(by: { $0.key < $1.key }) {
+                let name = key.unicodeScalars.map { self.isAlphanumeric($0) ? String($0) : "_" }.joined()
+                labels["__meta_gofer_tag_" + name] = value
+            }
+            groups.append(Group(targets: [target.description], labels: labels))
+        }
+        do {
+            return HTTPResponse(json: try ClientJSON.encode(groups))
+        } catch {
+            return HTTPResponse(error)
+        }
+    }
+
+    /// Both texts come from another node. Nil unless they make a plain host and port.
+    static func target(_ fact: String, gossipHost: String?) -> Endpoint? {
+        let isPortOnly = fact.hasPrefix(":")
+        guard var target = Endpoint(isPortOnly ? "0.0.0.0" + fact : fact) else { return nil }
+        if isPortOnly, let gossipHost { target.host = gossipHost }
+        guard target.host.unicodeScalars.allSatisfy({ self.isAlphanumeric($0) || ".-_:".unicodeScalars.contains($0) }) else { return nil }
+        guard let address = try? SocketAddress(ipAddress: target.host, port: 0) else {
+            return isPortOnly && !target.host.isEmpty && !target.host.contains(":") ? target : nil
+        }
+        return address.isWildcard ? nil : target
+    }
+
+    private static func isAlphanumeric(_ scalar: Unicode.Scalar) -> Bool {
+        scalar.isASCII && (scalar.properties.isAlphabetic || scalar.properties.numericType != nil)
+    }
+
+    /// Judges by the spelling, because a name from another node must not cause a DNS lookup.
+    private static func isLoopback(_ host: String) -> Bool {
+        host.lowercased() == "localhost" || (try? SocketAddress(ipAddress: host, port: 0))?.isLoopback == true
+    }
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// /v1/VERB: one request of the client protocol.
+
+internal import GoferBroke
+internal import NIOHTTP1
+
+struct VerbCall {
+    let verb: ClientVerb
+    let node: GossipNode
+    let connection: HTTPConnection
+
+    func answer(_ request: HTTPRequest) async {
+        let contentType = request.head.headers.first(name: "Content-Type")?.prefix { $0 != ";" && $0 != " " }.lowercased()
+        // A web page of another origin cannot send this type without a preflight request, which the server refuses.
+        guard request.head.method != .POST || contentType == "application/json" else {
+            let message = "POST needs the header `Content-Type: application/json`"
+            return await self.connection.respond(HTTPResponse(.unsupportedMediaType, code: "bad_request", message))
+        }
+        do throws(ClientFailure) {
+            let message = try VerbFields.message(self.verb, from: request)
+            if self.verb.isStream, request.head.method == .HEAD {
+                return await self.connection.respond(HTTPResponse(contentType: "text/event-stream", body: []))
+            }
+            if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
+                try await self.connection.beginLasting(self.verb)
+            }
+            let json = try await self.node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
+                try await self.connection.sendEvent(try item.payload())
+            }
+            guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
+            await self.connection.respond(HTTPResponse(json: json))
+            // In a task of its own, because the leave must go on if the client disconnects.
+            if self.verb == .leave { Task { [node] in await node.leave() } }
+        } catch {
+            await self.verb.isStream ? self.connection.endStream(.failure(error)) : self.connection.respond(HTTPResponse(error))
+        }
+    }
+}

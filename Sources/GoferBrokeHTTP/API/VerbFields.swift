@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns a query string or a body into a request of the client protocol.
+
+internal import GoferBroke
+internal import NIOHTTP1
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+/// Both forms become the protocol's JSON, so that its decoder does all checks and no number is rounded.
+enum VerbFields {
+    private struct Named: Decodable {
+        var verb: String?
+    }
+
+    static func message(_ verb: ClientVerb, from request: HTTPRequest) throws(ClientFailure) -> ClientRequestMessage {
+        let isPost = request.head.method == .POST
+        guard isPost ? request.query.isEmpty : request.body.isEmpty else {
+            throw ClientFailure(.badRequest, "GET takes its fields only as query parameters, and POST only as the body")
+        }
+        let contradiction = ClientFailure(.badRequest, "the field \"verb\" differs from the path /v1/\(verb.rawValue); omit it")
+        var json = isPost ? Array(request.body.drop(while: self.isSpace)) : try self.object(query: request.query)
+        if json.isEmpty { json = Array("{}".utf8) }
+        guard json.first == UInt8(ascii: "{") else { throw ClientFailure(.badRequest, "the body must be a JSON object") }
+        if let named = try ClientJSON.decode(Named.self, from: json).verb {
+            guard named == verb.rawValue else { throw contradiction }
+        } else {
+            let isEmpty = json.dropFirst().first { !self.isSpace($0) } == UInt8(ascii: "}")
+            json.insert(contentsOf: "\"verb\":\"\(verb.rawValue)\"\(isEmpty ? "" : ",")".utf8, at: 1)
+        }
+        let message = try ClientRequestMessage(payload: json)
+        // Access was granted for the path, and a body can have the field twice.
+        guard message.verb == verb else { throw contradiction }
+        return message
+    }
+
+    private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D }
+
+    private static func object(query: [UInt8]) throws(ClientFailure) -> [UInt8] {
+        var json = Array("{".utf8)
+        var names: Set<String> = []
+        for pair in query.split(separator: UInt8(ascii: "&")) {
+            let encodedName = pair.prefix { $0 != UInt8(ascii: "=") }
+            let name = String(decoding: try self.unescaped(encodedName), as: UTF8.self)
+            guard names.insert(name).inserted else { throw ClientFailure(.badRequest, "a query parameter is given twice") }
+            if names.count > 1 { json.append(UInt8(ascii: ",")) }
+            json += try ClientJSON.encode(name)
+            json.append(UInt8(ascii: ":"))
+            json += try self.value(try self.unescaped(pair.dropFirst(encodedName.count + 1)), of: name)
+        }
+        return json + Array("}".utf8)
+    }
+
+    /// A text that does not fit its field's type stays a string, which the protocol's decoder refuses by name.
+    private static func value(_ bytes: [UInt8], of name: String) throws(ClientFailure) -> [UInt8] {
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            return try ClientJSON.encode(["base64": Data(bytes).base64EncodedString()])
+        }
+        if name == "timeout_ms", let number = UInt64(text) { return Array(String(number).utf8) }
+        if name == "check", Bool(text) != nil { return bytes }
+        return try ClientJSON.encode(text)
+    }
+
+    private static func unescaped(_ text: ArraySlice<UInt8>) throws(ClientFailure) -> [UInt8] {
+        var (rest, bytes) = (text, [UInt8]())
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "%") else {
+                bytes.append(byte == UInt8(ascii: "+") ? 0x20 : byte)
+                continue
+            }
+            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+            guard digits.count == 2 else { throw ClientFailure(.badRequest, "a % in the query needs two hexadecimal digits; write % as %25") }
+            bytes.append(UInt8(digits[0] * 16 + digits[1]))
+            rest = rest.dropFirst(2)
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,302 @@
+// SPDX-License-Identifier: Apache-2.0
+// One client's connection: reads its requests and answers them in order.
+
+internal import GoferBroke
+internal import NIOCore
+internal import NIOHTTP1
+
+/// `@unchecked Sendable`: the mutable state is used only on the event loop. Tasks reach it through ``onLoop(_:)``.
+final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
+    typealias InboundIn = HTTPServerRequestPart
+
+    private struct Exchange {
+        var request: HTTPRequest
+        var route: Result<Route, HTTPResponse>
+        /// Whether the connection closes after the answer.
+        var isLast: Bool
+    }
+
+    private let channel: any Channel
+    private let pool: ConnectionPool
+    private var incoming: Exchange?
+    private var waiting: [Exchange] = []
+    private var current: Exchange?
+    private var task: Task<Void, Never>?
+    private var deadline: Scheduled<Void>?
+    private var streamTimer: RepeatedTask?
+    private var ticks = 0
+    private var hasSentHead = false
+    private var ignoresInput = false
+    private var isClosed = false
+
+    /// When the connection began to wait for a request, or the client last read a part of an answer.
+    private(set) var since = NIODeadline.now()
+    private(set) var unsentSize = 0
+    /// The stream or waiting call that is running.
+    private(set) var lastingVerb: ClientVerb?
+
+    init(channel: any Channel, pool: ConnectionPool) {
+        self.channel = channel
+        self.pool = pool
+    }
+
+    var isAnswering: Bool { self.current != nil }
+    var bodySize: Int {
+        let waiting = self.waiting.reduce(0) { $0 + $1.request.body.count }
+        return waiting + (self.incoming?.request.body.count ?? 0) + (self.current?.request.body.count ?? 0)
+    }
+    private var options: HTTPServer.Options { self.pool.site.options }
+
+    func channelActive(context: ChannelHandlerContext) {
+        guard self.pool.add(self) else { return self.close() }
+        self.close(after: self.options.requestTimeout)
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        self.close()
+    }
+
+    func close() {
+        guard !self.isClosed else { return }
+        self.isClosed = true
+        self.ignoresInput = true
+        (self.incoming, self.waiting) = (nil, [])
+        self.task?.cancel()
+        self.deadline?.cancel()
+        self.streamTimer?.cancel()
+        self.pool.remove(self)
+        self.channel.close(promise: nil)
+    }
+
+    private func close(after time: Duration?) {
+        self.since = .now()
+        self.deadline?.cancel()
+        self.deadline = nil
+        guard let time, !self.isClosed else { return }
+        self.deadline = self.channel.eventLoop.scheduleTask(in: TimeAmount(min(time, .seconds(1 << 30)))) { self.close() }
+    }
+
+    // MARK: Reading
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !self.ignoresInput else { return }
+        switch Self.unwrapInboundIn(data) {
+        case .head(let head): self.begin(head)
+        case .body(let bytes):
+            guard self.acceptsBody(size: (self.incoming?.request.body.count ?? 0) + bytes.readableBytes) else { return }
+            guard self.pool.hasRoom(forBody: bytes.readableBytes) else {
+                return self.refuse(HTTPResponse(ClientFailure(.busy, "too many request bodies are buffered; try again later")))
+            }
+            self.incoming?.request.body.append(contentsOf: bytes.readableBytesView)
+        case .end: self.enqueue()
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        guard !(error is IOError) else { return self.close() }
+        guard !self.ignoresInput else { return }
+        if error as? HTTPParserError == .headerOverflow || error is ByteToMessageDecoderError.PayloadTooLargeError {
+            let message = "the request has more than \(ConnectionPool.headerSizeMax) bytes or 100 lines of headers"
+            self.refuse(HTTPResponse(.requestHeaderFieldsTooLarge, code: "bad_request", message))
+        } else {
+            self.refuse(HTTPResponse(.badRequest, code: "bad_request", "the request is not valid HTTP/1.1; this port has no TLS"))
+        }
+    }
+
+    private func begin(_ head: HTTPRequestHead) {
+        var request = HTTPRequest(head: head, isLocal: self.channel.remoteAddress?.isLoopback == true)
+        let route = Result { () throws(HTTPResponse) in try self.pool.site.admit(&request) }
+        let isLast = !head.isKeepAlive || head.version != .http1_1 || self.waiting.count + 1 >= ConnectionPool.pipelinedMax
+        self.incoming = Exchange(request: request, route: route, isLast: isLast)
+        let size = head.headers.first(name: "Content-Length").map { Int($0) ?? .max } ?? 0
+        guard size > 0 || head.headers.contains(name: "Transfer-Encoding") else { return }
+        if case .failure(let refusal) = route { return self.refuse(refusal) }
+        guard self.acceptsBody(size: size), !self.isAnswering else { return }
+        self.close(after: self.options.requestTimeout)
+        if head.version == .http1_1, head.headers.first(name: "Expect")?.lowercased() == "100-continue" {
+            self.channel.writeAndFlush(HTTPServerResponsePart.head(.init(version: .http1_1, status: .continue)), promise: nil)
+        }
+    }
+
+    private func acceptsBody(size: Int) -> Bool {
+        let isWriter = self.incoming?.request.isReadOnly == false
+        let limit = isWriter ? self.options.maxBodySize : min(ConnectionPool.smallSize, self.options.maxBodySize)
+        if size > limit { self.refuse(HTTPResponse(.payloadTooLarge, code: "bad_request", "the body has more than \(limit) bytes")) }
+        return size <= limit
+    }
+
+    /// Answers a request that has not been read to its end, so no other can follow it.
+    private func refuse(_ response: HTTPResponse) {
+        let head = self.incoming?.request.head ?? HTTPRequestHead(version: .http1_1, method: .GET, uri: "/")
+        self.incoming = Exchange(request: HTTPRequest(head: head, isLocal: false), route: .failure(response), isLast: true)
+        self.enqueue()
+    }
+
+    private func enqueue() {
+        guard let exchange = self.incoming.take() else { return }
+        self.ignoresInput = exchange.isLast
+        self.waiting.append(exchange)
+        self.answerNext()
+    }
+
+    // MARK: Answering
+
+    private func answerNext() {
+        guard self.current == nil, !self.waiting.isEmpty else { return }
+        let exchange = self.waiting.removeFirst()
+        self.current = exchange
+        self.close(after: nil)
+        do throws(HTTPResponse) {
+            let (request, node, loop) = (exchange.request, self.pool.site.node, self.channel.eventLoop)
+            switch try exchange.route.get().handler {
+            case .immediate(let handler): self.send(handler(request))
+            case _ where self.pool.isBehind: throw HTTPResponse(ClientFailure(.busy, "too many requests are running; try again later"))
+            case .task(let handler): self.task = self.pool.spawn(on: loop) { await self.respond(await handler(request)) }
+            case .verb(let verb):
+                self.task = self.pool.spawn(on: loop) { await VerbCall(verb: verb, node: node, connection: self).answer(request) }
+            }
+        } catch {
+            self.send(error)
+        }
+    }
+
+    @discardableResult
+    private func send(_ response: HTTPResponse) -> EventLoopFuture<Void> {
+        var response = response
+        let isProbe = (try? self.current?.route.get())?.access == .probe
+        if !self.isClosed, !self.pool.makeRoom(forAnswer: response.body.count, isProbe: isProbe) {
+            // The code `busy` promises that nothing was done.
+            let hasRun = (try? self.current?.route.get())?.access == .write
+            response = HTTPResponse(ClientFailure(hasRun ? .answerLost : .busy, Self.noRoom))
+        }
+        response.headers.replaceOrAdd(name: "Content-Length", value: String(response.body.count))
+        self.writeHead(response.status, response.headers)
+        return self.write(self.current?.request.head.method == .HEAD ? [] : response.body, isEnd: true)
+    }
+
+    private static let noRoom = "too many large answers are waiting for their clients; try again later"
+
+    private func writeHead(_ status: HTTPResponseStatus, _ headers: HTTPHeaders) {
+        guard let current, !self.hasSentHead else { return }
+        self.hasSentHead = true
+        var head = HTTPResponseHead(version: current.request.head.version == .http1_1 ? .http1_1 : .http1_0, status: status)
+        head.headers = headers
+        head.headers.replaceOrAdd(name: "Cache-Control", value: "no-store")
+        head.headers.replaceOrAdd(name: "X-Content-Type-Options", value: "nosniff")
+        if current.isLast { head.headers.add(name: "Connection", value: "close") }
+        self.channel.write(HTTPServerResponsePart.head(head), promise: nil)
+    }
+
+    /// The future succeeds when the kernel has taken all bytes.
+    @discardableResult
+    private func write(_ bytes: [UInt8], isEnd: Bool = false) -> EventLoopFuture<Void> {
+        guard !self.isClosed else { return self.channel.eventLoop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
+        if isEnd { self.streamTimer?.cancel() }
+        if self.unsentSize == 0 { self.close(after: self.options.writeTimeout) }
+        // The extra byte makes an answer without a body count as unsent too.
+        let size = bytes.count + 1
+        self.unsentSize += size
+        var rest = ByteBuffer(bytes: bytes)
+        // Each slice that leaves shows that the client still reads.
+        while rest.readableBytes > 64 << 10, let slice = rest.readSlice(length: 64 << 10) {
+            self.channel.write(HTTPServerResponsePart.body(.byteBuffer(slice))).whenSuccess { self.close(after: self.options.writeTimeout) }
+        }
+        var written = self.channel.write(HTTPServerResponsePart.body(.byteBuffer(rest)))
+        if isEnd { written = self.channel.write(HTTPServerResponsePart.end(nil)) }
+        written.whenComplete { result in
+            guard case .success = result else { return self.close() }
+            self.unsentSize -= size
+            self.close(after: self.unsentSize > 0 ? self.options.writeTimeout : nil)
+            if isEnd { self.finish() }
+        }
+        self.channel.flush()
+        return written
+    }
+
+    private func finish() {
+        let isLast = self.current?.isLast == true
+        (self.current, self.task, self.lastingVerb, self.streamTimer, self.hasSentHead) = (nil, nil, nil, nil, false)
+        guard !isLast else {
+            // Closing with unread input would reset the connection, and the client could lose the answer.
+            self.channel.close(mode: .output, promise: nil)
+            return self.close(after: .seconds(2))
+        }
+        self.close(after: self.incoming == nil ? self.options.idleTimeout : self.options.requestTimeout)
+        self.answerNext()
+    }
+
+    private func writeStreamHead() {
+        // The second header turns off nginx's buffering.
+        self.writeHead(.ok, ["Content-Type": "text/event-stream", "X-Accel-Buffering": "no"])
+    }
+
+    /// The head waits for the first tick, so that a stream that fails at once gets an error status.
+    private func startTimer(isStream: Bool) {
+        self.ticks = 0
+        self.streamTimer = self.channel.eventLoop.scheduleRepeatedTask(initialDelay: .milliseconds(100), delay: .seconds(1)) { _ in
+            if let request = self.current?.request, let token = request.token {
+                guard self.pool.site.node.isReadOnly(token: token) == request.isReadOnly else { return self.close() }
+            }
+            if isStream, self.unsentSize == 0, !self.hasSentHead || self.ticks % 10 == 9 {
+                self.writeStreamHead()
+                self.write(Array(":\n\n".utf8))
+            }
+            self.ticks += 1
+        }
+    }
+
+    // MARK: For the task of a request
+
+    private func onLoop(_ body: @escaping @Sendable () throws -> EventLoopFuture<Void>) async throws {
+        try await self.channel.eventLoop.submit(body).get().get()
+    }
+
+    /// Sends the whole answer. Returns when it is sent or the connection has closed.
+    func respond(_ response: HTTPResponse) async {
+        try? await self.onLoop { self.send(response) }
+    }
+
+    /// Counts the request as a stream or a waiting call until it is answered, and ends it if its token is revoked.
+    func beginLasting(_ verb: ClientVerb) async throws(ClientFailure) {
+        let refusal = try? await self.channel.eventLoop.submit { () -> ClientFailure? in
+            guard !self.isClosed else { return ClientFailure(.cancelled, "the client has disconnected") }
+            if let refusal = self.pool.refusal(ofLasting: verb) { return refusal }
+            self.lastingVerb = verb
+            self.startTimer(isStream: verb.isStream)
+            return nil
+        }.get()
+        if let refusal { throw refusal }
+    }
+
+    /// Sends one server-sent event, and waits while the client is slow. Returns false if the connection has closed.
+    func sendEvent(_ json: [UInt8]) async throws(ClientFailure) -> Bool {
+        do {
+            try await self.onLoop {
+                guard self.isClosed || self.pool.makeRoom(forAnswer: json.count, isProbe: false) else {
+                    throw ClientFailure(.busy, Self.noRoom)
+                }
+                self.writeStreamHead()
+                return self.write(Self.event(json))
+            }
+            return true
+        } catch let failure as ClientFailure {
+            throw failure
+        } catch {
+            return false
+        }
+    }
+
+    func endStream(_ result: Result<[UInt8], ClientFailure>) async {
+        try? await self.onLoop {
+            switch result {
+            case .failure(let failure) where !self.hasSentHead: return self.send(HTTPResponse(failure))
+            case .failure(let failure): return self.write(Self.event(failure.json), isEnd: true)
+            case .success(let json):
+                self.writeStreamHead()
+                return self.write(Self.event(json), isEnd: true)
+            }
+        }
+    }
+
+    private static func event(_ json: [UInt8]) -> [UInt8] { Array("data: ".utf8) + json + Array("\n\n".utf8) }
+}

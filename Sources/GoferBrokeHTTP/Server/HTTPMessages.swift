@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests and responses as the routes see them.
+
+internal import GoferBroke
+internal import NIOHTTP1
+
+struct HTTPRequest: Sendable {
+    let head: HTTPRequestHead
+    /// Whether the client connected from a loopback address.
+    let isLocal: Bool
+    var body: [UInt8] = []
+    /// A token that was valid when the request arrived.
+    var token: [UInt8]?
+    var isReadOnly = true
+
+    var path: String { String(decoding: self.head.uri.utf8.prefix { $0 != UInt8(ascii: "?") }, as: UTF8.self) }
+    /// The bytes after `?`, still percent-encoded.
+    var query: [UInt8] { Array(self.head.uri.utf8.drop { $0 != UInt8(ascii: "?") }.dropFirst()) }
+}
+
+/// A whole response. The connection adds `Content-Length`, `Cache-Control` and `X-Content-Type-Options`, and omits the body for HEAD.
+struct HTTPResponse: Sendable, Error {
+    var status: HTTPResponseStatus
+    var headers: HTTPHeaders
+    var body: [UInt8]
+
+    init(_ status: HTTPResponseStatus = .ok, contentType: String, body: [UInt8]) {
+        self.status = status
+        self.headers = ["Content-Type": contentType]
+        self.body = body
+    }
+
+    init(_ status: HTTPResponseStatus = .ok, json: [UInt8]) {
+        self.init(status, contentType: "application/json", body: json + [UInt8(ascii: "\n")])
+    }
+
+    init(_ status: HTTPResponseStatus, line: String) {
+        self.init(status, contentType: "text/plain; charset=utf-8", body: Array((line + "\n").utf8))
+    }
+
+    /// An error in the form of the client protocol.
+    init(_ status: HTTPResponseStatus, code: String, _ message: String) {
+        self.init(status, json: ClientFailure(.init(rawValue: code), message).json)
+        if status == .unauthorized { self.headers.add(name: "WWW-Authenticate", value: "Bearer") }
+    }
+
+    init(_ failure: ClientFailure) {
+        self.init(failure.status, json: failure.json)
+    }
+}
+
+extension ClientFailure {
+    var json: [UInt8] { (try? ClientJSON.encode(self)) ?? [] }
+
+    fileprivate var status: HTTPResponseStatus {
+        switch self.code.rawValue {
+        case "bad_request", "wrong_type", "configuration", "invalid_name", "invalid_argument", "group_size", "key_size": .badRequest
+        case "forbidden": .forbidden
+        case "not_found", "unknown_node", "unknown_verb": .notFound
+        case "too_many_keys", "data_directory": .conflict
+        case "value_size": .payloadTooLarge
+        case "no_handler", "handler_failed", "member_died", "peer_too_old", "answer_lost": .badGateway
+        case "busy", "overloaded", "queue_full", "not_joined", "closed", "cancelled": .serviceUnavailable
+        case "timed_out": .gatewayTimeout
+        case "disk_full": .insufficientStorage
+        default: .internalServerError
+        }
+    }
+}

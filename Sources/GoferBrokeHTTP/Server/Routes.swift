@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// Every path that the server answers.
+
+internal import GoferBroke
+internal import NIOHTTP1
+
+struct Route: Sendable {
+    enum Access {
+        /// Needs no token and accepts any `Host`, because probes and scrapers use names that the node cannot know.
+        case probe
+        /// A static file of the page. It needs no token.
+        case file
+        /// Needs a token unless the server listens on loopback.
+        case read
+        /// Needs a read-write token and POST.
+        case write
+    }
+
+    enum Handler {
+        /// Runs on the event loop, so it never waits behind other work. It must be quick.
+        case immediate(@Sendable (HTTPRequest) -> HTTPResponse)
+        /// Runs in a task, which is cancelled if the client disconnects.
+        case task(@Sendable (HTTPRequest) async -> HTTPResponse)
+        case verb(ClientVerb)
+    }
+
+    let access: Access
+    let handler: Handler
+
+    init(_ access: Access, _ handler: Handler) {
+        self.access = access
+        self.handler = handler
+    }
+
+    var methods: [HTTPMethod] {
+        guard case .verb = self.handler else { return [.GET, .HEAD] }
+        return self.access == .write ? [.POST] : [.GET, .HEAD, .POST]
+    }
+}
+
+/// What one running server offers.
+struct Site: Sendable {
+    let node: GossipNode
+    let options: HTTPServer.Options
+    /// Whether the server listens on a loopback address.
+    let isLoopback: Bool
+    let health: Health
+    let routes: [String: Route]
+
+    init(node: GossipNode, options: HTTPServer.Options, isLoopback: Bool) {
+        let health = Health(node: node)
+        var routes: [String: Route] = [:]
+        routes["/healthz"] = Route(.probe, .immediate { _ in health.liveness })
+        routes["/readyz"] = Route(.probe, .immediate { _ in health.readiness })
+        routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
+        for verb in ClientVerb.allCases {
+            routes["/v1/\(verb.rawValue)"] = Route(ClientVerb.readOnly.contains(verb) ? .read : .write, .verb(verb))
+        }
+        self.node = node
+        self.options = options
+        self.isLoopback = isLoopback
+        self.health = health
+        self.routes = routes
+    }
+}

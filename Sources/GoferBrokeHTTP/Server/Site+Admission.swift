@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides from its headers whether a request is served. No body is buffered before that.
+
+internal import GoferBroke
+internal import NIOCore
+internal import NIOHTTP1
+
+extension Site {
+    /// Returns the request's route and notes its token, or throws the refusal.
+    func admit(_ request: inout HTTPRequest) throws(HTTPResponse) -> Route {
+        guard let route = self.routes[request.path] else {
+            guard request.path.hasPrefix("/v1/") else { throw HTTPResponse(.notFound, code: "not_found", "no such path") }
+            let verbs = ClientVerb.allCases.map(\.rawValue).joined(separator: ", ")
+            throw HTTPResponse(.notFound, code: "unknown_verb", "unknown verb; the verbs are \(verbs)")
+        }
+        guard route.methods.contains(request.head.method) else {
+            let allowed = route.methods.map(\.rawValue).joined(separator: ", ")
+            var refusal = HTTPResponse(.methodNotAllowed, code: "bad_request", "\(request.path) takes only \(allowed)")
+            refusal.headers.add(name: "Allow", value: allowed)
+            throw refusal
+        }
+        try self.checkOrigin(request.head.headers, access: route.access)
+        try self.checkToken(&request, access: route.access)
+        if request.token == nil, route.access != .probe { try self.checkHost(request.head.headers) }
+        return route
+    }
+
+    private func checkToken(_ request: inout HTTPRequest, access: Route.Access) throws(HTTPResponse) {
+        let words = request.head.headers.first(name: "Authorization")?.split(separator: " ", maxSplits: 1) ?? []
+        // Other schemes are meant for a proxy in front of the server.
+        guard words.first?.lowercased() == "bearer" else {
+            guard access == .write || (access == .read && !self.isLoopback) else { return }
+            let role = access == .write ? "read-write" : "read-only"
+            let advice =
+                "make one with `gofer keygen`, add the line `TOKEN \(role)` to the file of the node's --client-token-file, "
+                + "and send the header `Authorization: Bearer TOKEN`"
+            throw HTTPResponse(.unauthorized, code: "unauthorized", "\(request.path) needs a token; \(advice)")
+        }
+        let token = Array(words.dropFirst().joined().utf8.drop { $0 == UInt8(ascii: " ") })
+        guard let isReadOnly = self.node.isReadOnly(token: token) else {
+            throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; use one from the node's --client-token-file")
+        }
+        if !request.isLocal { self.reportPlainToken() }
+        guard access != .write || !isReadOnly else {
+            throw HTTPResponse(.forbidden, code: "forbidden", "the token is read-only; \(request.path) needs a read-write token")
+        }
+        request.token = token
+        request.isReadOnly = isReadOnly
+    }
+
+    private func reportPlainToken() {
+        self.node.runtime?.report(
+            Problem.Code(rawValue: "http_token_not_encrypted"),
+            message: "a client token crossed the network unencrypted",
+            detail: "the HTTP server on \(self.options.host) has no TLS",
+            advice: "listen on loopback behind a TLS proxy or an SSH tunnel, or use only read-only tokens on a trusted network",
+            quietTime: .seconds(600)
+        )
+    }
+
+    private func checkOrigin(_ headers: HTTPHeaders, access: Route.Access) throws(HTTPResponse) {
+        let host = headers.first(name: "Host")?.lowercased() ?? ""
+        // A proxy in front of the server may add TLS.
+        var isForeign = headers["Origin"].contains { !["http://\(host)", "https://\(host)"].contains($0.lowercased()) }
+        // A browser sends no Origin for an image, which could still start a survey.
+        if access == .read || access == .write, let site = headers.first(name: "Sec-Fetch-Site"), site != "same-origin", site != "none" {
+            isForeign = true
+        }
+        if isForeign { throw HTTPResponse(.forbidden, code: "forbidden", "pages of another origin may not use this server") }
+    }
+
+    /// A web page can point its own DNS name at this server (DNS rebinding). It cannot make the browser send another name.
+    private func checkHost(_ headers: HTTPHeaders) throws(HTTPResponse) {
+        let given = headers["Host"]
+        guard given.count == 1, let text = given.first?.lowercased() else {
+            throw HTTPResponse(.badRequest, code: "bad_request", "the request needs exactly one Host header")
+        }
+        var name = text.hasPrefix("[") ? String(text.dropFirst().prefix { $0 != "]" }) : String(text.prefix { $0 != ":" })
+        if (try? SocketAddress(ipAddress: name, port: 0)) != nil { return }
+        if name.hasSuffix(".") { name.removeLast() }
+        guard !(["localhost", self.options.host] + self.options.allowedHosts).contains(where: { $0.lowercased() == name }) else { return }
+        let advice = "use an IP address or a token, or add the name to HTTPAllowedHosts"
+        throw HTTPResponse(.forbidden, code: "forbidden", "the name in the Host header is not allowed; \(advice)")
+    }
+}

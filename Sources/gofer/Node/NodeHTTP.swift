@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer node --http
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import GoferBrokeHTTP
+
+enum NodeHTTP {
+    /// The keys that a value of `--http` sets.
+    static func settings(of text: String?) throws(CommandFailure) -> [(flag: String, key: String, value: String?)] {
+        guard let text else { return [] }
+        if text == "off" { return [("--http", "HTTPPort", text)] }
+        let colon = text.lastIndex(of: ":")
+        let port = colon.map { String(text[text.index(after: $0)...]) } ?? text
+        var host = colon.map { String(text[..<$0]) } ?? ""
+        let isBracketed = host.hasPrefix("[") && host.hasSuffix("]")
+        guard UInt16(port) != nil, isBracketed ? host.count > 2 : !host.contains(":") else {
+            throw .usage("--http: expected HOST:PORT, [IPV6]:PORT, a port from 0 to 65535 or off, found \(text.quoted)")
+        }
+        if isBracketed { host = String(host.dropFirst().dropLast()) }
+        return [("--http", "HTTPHost", host.isEmpty ? "localhost" : host), ("--http", "HTTPPort", port)]
+    }
+
+    /// Nil if the server is off.
+    static func options(_ configuration: NodeConfiguration) -> HTTPServer.Options? {
+        let http = configuration.http
+        let names = http.allowedHosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
+        return http.port.map { HTTPServer.Options(host: http.host, port: $0, allowedHosts: names) }
+    }
+
+    /// Starts the server if it is configured. Shuts the node down if that fails.
+    static func start(on node: GossipNode) async throws(CommandFailure) -> HTTPServer? {
+        guard let options = self.options(node.nodeConfiguration) else { return nil }
+        let server = HTTPServer(node: node, options: options)
+        do {
+            try await server.start()
+            return server
+        } catch {
+            await node.shutdown()
+            var explained = error
+            explained.reason += "; choose another address with --http"
+            throw CommandFailure(explained)
+        }
+    }
+}
