@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: Apache-2.0
+"""/metrics, its manual, and the files in deploy/prometheus, checked with Prometheus itself."""
+
+import json
+import os
+import re
+import resource
+import shutil
+import socket
+import subprocess
+import time
+import urllib.parse
+import urllib.request
+
+from http_support import HTTP, READER, fetch, http_address, token_arguments
+from support import PATIENCE, ROOT, Case, wait_until
+
+DEPLOY = ROOT / "deploy/prometheus"
+MANUAL = ROOT / "docs/MONITORING.md"
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class Scrape:
+    def __init__(self, node):
+        response = fetch(node, "/metrics")
+        assert response.status == 200, response
+        self.content_type = response.headers["Content-Type"]
+        self.text = response.text
+        self.types = dict(re.findall(r"^# TYPE (\w+) (\w+)$", self.text, re.M))
+        self.samples = []
+        for name, labels, value in re.findall(r"^(\w+)(\{.*\})? (\S+)$", self.text, re.M):
+            pairs = re.findall(r'(\w+)=("(?:[^"\\]|\\.)*")', labels)
+            self.samples.append((name, {label: json.loads(text) for label, text in pairs}, float(value)))
+
+    def value(self, name, **labels):
+        """The value of the one matching series, or None. The prefix `goferbroke_` is implied."""
+        full = name if name.startswith("process_") else f"goferbroke_{name}"
+        values = [value for other, has, value in self.samples if other == full and labels.items() <= has.items()]
+        assert len(values) <= 1, f"{name} {labels} matches {len(values)} series"
+        return values[0] if values else None
+
+
+def expect(node, name, value, **labels):
+    wait_until(lambda: Scrape(node).value(name, **labels) == value, lambda: f"{name} {labels} is {value}:\n{Scrape(node).text}")
+
+
+class MetricsCase(Case):
+    def promtool(self, *arguments, text=""):
+        done = subprocess.run(["promtool", *map(str, arguments)], input=text, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout + done.stderr
+
+    def assert_clean(self, scrape):
+        self.assertEqual(scrape.content_type, "text/plain; version=0.0.4; charset=utf-8")
+        self.assertEqual(self.promtool("check", "metrics", text=scrape.text), "")
+        series = [(name, *sorted(labels.items())) for name, labels, _ in scrape.samples]
+        self.assertEqual(len(series), len(set(series)), "a series appears twice")
+
+
+class Metrics(MetricsCase):
+    def test_counters_start_at_zero_and_move(self):
+        before = time.time()
+        a = self.place.found("a", *HTTP)
+        first = Scrape(a)
+        self.assert_clean(first)
+        self.assertEqual(first.value("calls_total", kind="request"), 0)
+        self.assertEqual(first.value("problems", code="data_directory_full", severity="error"), 0)
+        self.assertEqual(first.value("connections_refused_total", reason="plain"), 0)
+        self.assertIsNone(first.value("storage_writes_failing"))
+        self.assertIsNone(first.value("certificate_expiry_timestamp_seconds"))
+        self.assertTrue(before - 2 <= first.value("process_start_time_seconds") <= time.time() + 2, first.text)
+        self.assertTrue(1e6 < first.value("process_resident_memory_bytes") < first.value("process_virtual_memory_bytes"))
+        self.assertTrue(3 < first.value("process_open_fds") < first.value("process_max_fds"))
+        self.assertGreaterEqual(first.value("process_max_fds"), resource.getrlimit(resource.RLIMIT_NOFILE)[0])
+        expect(a, "serving", 1)
+        expect(a, "responsive", 1)
+
+        b = self.place.join("b", a, arguments=(*HTTP, "--handler", "query:echo=cat"))
+        expect(a, "members", 2, status="alive")
+        wait_until(lambda: Scrape(a).value("peer_round_trip_seconds", peer="b"), "the round-trip time is measured")
+        self.assert_exit(a.ask("request", "b", "echo", "hello"), 0)
+        self.assertNotEqual(a.ask("request", "b", "unknown", "hello").code, 0)
+        expect(a, "calls_total", 2, kind="request")
+        expect(a, "calls_failed_total", 1, kind="request")
+        expect(a, "request_duration_seconds_count", 2)
+        expect(b, "calls_handled_total", 1, outcome="answered")
+        for name in ("sent_bytes_total", "received_bytes_total", "deltas_applied_total", "state_keys"):
+            wait_until(lambda n=name: Scrape(a).value(n) > first.value(n), f"{name} grows")
+
+        b.kill()
+        expect(a, "members", 1, status="dead")
+        expect(a, "detector_deaths_total", 1)
+        expect(a, "peer_phi", None, peer="b")
+        self.assertEqual(Scrape(a).value("process_start_time_seconds"), first.value("process_start_time_seconds"))
+
+    def test_a_node_that_has_not_joined_reports_its_problem(self):
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            node = self.place.launch("a", "--node-port", "0", "--seed", f"127.0.0.1:{closed.getsockname()[1]}", *HTTP)
+            expect(node, "serving", 0)
+            node.expect("problem=no_seed_answers")
+            self.assertEqual(Scrape(node).value("problems", code="no_seed_answers", severity="warning"), 1)
+
+    def test_names_with_quotes_and_backslashes(self):
+        name = 'a"b\\n},\\'
+        a = self.place.found(name, *HTTP, cluster=name)
+        b = self.place.join("b", a, arguments=HTTP, cluster=name)
+        wait_until(lambda: Scrape(b).value("peer_phi", peer=name) is not None, "b has a link")
+        self.assertEqual(Scrape(a).value("node_info", name=name, cluster_name=name), 1)
+        self.assert_clean(Scrape(a))
+        self.assert_clean(Scrape(b))
+
+    def test_tls_storage_and_the_manual(self):
+        self.assert_exit(self.place.gofer("cert", "init", "--cluster", "test"), 0)
+        ca, data = self.place.folder / "gofer-ca", self.place.folder / "data"
+
+        def tls(name):
+            self.assert_exit(self.place.gofer("cert", "issue", name), 0)
+            return ("--tls-ca", f"{ca}/ca.crt", "--tls-cert", f"{ca}/{name}.crt", "--tls-key", f"{ca}/{name}.key")
+
+        a = self.place.found("a", *HTTP, *tls("a"), "--data-directory", str(data))
+        self.place.join("b", a, arguments=tls("b"))
+        self.place.launch("plain", "--node-port", "0", "--seed", a.address)
+        wait_until(lambda: Scrape(a).value("connections_refused_total", reason="plain"), "the plain node is refused")
+        wait_until(lambda: Scrape(a).value("peer_round_trip_seconds", peer="b"), "the round-trip time is measured")
+        self.assert_exit(a.ask("set", "g", "k", "x" * 1000, "--sync"), 0)
+        scrape = wait_until(lambda: (s := Scrape(a)).value("storage_readable") and s, "the disk answers")
+        self.assert_clean(scrape)
+        self.assertEqual(scrape.value("tls_info", mode="require"), 1)
+        self.assertGreater(scrape.value("tls_handshakes_total"), 0)
+        for certificate in ("node", "ca"):
+            self.assertLess(scrape.value("certificate_start_timestamp_seconds", certificate=certificate), time.time())
+            self.assertGreater(scrape.value("certificate_expiry_timestamp_seconds", certificate=certificate), time.time())
+        system = os.statvfs(data)
+        self.assertEqual(scrape.value("storage_size_bytes"), system.f_blocks * system.f_frsize)
+        self.assertTrue(0 < scrape.value("storage_free_bytes") < scrape.value("storage_size_bytes"))
+        self.assertGreater(scrape.value("storage_journal_bytes"), 1000)
+        self.assertEqual(scrape.value("storage_writes_failing"), 0)
+
+        # This node has every metric, so it must match the manual's tables exactly.
+        rows = re.findall(r"^\| `((?:goferbroke|process)_\w+)` \| (\w+) \|([^|]*)\|", MANUAL.read_text(), re.M)
+        documented = {name: (kind, set(re.findall(r"\w+", labels))) for name, kind, labels in rows}
+        labels = {name: set(labels) for name, labels, _ in scrape.samples}
+        self.maxDiff = None
+        self.assertEqual(documented, {name: (kind, labels.get(name, set())) for name, kind in scrape.types.items()})
+        used = set(re.findall(r"\b(?:goferbroke|process)_\w+", (DEPLOY / "alerts.yml").read_text()))
+        self.assertEqual(used - scrape.types.keys(), set(), "alerts use metrics that do not exist")
+
+        data.rename(self.place.folder / "moved")
+        expect(a, "storage_readable", 0)
+        self.assertIsNone(Scrape(a).value("storage_free_bytes"))
+
+
+class Prometheus(MetricsCase):
+    def test_every_alert_is_tested_and_documented(self):
+        self.promtool("test", "rules", DEPLOY / "alerts_test.yml")
+        alerts = set(re.findall(r"- alert: (\w+)", (DEPLOY / "alerts.yml").read_text()))
+        self.assertEqual(alerts, set(re.findall(r"- alertname: (\w+)", (DEPLOY / "alerts_test.yml").read_text())))
+        self.assertEqual(alerts, set(re.findall(r"^\| `(GoferBroke\w+)` \|", MANUAL.read_text(), re.M)))
+
+    def start_prometheus(self, node):
+        """Runs the shipped files with another address, token file and intervals. Returns a function that evaluates a query."""
+        text = (DEPLOY / "prometheus.yml").read_text().replace("10.0.0.1:8080", http_address(node))
+        text = text.replace("/etc/prometheus/goferbroke.token", self.place.file("token", READER + "\n"))
+        configuration = self.place.file("prometheus.yml", re.sub(r"_interval: \w+", "_interval: 1s", text))
+        shutil.copy(DEPLOY / "alerts.yml", self.place.folder)
+        # This checks the rules too.
+        self.assertIn("rules found", self.promtool("check", "config", configuration))
+        options = [f"--config.file={configuration}", f"--storage.tsdb.path={self.place.folder}/tsdb", "--web.listen-address=127.0.0.1:0"]
+        server = self.place.run(["prometheus", *options])
+        address = server.expect(r'msg="Listening on" address=(\S+)')[1][1]
+        server.expect("Server is ready")
+
+        def query(expression):
+            # Asking more often would only take CPU time from the processes under test.
+            time.sleep(0.2)
+            with OPENER.open(f"http://{address}/api/v1/query?{urllib.parse.urlencode({'query': expression})}", timeout=PATIENCE) as response:
+                return [series["metric"] for series in json.load(response)["data"]["result"]]
+
+        return query
+
+    def test_five_nodes_are_found_through_one_and_a_kill_fires_an_alert(self):
+        nodes = self.place.cluster(5, *HTTP, *token_arguments(self.place))
+        query = self.start_prometheus(nodes[0])
+
+        def scraped():
+            series = query('goferbroke_node_info and on (instance) goferbroke_members{status="alive"} == 5')
+            return {(labels["name"], labels["instance"], labels.get("cluster")) for labels in series}
+
+        expected = {(node.name, http_address(node), "test") for node in nodes}
+        wait_until(lambda: scraped() == expected, lambda: f"all nodes are scraped: {scraped()}", 2 * PATIENCE)
+        self.assertEqual(query('ALERTS{alertstate="firing"}'), [])
+
+        nodes[3].kill()
+        firing = wait_until(lambda: query('ALERTS{alertstate="firing"}'), "an alert fires")
+        self.assertEqual([(alert["alertname"], alert["cluster"]) for alert in firing], [("GoferBrokeMemberDead", "test")])
+        # The dead node stays a target, so the alert that names it follows after its minute.
+        down = f'ALERTS{{alertname="GoferBrokeNodeDown", instance="{http_address(nodes[3])}"}}'
+        wait_until(lambda: query(down), "the alert for the node is pending")

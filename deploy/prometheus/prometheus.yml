@@ -1,0 +1,19 @@
+# SPDX-License-Identifier: Apache-2.0
+# Scrapes every node of a cluster that runs with --http. See docs/MONITORING.md.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - alerts.yml
+
+scrape_configs:
+  # alerts.yml selects this job name.
+  - job_name: goferbroke
+    http_sd_configs:
+      # Any node lists the whole cluster. While this one is down, Prometheus keeps the last list.
+      - url: http://10.0.0.1:8080/v1/prometheus-targets
+        refresh_interval: 30s
+        # A file with one read-only token of the node's ClientTokenFile. /metrics itself needs no token.
+        authorization:
+          credentials_file: /etc/prometheus/goferbroke.token
