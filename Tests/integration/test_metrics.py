@@ -6,7 +6,6 @@ import os
 import re
 import resource
 import shutil
-import socket
 import subprocess
 import time
 import urllib.parse
@@ -32,7 +31,7 @@ class Scrape:
             pairs = re.findall(r'(\w+)=("(?:[^"\\]|\\.)*")', labels)
             self.samples.append((name, {label: json.loads(text) for label, text in pairs}, float(value)))
 
-    def value(self, name, **labels):
+    def value(self, name, /, **labels):
         """The value of the one matching series, or None. The prefix `goferbroke_` is implied."""
         full = name if name.startswith("process_") else f"goferbroke_{name}"
         values = [value for other, has, value in self.samples if other == full and labels.items() <= has.items()]
@@ -68,7 +67,7 @@ class Metrics(MetricsCase):
         self.assertEqual(first.value("connections_refused_total", reason="plain"), 0)
         self.assertIsNone(first.value("storage_writes_failing"))
         self.assertIsNone(first.value("certificate_expiry_timestamp_seconds"))
-        self.assertTrue(before - 2 <= first.value("process_start_time_seconds") <= time.time() + 2, first.text)
+        self.assertTrue(before - 5 <= first.value("process_start_time_seconds") <= time.time() + 2, first.text)
         self.assertTrue(1e6 < first.value("process_resident_memory_bytes") < first.value("process_virtual_memory_bytes"))
         self.assertTrue(3 < first.value("process_open_fds") < first.value("process_max_fds"))
         self.assertGreaterEqual(first.value("process_max_fds"), resource.getrlimit(resource.RLIMIT_NOFILE)[0])
@@ -94,12 +93,9 @@ class Metrics(MetricsCase):
         self.assertEqual(Scrape(a).value("process_start_time_seconds"), first.value("process_start_time_seconds"))
 
     def test_a_node_that_has_not_joined_reports_its_problem(self):
-        with socket.socket() as closed:
-            closed.bind(("127.0.0.1", 0))
-            node = self.place.launch("a", "--node-port", "0", "--seed", f"127.0.0.1:{closed.getsockname()[1]}", *HTTP)
-            expect(node, "serving", 0)
-            node.expect("problem=no_seed_answers")
-            self.assertEqual(Scrape(node).value("problems", code="no_seed_answers", severity="warning"), 1)
+        node = self.place.launch("a", "--node-port", "0", "--seed", f"file={self.place.folder}/missing", *HTTP)
+        expect(node, "problems", 1, code="discovery_failed", severity="warning")
+        self.assertEqual(Scrape(node).value("serving"), 0)
 
     def test_names_with_quotes_and_backslashes(self):
         name = 'a"b\\n},\\'

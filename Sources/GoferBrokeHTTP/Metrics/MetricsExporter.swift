@@ -3,13 +3,14 @@
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
+internal import NIOHTTP1
 
 /// Reads a node's metrics when they are scraped. It does nothing between scrapes.
 ///
 /// docs/MONITORING.md lists every metric, and a test compares that list with a scrape.
 struct MetricsExporter: Sendable {
     /// Prometheus 3 refuses a scrape without it.
-    static let contentType = "text/plain; version=0.0.4; charset=utf-8"
+    private static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
     private let node: GossipNode
     private let disk: DiskReader?
@@ -21,7 +22,7 @@ struct MetricsExporter: Sendable {
     }
 
     /// Does not wait for the node's event loop, and waits at most a second for the disk.
-    func scrape() async -> [UInt8] {
+    func response() async -> HTTPResponse {
         let usage = await self.disk?.usage()
         let (statistics, problems) = (self.node.statistics, self.node.problems)
         var text = MetricsText()
@@ -36,6 +37,6 @@ struct MetricsExporter: Sendable {
         text.addCalls(self.node.callCounts)
         if self.disk != nil { text.addStorage(usage, problems: problems) }
         text.addProcess()
-        return text.bytes
+        return HTTPResponse(contentType: Self.contentType, body: text.bytes)
     }
 }

@@ -52,6 +52,8 @@ struct Site: Sendable {
         var routes: [String: Route] = [:]
         routes["/healthz"] = Route(.probe, .immediate { _ in health.liveness })
         routes["/readyz"] = Route(.probe, .immediate { _ in health.readiness })
+        let metrics = MetricsExporter(node: node)
+        routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })
         routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
         for verb in ClientVerb.allCases {
             routes["/v1/\(verb.rawValue)"] = Route(ClientVerb.readOnly.contains(verb) ? .read : .write, .verb(verb))
