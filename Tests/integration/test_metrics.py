@@ -97,6 +97,13 @@ class Metrics(MetricsCase):
         expect(node, "problems", 1, code="discovery_failed", severity="warning")
         self.assertEqual(Scrape(node).value("serving"), 0)
 
+    def test_failing_writes(self):
+        small_files = ("sh", "-c", 'trap "" XFSZ; ulimit -f 8; exec "$@"', "sh")
+        node = self.place.found("a", *HTTP, "--data-directory", str(self.place.folder / "data"), within=small_files)
+        self.assertNotEqual(node.ask("set", "g", "k", "x" * 20_000, "--sync").code, 0)
+        expect(node, "storage_writes_failing", 1)
+        expect(node, "problems", 1, code="data_directory_unwritable", severity="error")
+
     def test_names_with_quotes_and_backslashes(self):
         name = 'a"b\\n},\\'
         a = self.place.found(name, *HTTP, cluster=name)
@@ -170,7 +177,8 @@ class Prometheus(MetricsCase):
         def query(expression):
             # Asking more often would only take CPU time from the processes under test.
             time.sleep(0.2)
-            with OPENER.open(f"http://{address}/api/v1/query?{urllib.parse.urlencode({'query': expression})}", timeout=PATIENCE) as response:
+            url = f"http://{address}/api/v1/query?query={urllib.parse.quote(expression)}"
+            with OPENER.open(url, timeout=PATIENCE) as response:
                 return [series["metric"] for series in json.load(response)["data"]["result"]]
 
         return query

@@ -88,7 +88,7 @@ extension MetricsText {
         for link in peers {
             self.sample(real: link.phi, ["peer": link.peer])
         }
-        self.family("peer_round_trip_seconds", .gauge, "The round-trip time to each linked member.")
+        self.family("peer_round_trip_seconds", .gauge, "The round-trip time of each link that this node measures.")
         for link in peers {
             if let time = link.roundTrip { self.sample(real: Double(time) / 1e6, ["peer": link.peer]) }
         }
@@ -170,7 +170,7 @@ extension MetricsText {
         self.flag("storage_readable", usage != nil, "1 if the sizes of the journal and its file system could be read within a second.")
         guard let usage else { return }
         self.gauge("storage_journal_bytes", usage.journalBytes, "The size of the journal.")
-        self.gauge("storage_free_bytes", real: usage.freeBytes, "Space that an unprivileged user can still use on that file system.")
+        self.gauge("storage_free_bytes", real: usage.freeBytes, "Space that an unprivileged user can still use on the file system.")
         self.gauge("storage_size_bytes", real: usage.totalBytes, "The size of the data directory's file system.")
     }
 }
