@@ -186,6 +186,15 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .testTarget(
+            name: "GoferBrokeHTTPTests",
+            dependencies: [
+                "GoferBrokeHTTP",
+                .product(name: "Instrumentation", package: "swift-distributed-tracing"),
+                .product(name: "Tracing", package: "swift-distributed-tracing"),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .testTarget(
             name: "goferTests",
             dependencies: [
                 "gofer",

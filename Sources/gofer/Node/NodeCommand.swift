@@ -194,7 +194,10 @@ struct NodeCommand: AsyncParsableCommand {
         for warning in settings.warnings {
             logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
+        let tracing = OTLPTracing.bootstrap(environment: environment, logger: logger)
+        defer { tracing?.finish() }
         let node = try NodeCommand.makeNode(settings, logger: logger)
+        tracing?.start(on: node)
         do {
             try FileService.start(on: node, configuration: settings.node.configuration)
         } catch {

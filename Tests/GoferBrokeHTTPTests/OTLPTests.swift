@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// The parts of span export that Tests/integration/test_otlp.py cannot reach through a node.
+
+import Foundation
+import Instrumentation
+import Testing
+import Tracing
+
+@testable import GoferBrokeHTTP
+
+@Suite struct OTLPTests {
+    private let trace = "0af7651916cd43dd8448eb211c80319c"
+    private let span = "00ad6b7169203331"
+
+    @Test func aValidTraceparentIsReadAndWrittenAsVersionZero() {
+        let ids = "\(self.trace)-\(self.span)"
+        for (text, flags) in [("00-\(ids)-01", "01"), ("00-\(ids)-00", "00"), ("00-\(ids)-02", "00"), ("01-\(ids)-03-later", "01")] {
+            #expect(TraceContext(traceparent: text)?.traceparent == "00-\(ids)-\(flags)")
+        }
+    }
+
+    @Test func anInvalidTraceparentIsRefused() {
+        let ids = "\(self.trace)-\(self.span)"
+        let zeros = String(repeating: "0", count: 16)
+        var texts = ["", "00-\(ids)-0", "00-\(ids)-01-", "01-\(ids)-01x", "ff-\(ids)-01", "00-\(ids)-+1", "00_\(ids)-01", "00-\(ids)-é"]
+        texts += ["00-\(ids.uppercased())-01", "00-\(zeros)\(zeros)-\(self.span)-01", "00-\(self.trace)-\(zeros)-01"]
+        for text in texts {
+            #expect(TraceContext(traceparent: text) == nil, "\(text)")
+        }
+    }
+
+    @Test func theRatioIsAThresholdOnTheTraceID() {
+        let ids: [UInt64] = [0, 0x00bf_ffff_ffff_ffff, 0x00c0_0000_0000_0000, .max]
+        func decisions(_ ratio: Double) -> [Bool] { ids.map { TraceSampler(ratio: ratio).samples(traceLow: $0, parent: nil) } }
+        #expect(decisions(0) == [false, false, false, false])
+        #expect(decisions(0.25) == [false, false, true, true])
+        #expect(decisions(1) == [true, true, true, true])
+    }
+
+    @Test func anEndpointMayHaveAnIPv6AddressAndNoPort() throws {
+        let endpoint = try #require(OTLPEndpoint("HTTP://[::1]:4318/a?b=c#d", isBase: true))
+        #expect([endpoint.host, endpoint.authority, endpoint.target] == ["::1", "[::1]:4318", "/a/v1/traces?b=c"])
+        #expect(endpoint.port == 4318)
+        #expect(OTLPEndpoint("http://localhost", isBase: true)?.port == 80)
+    }
+
+    @Test func retryAfterIsSecondsOrADate() {
+        let now = Date(timeIntervalSince1970: 784_111_770)
+        let texts = ["120", "Sun, 06 Nov 1994 08:49:37 GMT", "Sat, 05 Nov 1994 08:49:37 GMT", "-1", "soon", ""]
+        #expect(texts.map { OTLPRequest.retryAfter($0, now: now) } == [120, 7, 0, nil, nil, nil])
+    }
+
+    @Test func attributesAndEventsAreBounded() throws {
+        var record = SpanRecord(id: TraceContext(parent: nil, sampler: TraceSampler()), parent: nil, name: "s", kind: .internal, start: 1)
+        record.attributes["a"] = SpanAttribute.doubleArray([.nan, -.infinity, 0.5])
+        for index in 0..<99 {
+            record.attributes["key\(index)"] = true
+            record.add(SpanEvent(name: "event"))
+        }
+        let text = OTLPJSON.span(record)
+        let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
+        #expect((json["attributes"] as? [Any])?.count == 64)
+        #expect(json["droppedAttributesCount"] as? Int == 36)
+        #expect((json["events"] as? [Any])?.count == 8)
+        #expect(json["droppedEventsCount"] as? Int == 91)
+        #expect(text.contains(#"[{"doubleValue":"NaN"},{"doubleValue":"-Infinity"},{"doubleValue":0.5}]"#))
+    }
+}
