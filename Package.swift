@@ -122,6 +122,18 @@ let package = Package(
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
             ],
+            resources: [
+                .embedInCode("Resources/api.js"),
+                .embedInCode("Resources/charts.js"),
+                .embedInCode("Resources/cluster.js"),
+                .embedInCode("Resources/dom.js"),
+                .embedInCode("Resources/icon.svg"),
+                .embedInCode("Resources/index.html"),
+                .embedInCode("Resources/page.css"),
+                .embedInCode("Resources/page.js"),
+                .embedInCode("Resources/values.js"),
+                .embedInCode("Resources/views.js"),
+            ],
             swiftSettings: swiftSettings
         ),
         .executableTarget(

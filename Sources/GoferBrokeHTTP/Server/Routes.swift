@@ -49,7 +49,7 @@ struct Site: Sendable {
 
     init(node: GossipNode, options: HTTPServer.Options, isLoopback: Bool) {
         let health = Health(node: node)
-        var routes: [String: Route] = [:]
+        var routes = Page.routes
         routes["/healthz"] = Route(.probe, .immediate { _ in health.liveness })
         routes["/readyz"] = Route(.probe, .immediate { _ in health.readiness })
         let metrics = MetricsExporter(node: node)

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the page knows about the cluster. Names are keys of Maps, never of objects, because `__proto__` is a valid name.
+
+export const cluster = {
+  self: null,
+  info: null,
+  members: new Map(),
+  // Each member's `report` or `failed` element from the latest survey.
+  answers: new Map(),
+  surveyed: null,
+  surveyError: null,
+  // What members have published, for those that give no report.
+  versions: new Map(),
+  security: new Map(),
+  // For each member, [time, highest phi among its observers] from each survey.
+  observedPhi: new Map(),
+  phiThreshold: null,
+  selected: null,
+  explanation: null,
+  // [time, phi] of the selected member, as this node measures it.
+  phi: [],
+  traffic: [],
+  events: [],
+  // Changes whenever the graph may have changed.
+  revision: 0,
+};
+
+export const byName = new Intl.Collator("en", { numeric: true }).compare;
+export const isLive = (member) => member?.status === "alive" || member?.status === "suspect";
+export const infoOf = (name) => (name === cluster.self ? cluster.info : cluster.answers.get(name)?.info);
+export const cannotReport = (answer) => answer?.code === "peer_too_old" || answer?.code === "no_handler";
+
+export function append(list, item, limit) {
+  list.push(item);
+  if (list.length > limit) list.shift();
+  return list;
+}
+
+export function select(name) {
+  if (name === cluster.selected) return;
+  Object.assign(cluster, { selected: name, explanation: null, phi: [] });
+  cluster.revision++;
+}
+
+let eventCount = 0;
+export const record = (time, text, tone = "") => append(cluster.events, { id: eventCount++, time, text, tone }, 200);
+
+const memberEvents = new Map(Object.entries({
+  member_joined: "joined", member_restarted: "restarted", member_updated: "was updated", member_forgotten: "was removed",
+  member_suspect: "is suspect", member_alive: "is alive again", member_dead: "was declared dead", member_left: "left",
+}));
+
+function describe(e) {
+  switch (e.event) {
+    case "joined": return "This node joined the cluster";
+    case "seed_failed": return `Seed ${e.address} failed: ${e.message}`;
+    case "config_changed": return `${e.writer} changed ${e.key} from ${e.before} to ${e.value}`;
+    case "config_superseded": return `A concurrent change by ${e.writer} set ${e.key} to ${e.value} instead of ${e.before}`;
+    case "load": return `Flow control ${e.load.pacing ? "started" : "stopped"} delaying this node's changes`;
+    case "generation": return `This node continues with generation ${e.generation}`;
+    case "accused": return `${e.node} suspected this node, which refuted it`;
+    case "local_health": return `This node's local health score is ${e.health} (0 is healthy)`;
+    case "lagged": return `This page missed ${e.count} events`;
+    default: return [e.event.replaceAll("_", " "), e.node, e.key, e.message].filter(Boolean).join(": ");
+  }
+}
+
+export function applyEvent(e) {
+  const toneOf = (member) => (member.status === "dead" || member.status === "suspect" ? member.status : "");
+  if (e.event === "snapshot") {
+    if (cluster.self === null) record(e.time, `Connected to ${e.self}`);
+    for (const member of cluster.self === null ? [] : e.members) {
+      if (cluster.members.get(member.name)?.status === member.status) continue;
+      record(e.time, `${member.name} is now ${member.status} (the page missed the event)`, toneOf(member));
+    }
+    cluster.self = e.self;
+    cluster.members = new Map(e.members.map((member) => [member.name, member]));
+  } else if (e.member) {
+    const { name } = e.member;
+    if (e.event === "member_forgotten") cluster.members.delete(name);
+    else cluster.members.set(name, e.member);
+    const isOutdated = e.event === "member_restarted" || (e.event === "member_alive" && cluster.answers.get(name)?.code);
+    if (isOutdated) cluster.answers.delete(name);
+    record(e.time, `${name} ${memberEvents.get(e.event) ?? e.event}`, toneOf(e.member));
+  } else {
+    record(e.time, describe(e));
+    return;
+  }
+  // The page opens on a failed member, so that its cause is shown without a click.
+  if (cluster.selected === null) select(e.members?.find(toneOf)?.name ?? cluster.self);
+  if (!cluster.members.has(cluster.selected)) select(cluster.self);
+  cluster.revision++;
+}
+
+export function applyInfo(info) {
+  const before = cluster.info;
+  const seconds = (info.uptime_ms - before?.uptime_ms) / 1000;
+  if (before?.started === info.started && seconds > 0) {
+    const rates = Object.entries(info.traffic).map(([name, total]) => [name, Math.max(0, total - before.traffic[name]) / seconds]);
+    append(cluster.traffic, [Date.now(), new Map(rates)], 150);
+  }
+  cluster.info = info;
+}
+
+export function applySurvey(answers) {
+  const highest = new Map();
+  for (const answer of answers.values()) {
+    for (const link of answer.links ?? []) highest.set(link.peer, Math.max(highest.get(link.peer) ?? 0, Number(link.phi)));
+  }
+  const history = (name) => cluster.observedPhi.get(name) ?? [];
+  const extended = (name) => (highest.has(name) ? append(history(name), [Date.now(), highest.get(name)], 60) : history(name));
+  cluster.observedPhi = new Map([...cluster.members.keys()].map((name) => [name, extended(name)]));
+  Object.assign(cluster, { answers, surveyed: Date.now(), surveyError: null });
+  cluster.revision++;
+}
+
+/** Calls `visit(name, link)` for each reported link between two live members. Most links are reported by both ends. */
+export function forEachLink(visit) {
+  for (const [name, answer] of cluster.answers) {
+    if (!isLive(cluster.members.get(name))) continue;
+    for (const link of answer.links ?? []) if (link.peer !== name && isLive(cluster.members.get(link.peer))) visit(name, link);
+  }
+}
+
+/** A member's links by peer. Both ends' reports count, because only one may have the round-trip time. */
+export function linksOf(member) {
+  const links = new Map();
+  forEachLink((name, link) => {
+    const peer = name === member ? link.peer : link.peer === member ? name : null;
+    if (peer !== null && links.get(peer)?.round_trip_us == null) links.set(peer, link);
+  });
+  return links;
+}
+
+/** The current problems, errors first. Members with the same problem share one entry, which has the first one's text. */
+export function problems() {
+  const found = new Map();
+  const add = (name, severity, code, summary, advice) => {
+    const key = `${severity} ${code}`;
+    if (!found.has(key)) found.set(key, { key, severity, code, summary, advice, names: new Set() });
+    found.get(key).names.add(name);
+  };
+  const members = [...cluster.members.values()].sort((a, b) => byName(a.name, b.name));
+  for (const { name, status } of members) {
+    if (status === "dead") add(name, "error", "dead", "Declared dead", "Check the process and its network. If it is gone for good, run gofer forget NAME.");
+    if (status === "suspect") add(name, "warning", "suspect", "Suspected of having failed", "A suspect member is declared dead unless it answers soon.");
+  }
+  for (const { name, status } of members.filter(isLive)) {
+    for (const p of infoOf(name)?.problems ?? []) add(name, p.severity === "warning" ? "warning" : "error", p.code, p.summary, p.advice);
+    const answer = cluster.answers.get(name);
+    if (status === "alive" && answer?.code && answer.code !== "member_died" && !cannotReport(answer)) {
+      add(name, "warning", answer.code, `No answer to the survey: ${answer.message}`, "The member may be frozen or overloaded. Its problems are unknown.");
+    }
+  }
+  if (cluster.info?.joined === false && !found.has("warning no_seed_answers")) {
+    add(cluster.self, "warning", "not_joined", "This node has not joined a cluster", "Check its seeds.");
+  }
+  if (cluster.surveyError) {
+    add(cluster.self, "warning", "survey_failed", `The survey failed: ${cluster.surveyError}`, "Other members' problems may be out of date.");
+  }
+  return [...found.values()].sort((a, b) => (b.severity === "error") - (a.severity === "error"));
+}

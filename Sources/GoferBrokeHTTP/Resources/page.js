@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps the page connected. A browser allows six connections to a host, so the page uses at most four, and a hidden tab none.
+
+import { get, hasToken, setToken, sleep, stream, within } from "./api.js";
+import { byId, clock } from "./dom.js";
+import { append, applyEvent, applyInfo, applySurvey, cluster, select } from "./cluster.js";
+import { memberAt } from "./charts.js";
+import { refreshValues } from "./values.js";
+import { render } from "./views.js";
+
+let connection = new AbortController();
+let outage = { tone: "", title: "Connecting to the node…", text: "" };
+let lastContact = null;
+let nextSurvey = 0;
+let pendingRender = null;
+let pause = new AbortController();
+
+/** Draws soon, and once for a burst of events. */
+function update() {
+  pendingRender ??= setTimeout(() => { pendingRender = null; render(outage); }, cluster.members.size > 100 ? 200 : 30);
+}
+
+async function explain(signal) {
+  const node = cluster.selected;
+  // The member may have been removed a moment ago.
+  const answer = await get("explain", { node }, signal).catch((error) => { if (error.status !== 404) throw error; });
+  if (!answer || node !== cluster.selected) return;
+  cluster.explanation = answer;
+  if (answer.member.phi != null) append(cluster.phi, [Date.now(), Number(answer.member.phi)], 150);
+}
+
+async function poll(signal) {
+  for (let turn = 0; !signal.aborted; turn++) {
+    pause = new AbortController();
+    if (turn % 2 === 0) applyInfo(await get("info", {}, signal));
+    await explain(signal);
+    lastContact = Date.now();
+    update();
+    await sleep(1000, pause.signal);
+  }
+}
+
+async function survey(signal) {
+  const answers = new Map();
+  for await (const [answer] of stream("survey", { timeout_ms: 4000 }, within(30000, signal))) answers.set(answer.node, answer);
+  applySurvey(answers);
+  update();
+  const { entries } = await get("config_show", {}, signal);
+  cluster.phiThreshold = Number(entries.find((entry) => entry.key === "Cluster.PhiThreshold")?.value) || null;
+  if ([...cluster.members.keys()].every((name) => answers.get(name)?.info)) return;
+  const versions = new Map();
+  for await (const [{ node, value }] of stream("list", { group: "system", key: "version" }, within(30000, signal))) {
+    if (typeof value === "string") versions.set(node, value);
+  }
+  cluster.versions = versions;
+  cluster.security = new Map((await get("security", {}, signal)).members.map((member) => [member.name, member]));
+}
+
+async function repeatSurveys(signal) {
+  for (;;) {
+    await sleep(nextSurvey - Date.now(), signal);
+    if (signal.aborted) return;
+    // Every member answers a survey, so this holds the cost to ten answers a second.
+    const interval = Math.max(5000, 100 * cluster.members.size);
+    nextSurvey = Date.now() + interval;
+    await survey(signal).catch((error) => {
+      if (!signal.aborted) cluster.surveyError = error.message;
+      if (!cluster.surveyed || !signal.aborted) nextSurvey = Date.now() + Math.min(interval, 15000);
+    });
+    update();
+  }
+}
+
+async function repeatValues(signal) {
+  while (!signal.aborted) {
+    await refreshValues();
+    await sleep(5000, signal);
+  }
+}
+
+/** Follows the node until something fails or the signal aborts. */
+async function follow(signal, fail) {
+  // The stream has no timeout, so a short request checks the node and the token first.
+  applyInfo(await get("info", {}, signal));
+  let isFirst = true;
+  for await (const [event] of stream("events", {}, signal)) {
+    applyEvent(event);
+    if (isFirst) {
+      isFirst = false;
+      outage = null;
+      for (const loop of [poll, repeatSurveys, repeatValues]) loop(signal).catch(fail);
+    }
+    update();
+  }
+}
+
+function connect() {
+  connection.abort();
+  if (document.hidden) {
+    // A tab's title must not go on saying "Healthy".
+    if (!outage?.needsToken) render((outage = { tone: "", title: "Paused", text: "The page does not update while its tab is hidden." }));
+    return;
+  }
+  const own = (connection = new AbortController());
+  const fail = (error) => {
+    if (own.signal.aborted) return;
+    own.abort();
+    if (error.status === 401) {
+      const text = `${hasToken() ? "The node refused the token. " : ""}Enter a token from the node's ClientTokenFile. A read-only token is enough.`;
+      setToken(null);
+      render((outage = { tone: "warning", title: "This node needs a token", text, needsToken: true }));
+      byId("token").focus();
+      return;
+    }
+    const cause = error.name === "TimeoutError" ? "it does not answer" : error instanceof TypeError ? "the connection failed" : error.message;
+    const age = lastContact ? ` The data below is from ${clock(lastContact)}.` : "";
+    outage = { tone: "error", title: "No connection to the node", text: `Cannot read from ${cluster.self ?? location.host}: ${cause}. Retrying.${age}` };
+    update();
+    setTimeout(() => connection === own && connect(), 2000);
+  };
+  follow(own.signal, fail).catch(fail);
+}
+
+document.addEventListener("visibilitychange", connect);
+document.addEventListener("click", (event) => {
+  const isInGraph = event.target.closest("#graph");
+  const name = event.target.closest("[data-member]")?.dataset.member ?? (isInGraph ? memberAt(event) : undefined);
+  if (name === undefined || outage || !cluster.members.has(name)) return;
+  select(name);
+  pause.abort();
+  render(outage);
+  if (!isInGraph) byId("detail").firstChild.scrollIntoView({ block: "nearest" });
+});
+byId("login").addEventListener("submit", (event) => {
+  event.preventDefault();
+  setToken(byId("token").value.trim());
+  byId("token").value = "";
+  connect();
+});
+connect();

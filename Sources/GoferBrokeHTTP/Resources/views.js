@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+// The problems, the member table, the selected member and the events.
+
+import { badge, byId, clock, count, html, memberButton, pager, roundTrip, shorten, show, visible } from "./dom.js";
+import { byName, cannotReport, cluster, infoOf, isLive, linksOf, problems } from "./cluster.js";
+import { chart, renderGraph, renderTraffic } from "./charts.js";
+
+const sentence = (text = "") => shorten(text, 600).replace(/[^.…]$/, "$&.");
+
+function renderVerdict(tone, verdict, explanation) {
+  byId("health").className = tone;
+  show(byId("verdict"), verdict);
+  show(byId("census"), explanation);
+  document.title = visible([verdict, cluster.info?.cluster, "GoferBroke"].filter(Boolean).join(" · "));
+}
+
+function renderHealth(found) {
+  const members = [...cluster.members.values()];
+  const number = (status) => members.filter((member) => member.status === status).length;
+  const census = ["alive", "suspect", "dead", "left"].filter(number).map((status) => `${number(status).toLocaleString("en")} ${status}`);
+  const silent = members.filter((member) => isLive(member) && cannotReport(cluster.answers.get(member.name))).length;
+  const explanation = [
+    `${count(members.length, "member")}: ${census.join(", ")}.`,
+    cluster.surveyed ? `Members were asked for their problems at ${clock(cluster.surveyed)}.` : "Asking the members for their problems…",
+    silent ? `${count(silent, "member")} cannot report problems (release 0.1 or the C library).` : "",
+  ].join(" ");
+  const failing = ["dead", "suspect"].filter(number).map((status) => `${count(number(status), "member")} ${status}`);
+  const others = found.length - failing.length;
+  if (others) failing.push(count(others, failing.length ? "other problem" : "problem"));
+  if (found.length) renderVerdict(found[0].severity, failing.join(", "), explanation);
+  else renderVerdict(cluster.surveyed ? "good" : "", cluster.surveyed ? "Healthy" : "Checking…", explanation);
+  show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, names }) => {
+    const isStatus = code === "dead" || code === "suspect";
+    const example = names.size > 1 && !isStatus ? ` (as reported for ${[...names][0]})` : "";
+    return html("li", { "data-key": key }, badge(severity), html("div", {},
+      html("p", {}, [...names].slice(0, 8).map(memberButton), names.size > 8 && `and ${names.size - 8} more: `,
+        html("b", {}, shorten(summary ?? "", 600)), example),
+      html("p", { class: "muted" }, sentence(advice), " ", !isStatus && html("code", {}, code))));
+  }));
+}
+
+const versionOf = (name) => infoOf(name)?.version ?? cluster.versions.get(name) ?? "–";
+const tagsOf = (member) => Object.entries(member.tags ?? {}).sort();
+const tag = ([key, value]) => html("span", { class: "tag" }, `${key}=${value}`);
+
+function expiry(name) {
+  const certificate = infoOf(name)?.security?.certificate ?? cluster.security.get(name);
+  if (!certificate?.not_after) return "–";
+  const end = Date.parse(certificate.not_after);
+  const left = end - Date.now();
+  const hours = Math.floor(left / 3600000);
+  const tone = left <= 0 ? "toned error" : left < (end - Date.parse(certificate.not_before)) / 5 ? "toned warning" : "";
+  const text = left <= 0 ? "expired" : hours < 1 ? "within an hour" : `in ${hours < 48 ? count(hours, "hour") : count(Math.floor(hours / 24), "day")}`;
+  return html("span", { class: tone, title: certificate.not_after }, text);
+}
+
+const pageOfMembers = pager("member", 15, () => renderMembers(problems()));
+
+function renderMembers(found) {
+  const troubles = (name) => found.filter((p) => p.names.has(name) && p.code !== "dead" && p.code !== "suspect");
+  const rank = (m) => (m.status === "dead" ? 0 : m.status === "suspect" ? 1 : troubles(m.name).length ? 2 : isLive(m) ? 3 : 4);
+  const sorted = [...cluster.members.values()].sort((a, b) => rank(a) - rank(b) || byName(a.name, b.name));
+  const textOf = (m) => [
+    m.name, m.status, m.address, m.reachability, versionOf(m.name), ...tagsOf(m).map((t) => t.join("=")), ...troubles(m.name).map((p) => p.code),
+  ].join(" ");
+  show(byId("members"), pageOfMembers(sorted, textOf).map((m) => {
+    const tags = tagsOf(m).filter(([key]) => key !== "zone");
+    const own = troubles(m.name);
+    const isSelected = m.name === cluster.selected;
+    return html("tr", { "data-key": m.name, class: isSelected ? "selected" : "", "aria-current": isSelected },
+      html("td", {}, memberButton(m.name), m.name === cluster.self && html("small", { class: "muted brief" }, " this node")),
+      html("td", { class: "brief" }, badge(m.status), own.length > 0 && html("small", { class: `toned ${own[0].severity}` }, ` ${count(own.length, "problem")}`)),
+      html("td", {}, shorten(m.tags?.zone ?? "–", 40)),
+      html("td", {}, tags.slice(0, 3).map(([key, value]) => tag([key, shorten(value, 32)])), tags.length > 3 && `+${tags.length - 3}`),
+      html("td", {}, shorten(versionOf(m.name), 40)),
+      html("td", { class: "brief" }, m.reachability ?? "–", m.link && m.link !== "direct" && `, ${m.link}`),
+      html("td", { class: "brief" }, expiry(m.name)));
+  }));
+}
+
+function phiChart(member) {
+  const limit = cluster.phiThreshold;
+  const shared = { limit, isCurrent: isLive(member), format: (phi) => (phi > 999 ? "over 999" : phi.toFixed(2)) };
+  const threshold = limit ? `Dashed: the threshold, ${limit}.` : "";
+  const hasLink = (cluster.explanation?.member ?? member).phi != null;
+  if (hasLink || (!isLive(member) && cluster.phi.length)) {
+    return chart({ ...shared, title: hasLink ? "Phi, measured by this node" : "Phi, until the link closed", points: cluster.phi, note: threshold });
+  }
+  const why = member.name === cluster.self ? "A node does not observe itself." : "This node has no link to it.";
+  const points = cluster.observedPhi.get(member.name) ?? [];
+  return chart({ ...shared, title: "Highest phi among its observers, from surveys", points, span: 1800000, note: `${why} ${threshold}` });
+}
+
+function renderDetail() {
+  const member = cluster.members.get(cluster.selected);
+  if (!member) return;
+  const links = [...linksOf(member.name)].sort(([a], [b]) => byName(a, b));
+  const own = isLive(member) ? infoOf(member.name)?.problems ?? [] : [];
+  const { summary = [], story = [] } = cluster.explanation ?? {};
+  show(byId("detail"),
+    html("div", { class: "bar" }, html("h2", {}, member.name), badge(member.status)),
+    html("p", {}, html("span", { class: "muted" }, `${member.address ?? "Address unknown"} `), tagsOf(member).map(tag)),
+    html("div", {}, summary.map((line) => html("p", {}, line))),
+    html("div", {}, own.slice(0, 30).map((p) => html("p", {}, badge(p.severity), ` ${sentence(p.summary)} ${sentence(p.advice)}`))),
+    phiChart(member),
+    html("h3", {}, links.length ? "Links and round-trip times" : "No links are known"),
+    html("ul", { class: "links" }, links.slice(0, 64).map(([peer, link]) => html("li", { "data-key": peer },
+      memberButton(peer), html("span", { class: "muted brief" }, link.kind !== "direct" && `${link.kind}, `, roundTrip(link.round_trip_us))))));
+  show(byId("story"), story.filter((line) => !summary.includes(line)).map((line) => html("p", {}, line)));
+}
+
+/** Draws everything but the values. `outage` is null while the page is connected. */
+export function render(outage) {
+  byId("data").hidden = cluster.self === null;
+  byId("data").className = outage ? "stale" : "";
+  byId("login").hidden = !outage?.needsToken;
+  byId("connection").className = `status ${outage ? outage.tone : "good"}`;
+  show(byId("connection"), outage ? "Not connected" : "Live");
+  if (outage) {
+    renderVerdict(outage.tone, outage.title, outage.text);
+    show(byId("problems"));
+    return;
+  }
+  show(byId("cluster"), cluster.info?.cluster ?? "GoferBroke");
+  show(byId("origin"), `GoferBroke cluster, as seen by ${cluster.self}`);
+  const found = problems();
+  renderHealth(found);
+  renderMembers(found);
+  renderTraffic();
+  renderGraph();
+  renderDetail();
+  show(byId("events"), cluster.events.toReversed().map(({ id, time, text, tone }) =>
+    html("li", { "data-key": id, class: tone }, html("time", {}, clock(time)), html("span", {}, shorten(text, 600)))));
+}

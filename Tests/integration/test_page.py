@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The web page of `gofer node --http`, in headless Chromium. With GB_TEST_LONG=1, a kill must also be shown within 2 s."""
+
+import os
+import signal
+import time
+import unittest
+
+from browser import ENTER, ERASE, IS_INSTALLED, Browser
+from http_support import HTTP, READER, WRITER, fetch, http_address, token_arguments
+from support import ROOT, Case
+
+IS_LONG = os.environ.get("GB_TEST_LONG") == "1"
+SCRIPT = "<script>alert(1)</script>"
+
+
+class FileTests(Case):
+    def test_every_file_is_served_under_the_policy(self):
+        node = self.place.found("n1", *HTTP)
+        files = [path for path in (ROOT / "Sources/GoferBrokeHTTP/Resources").iterdir() if path.suffix != ".json"]
+        self.assertLess(sum(path.stat().st_size for path in files), 60_000)
+        for path in files:
+            response = fetch(node, "/" + path.name.removeprefix("index.html"))
+            self.assertEqual(response.bytes, path.read_bytes(), path.name)
+            policy = response.headers["Content-Security-Policy"].split("; ")
+            for rule in ("default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "require-trusted-types-for 'script'"):
+                self.assertIn(rule, policy)
+
+
+@unittest.skipUnless(IS_INSTALLED, "the page's tests need chromium and chromedriver")
+class BrowserCase(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.page = Browser()
+        cls.addClassCleanup(cls.page.close)
+
+    def open(self, node):
+        self.page.console()
+        self.page.open(f"http://{http_address(node)}/")
+        # Cleanups run in reverse order, so the page is closed before its node stops.
+        self.addCleanup(self.page.open, "about:blank")
+
+    def set(self, node, key, value, kind="string", group="app"):
+        response = fetch(node, "/v1/set", {"group": group, "key": key, "type": kind, "value": value}, token=WRITER)
+        self.assertEqual(response.status, 200, response)
+
+
+class PageTests(BrowserCase):
+    def test_a_kill_is_shown_live_and_markup_stays_text(self):
+        page = self.page
+        first = self.place.found("n1", *HTTP, *token_arguments(self.place))
+        victim = self.place.join("victim", first)
+        for number, name in enumerate((SCRIPT, "__proto__", "constructor")):
+            tags = ("--tag", f"__proto__={SCRIPT}", "--tag", "zone=eu-1")
+            self.place.join(name, first, arguments=tags, socket=str(self.place.folder / f"{number}.sock"))
+        self.set(first, SCRIPT, f"<img src=x>{SCRIPT}\u202e")
+        self.open(first)
+        page.expect("#census", "5 members: 5 alive")
+        page.expect("#verdict", "Healthy")
+        self.assertCountEqual(page.texts("#members .name"), ["n1", "victim", SCRIPT, "__proto__", "constructor"])
+        self.assertEqual(page.texts("#members .tag"), [f"__proto__={SCRIPT}"] * 3)
+        page.expect("#values code", f"<img src=x>{SCRIPT}" + "\\u{202e}")
+        page.expect("#graph .time", " ms")
+        for name in (SCRIPT, "__proto__", "victim"):
+            page.type(f'#members [data-member="{name}"]', ENTER)
+            page.expect("#detail div p", f"{name} is alive")
+        page.expect("#detail figure", "Peak")
+        page.run("window.wasNotReloaded = true")
+
+        begin = time.monotonic()
+        victim.kill()
+        page.expect("#problems", "victim")
+        noticed = time.monotonic() - begin
+        page.expect("#verdict", "1 member dead")
+        seconds = time.monotonic() - begin
+        print(f"     the page showed the kill after {noticed:.2f} s, and as dead after {seconds:.2f} s")
+        if IS_LONG:
+            self.assertLess(seconds, 2)
+        page.expect("#detail div p", "victim is dead")
+        page.expect("#events", "victim was declared dead")
+        self.assertEqual(page.texts("#members tr:first-child .status"), ["dead"])
+        # The row has moved to the top, and is still selected and focused.
+        self.assertEqual(page.texts("#members .selected :focus"), ["victim"])
+        self.assertTrue(page.run("return window.wasNotReloaded"))
+        self.assertEqual(page.run("return [document.scripts.length, document.images.length]"), [1, 1])
+        self.assertEqual(page.console(), [])
+
+    def test_another_members_problem_is_shown_first(self):
+        first = self.place.found("n1", *HTTP)
+        self.place.join("n2", first, arguments=("--seed", f"file={self.place.folder}/missing")).expect("discovery_failed")
+        self.open(first)
+        self.page.expect("#problems .name", "n2")
+        self.page.expect("#problems code", "discovery_failed")
+        self.page.expect("#verdict", "problem")
+        self.page.type("#member-search", "DISCOVERY")
+        self.assertEqual(self.page.texts("#members .name"), ["n2"])
+
+    def test_values_are_exact_searched_paged_and_filtered(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP, *token_arguments(self.place))
+        for number in range(20):
+            self.set(node, f"key-{number:02}", f"text {number}")
+        self.set(node, "big", 2**64 - 1, "uint64", group="odd & ends")
+        self.set(node, "bytes", {"base64": "/wA="}, "bytes", group="odd & ends")
+        self.set(node, "long", "x" * 100_000, group="odd & ends")
+        self.set(node, "small", 1 - 2**63, "int64", group="odd & ends")
+        self.open(node)
+        page.expect("#value-pager", "1–15 of 24")
+        page.type("#value-pager button:last-child", ENTER)
+        page.expect("#value-pager", "16–24 of 24")
+        self.assertEqual(page.texts("#values code")[0], "text 15")
+        page.type("#value-search", "KEY-07")
+        self.assertEqual(page.texts("#values code"), ["text 7"])
+        page.type("#value-search", ERASE)
+        page.type("[name=group]", "odd & ends" + ENTER)
+        page.expect("#value-pager", "1–4 of 4")
+        exact = [str(2**64 - 1), "base64:/wA=", "x" * 299 + "… (100,000 characters)", str(1 - 2**63)]
+        self.assertEqual(page.texts("#values code"), exact)
+        self.assertEqual(page.console(), [])
+
+    def test_a_refused_token_is_asked_for_again(self):
+        page = self.page
+        self.open(self.place.found("n1", *HTTP, *token_arguments(self.place)))
+        # A loopback server needs no token, but it refuses a wrong one with the same status.
+        page.run("sessionStorage.setItem('token', 'revoked-0123456789abcdef')")
+        page.call("/refresh", {})
+        page.expect("#verdict", "needs a token")
+        page.expect("#census", "refused the token")
+        self.assertEqual(page.texts("#members tr"), [])
+        page.type("#token:focus", READER + ENTER)
+        page.expect("#verdict", "Healthy")
+        self.assertEqual(page.texts("#login"), [])
+        stored = page.run("return [sessionStorage.token, localStorage.length, document.cookie, location.search]")
+        self.assertEqual(stored, [READER, 0, "", ""])
+
+    def test_a_lost_connection_is_shown_and_restored(self):
+        node = self.place.found("n1", *HTTP)
+        self.open(node)
+        self.page.expect("#verdict", "Healthy")
+        node.kill()
+        self.page.expect("#verdict", "No connection")
+        self.place.found("n2", "--http", http_address(node))
+        self.page.expect("#verdict", "Healthy")
+        self.assertEqual(self.page.texts("#members .name"), ["n2"])
+
+
+@unittest.skipUnless(IS_LONG, "set GB_TEST_LONG=1 for the slow tests of the page")
+class SlowPageTests(BrowserCase):
+    def test_a_frozen_node_counts_as_a_lost_connection(self):
+        node = self.place.found("n1", *HTTP)
+        self.open(node)
+        self.page.expect("#verdict", "Healthy")
+        node.send(signal.SIGSTOP)
+        self.page.expect("#census", "does not answer")
+        node.send(signal.SIGCONT)
+        self.page.expect("#connection", "Live")
+
+    def test_a_long_listing_is_cut_off(self):
+        node = self.place.found("n1", *HTTP, *token_arguments(self.place))
+        for number in range(5100):
+            self.set(node, f"key-{number:04}", "v")
+        self.open(node)
+        self.page.expect("#value-note", "Only the first 5,000 values")
+        self.page.expect("#value-pager", "1–15 of 5000")
+        self.page.type("[name=group]", "app")
+        self.page.type("[name=key]", "key-5099" + ENTER)
+        self.page.expect("#values", "key-5099")
+        self.assertEqual(self.page.console(), [])
