@@ -218,7 +218,8 @@ class SettingsTests(OTLPCase):
         (post,) = collector.expect_posts(1)
         self.assertEqual(sorted(span["name"] for span in spans_of(post)), ["goferbroke.join", "goferbroke.request", "goferbroke.serve"])
         self.assertEqual(post.path, "/base/v1/traces")
-        self.assertEqual([post.headers[h] for h in ("Authorization", "X-Team", "Content-Type")], ["Bearer secret", "a=b", "application/json"])
+        headers = [post.headers[name] for name in ("Authorization", "X-Team", "Content-Type")]
+        self.assertEqual(headers, ["Bearer secret", "a=b", "application/json"])
         resource = attributes(json.loads(post.body)["resourceSpans"][0]["resource"])
         self.assertEqual((resource["service.name"], resource["zone"], resource["long"]), ("shop", "eu,1\n", "x" + "é" * 511))
         self.assertNotIn("secret", node.text)
