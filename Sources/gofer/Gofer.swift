@@ -53,7 +53,7 @@ struct Gofer: AsyncParsableCommand {
             JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
             TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, FileCommand.self, SimulateCommand.self,
             BenchCommand.self,
-            ShardsCommand.self, VersionCommand.self,
+            ShardsCommand.self, DoctorCommand.self, ReachabilityCommand.self, TraceCommand.self, VersionCommand.self,
         ]
     )
 }

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns the reports of a survey into findings, without I/O.
+
+internal import GoferBroke
+
+/// The rules of `gofer doctor`.
+struct Diagnosis {
+    private static let skewMillisecondsMin: Int64 = 1_000
+
+    private let survey: Survey
+    private let asking: String
+    private let members: [String: MemberAnswer]
+    private let reports: [String: NodeReport]
+    private let versions: [String: String]
+
+    /// - Parameters:
+    ///   - survey: The answers to a survey with `check`.
+    ///   - members: The asking node's view after the survey, so that members that joined or left meanwhile are not faults.
+    ///   - versions: The version that each member has published in the group `system`.
+    init(survey: Survey, members: MembersAnswer, versions: [String: String]) {
+        self.survey = survey
+        self.asking = members.selfName
+        self.members = Dictionary(members.members.map { ($0.name, $0) }) { first, _ in first }
+        self.reports = Dictionary(survey.reports.map { ($0.node, $0) }) { first, _ in first }
+        self.versions = versions
+    }
+
+    /// One finding for each code and severity, the critical ones first.
+    var findings: [Finding] {
+        var cases = self.problems()
+        for more in [self.statuses(), self.disagreements(), self.mixedVersions(), self.skews(), self.failedDials()] { cases += more }
+        let groups = Dictionary(grouping: cases) { "\($0.severity.rawValue) \($0.code)" }
+        return groups.keys.sorted().compactMap { key in
+            guard let group = groups[key], var finding = group.first else { return nil }
+            finding.nodes = Set(group.flatMap(\.nodes)).sorted()
+            finding.details = group.flatMap(\.details)
+            if group.contains(where: { $0.summary != finding.summary }) {
+                // The summary of a problem is a constant message, followed by its details in parentheses.
+                let message = String(finding.summary.prefix { $0 != "(" })
+                let isShared = message.hasSuffix(" ") && group.allSatisfy { $0.summary.hasPrefix(message + "(") && $0.summary.last == ")" }
+                finding.details = group.map { each in
+                    let detail = isShared ? String(each.summary.dropFirst(message.count + 1).dropLast()) : each.summary
+                    return "\(SurveyText.names(each.nodes)): \(detail)"
+                }
+                finding.summary = isShared ? String(message.dropLast()) : "reported by \(SurveyText.count(finding.nodes.count, "node"))"
+            }
+            return finding
+        }
+    }
+
+    private func isLive(_ name: String) -> Bool {
+        let status = self.members[name]?.status
+        return status == "alive" || status == "suspect"
+    }
+
+    private func problems() -> [Finding] {
+        var found: [Finding] = []
+        for report in self.survey.reports {
+            if !report.info.isJoined { found.append(Finding.notJoined.about([report.node])) }
+            for problem in report.info.problems ?? [] {
+                let severity: Finding.Severity = problem.severity == "error" ? .critical : .warning
+                let finding = Finding(code: problem.code, severity: severity, summary: problem.summary, advice: problem.advice)
+                found.append(finding.about([report.node]))
+            }
+        }
+        return found
+    }
+
+    private func statuses() -> [Finding] {
+        let failures = Dictionary(self.survey.failures.map { ($0.node, $0) }) { first, _ in first }
+        var found: [Finding] = []
+        for (name, member) in self.members.sorted(by: { $0.key < $1.key }) where member.status != "left" {
+            let place = "\(name) at \(self.address(of: name))"
+            if member.status == "dead" {
+                found.append(Finding.memberDead.about([name], place))
+            } else if member.status == "suspect" {
+                let kind: Finding = self.reports[name] == nil ? .memberUnresponsive : .memberSuspect
+                found.append(kind.about([name], "\(place) is suspect"))
+            } else if let failure = failures[name] {
+                let kind: Finding = failure.code == "timed_out" ? .memberUnresponsive : .reportFailed
+                found.append(kind.about([name], "\(place), asked by \(self.asking): \(ReceiptText.reason(failure.code))"))
+            }
+        }
+        return found
+    }
+
+    private func disagreements() -> [Finding] {
+        var (views, lacks): ([String: [String]], [String: [String]]) = ([:], [:])
+        let silent = Set(self.survey.failures.map(\.node))
+        for report in self.survey.reports {
+            guard let check = report.check else { continue }
+            // A member that does not answer has its own finding, and the nodes notice its death at different times.
+            for (name, status) in check.disputed where self.isLive(name) && !silent.contains(name) {
+                views["\(name) is live for \(self.asking), but \(status) for", default: []].append(report.node)
+            }
+            for name in check.unexpected where !self.isLive(name) && !silent.contains(name) && self.members[name]?.status != "left" {
+                let status = self.members[name]?.status ?? "unknown"
+                views["\(name) is \(status) for \(self.asking), but live for", default: []].append(report.node)
+            }
+            for name in check.behind where self.isLive(name) {
+                lacks["changes of \(name) are missing on", default: []].append(report.node)
+            }
+        }
+        return Self.cases(of: .membersDiffer, views) + Self.cases(of: .stateBehind, lacks)
+    }
+
+    /// A case for each beginning of a sentence, which its nodes complete.
+    private static func cases(of kind: Finding, _ nodes: [String: [String]]) -> [Finding] {
+        nodes.sorted { $0.key < $1.key }.map { kind.about($0.value, "\($0.key) \(SurveyText.names($0.value))") }
+    }
+
+    private func mixedVersions() -> [Finding] {
+        let tooOld = Set(self.survey.unsupported.filter { $0.code == "peer_too_old" }.map(\.node))
+        var nodes: [String: [String]] = [:]
+        for name in self.members.keys.sorted() where self.isLive(name) {
+            let known = self.reports[name]?.info.version ?? self.versions[name]
+            guard let version = known ?? (tooOld.contains(name) ? "0.1" : nil) else { continue }
+            nodes["\(version) on", default: []].append(name)
+        }
+        return nodes.count > 1 ? Self.cases(of: .mixedVersions, nodes) : []
+    }
+
+    /// Compares with the median clock, because the wrong clock may be that of the asking node.
+    private func skews() -> [Finding] {
+        let skews = self.survey.reports.map { min(max($0.clockSkew ?? 0, .min / 4), .max / 4) }
+        let sorted = skews.sorted()
+        guard !sorted.isEmpty else { return [] }
+        let (lower, upper) = (sorted[(sorted.count - 1) / 2], sorted[sorted.count / 2])
+        let median = abs(lower) < abs(upper) ? lower : upper
+        var found: [Finding] = []
+        for (report, skew) in zip(self.survey.reports, skews) where abs(skew - median) >= Self.skewMillisecondsMin {
+            let tenths = abs(skew - median) / 100
+            let detail = "\(report.node) is about \(tenths / 10).\(tenths % 10) s \(skew > median ? "ahead" : "behind")"
+            found.append(Finding.clockSkew.about([report.node], detail))
+        }
+        return found
+    }
+
+    private func failedDials() -> [Finding] {
+        var found: [Finding] = []
+        for target in self.survey.reports.map(\.node) {
+            var (oneWay, untested, neither): ([String], [String], [String]) = ([], [], [])
+            for source in self.survey.reports where self.canDial(from: source, to: target) == false {
+                switch self.reports[target].flatMap({ self.canDial(from: $0, to: source.node) }) {
+                case .some(true): oneWay.append(source.node)
+                case .some(false): if target < source.node { neither.append(source.node) }
+                case .none: untested.append(source.node)
+                }
+            }
+            let place = "\(target) at \(self.address(of: target))"
+            for (kind, sources) in [(Finding.oneWayLink, oneWay), (Finding.dialFailed, untested)] where !sources.isEmpty {
+                found.append(kind.about(sources + [target], "\(SurveyText.names(sources)) cannot dial \(place)"))
+            }
+            guard !neither.isEmpty else { continue }
+            let others = SurveyText.names(neither.map { "\($0) at \(self.address(of: $0))" }, limit: 4)
+            found.append(Finding.noConnection.about(neither + [target], "between \(place) and \(others)"))
+        }
+        return found
+    }
+
+    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone.
+    private func canDial(from source: NodeReport, to target: String) -> Bool? {
+        guard let dial = source.check?.dials.first(where: { $0.peer == target }), dial.outcome != "restarted" else { return nil }
+        if dial.outcome == "answered" { return true }
+        return self.isLive(target) && self.members[target]?.reachability != "nat" ? false : nil
+    }
+
+    private func address(of name: String) -> String {
+        self.members[name]?.address ?? "an unknown address"
+    }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer doctor
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// `gofer doctor`
+struct DoctorCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor",
+        abstract: "Checks the whole cluster, and says what is wrong and what to do.",
+        discussion: """
+            It reports the problems of every node, members that are dead or do not answer, nodes that disagree on members or lack \
+            state, mixed versions, clock skew, and connections that fail in one or both directions. Each node opens a test \
+            connection to at most 16 others. Nothing is changed, so a read-only client may run it.
+
+            Members of release 0.1 and members written in C, Go or Python cannot report. They are listed as not checked.
+
+            The check has two rounds, and --timeout applies to each. The exit status is 1 if a finding is critical, and 0 if there \
+            are only warnings.
+
+            Examples:
+
+              gofer doctor
+              gofer doctor --timeout 3s --json
+            """
+    )
+
+    @OptionGroup var client: ClientOptions
+
+    func run() throws {
+        let (survey, session) = try Survey.take(.survey, check: true, command: "doctor", client: self.client)
+        let members = try session.ask(ClientRequestMessage(.members), MembersAnswer.self).answer
+        var versions: [String: String] = [:]
+        try session.readAll(ClientRequestMessage(.list, group: "system", key: "version")) { payload throws(CommandFailure) in
+            let delta: DeltaAnswer = try NodeSession.decode(payload)
+            if case .text(let version) = delta.value { versions[delta.node] = version }
+        }
+        let result = DoctorResult(
+            cluster: members.cluster,
+            checked: survey.reports.count,
+            notChecked: survey.unsupported,
+            findings: Diagnosis(survey: survey, members: members, versions: versions).findings
+        )
+        try self.client.print(try ClientJSON.encode(result), result.text)
+        let critical = result.findings.filter { $0.severity == .critical }.map(\.code)
+        guard critical.isEmpty else { throw CommandFailure(.failed, .failed, "the cluster is unhealthy: \(SurveyText.names(critical))") }
+    }
+}
+
+/// What `gofer doctor` prints.
+struct DoctorResult: Encodable {
+    private static let detailCountMax = 5
+
+    var cluster: String
+    /// The number of members that reported.
+    var checked: Int
+    var notChecked: [NoReplyAnswer]
+    var findings: [Finding]
+
+    private enum CodingKeys: String, CodingKey {
+        case cluster, checked, findings
+        case notChecked = "not_checked"
+    }
+
+    func text(for terminal: Terminal) -> String {
+        var text = ""
+        for finding in self.findings {
+            text += terminal.styled(finding.severity.rawValue.uppercased(), finding.severity == .critical ? .bad : .doubtful)
+            text += " \(finding.code): \(SurveyText.names(finding.nodes))".shown() + "\n"
+            var lines = [finding.summary] + finding.details.prefix(Self.detailCountMax).map { "- \($0)" }
+            let hidden = finding.details.count - Self.detailCountMax
+            if hidden > 0 { lines.append("- and \(hidden) more; --json shows all") }
+            lines.append("What to do: \(finding.advice)")
+            text += lines.map { SurveyText.paragraph($0, indent: "  ", for: terminal) }.joined() + "\n"
+        }
+        let critical = self.findings.count { $0.severity == .critical }
+        let counts = "\(SurveyText.count(critical, "critical finding")), \(SurveyText.count(self.findings.count - critical, "warning"))"
+        var summary = "cluster \(self.cluster)\(self.findings.isEmpty ? " is healthy" : " has \(counts)")"
+        summary += "; \(SurveyText.count(self.checked, "member")) checked"
+        if !self.notChecked.isEmpty { summary += "; not checked: \(SurveyText.reasons(self.notChecked))" }
+        return text + SurveyText.paragraph(summary, for: terminal)
+    }
+}

@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+// The findings of gofer doctor, and the tree of gofer trace.
+
+import Testing
+
+@testable import GoferBroke
+@testable import gofer
+
+/// A healthy cluster whose first member asks. Tests plant faults in it.
+private struct Patient {
+    var survey = Survey()
+    var members: MembersAnswer
+    var versions: [String: String] = [:]
+
+    init(_ names: [String] = ["a", "b", "c"]) throws {
+        let member =
+            #"{"name":"","generation":1,"incarnation":0,"status":"alive","links":1,"accusers":0,"detector":true,"sole_judge":false}"#
+        let counters = """
+            bytes_received bytes_sent frames_received frames_sent deltas_received deltas_applied deltas_sent exchanges rounds dials \
+            dials_failed protocol_errors queued_bytes
+            """
+        let info = """
+            {"cluster":"shop","node":"","generation":1,"addresses":[],"started":"","uptime_ms":1,"joined":true,"version":"0.2.0",
+            "members":{"alive":3,"suspect":0,"dead":0,"left":0},"links":2,"clients":1,"map":{"keys":0,"bytes":0,"hash":""},
+            "load":{"pacing":false,"admitted_per_s":1,"offered_per_s":1,"pending":0},
+            "traffic":{\(counters.split(separator: " ").map { "\"\($0)\":0" }.joined(separator: ","))}}
+            """
+        let decoded = try ClientJSON.decode(InfoAnswer.self, from: Array(info.utf8))
+        var answer = try ClientJSON.decode(MemberAnswer.self, from: Array(member.utf8))
+        self.members = MembersAnswer(cluster: "shop", selfName: names[0], members: [])
+        for name in names {
+            (answer.name, answer.address) = (name, "\(name):8081")
+            self.members.members.append(answer)
+            let dials = names.prefix(16).filter { $0 != name }.map { NodeReport.Dial(peer: $0, outcome: "answered") }
+            let check = NodeReport.Check(behind: [], disputed: [:], unexpected: [], dials: dials)
+            self.survey.reports.append(NodeReport(node: name, info: decoded, links: [], clock: 0, clockSkew: 0, check: check))
+        }
+    }
+
+    mutating func fail(_ name: String, _ code: String) {
+        self.survey.reports.removeAll { $0.node == name }
+        self.survey.add(NoReplyAnswer(node: name, code: code, message: ""))
+    }
+
+    var findings: [Finding] { Diagnosis(survey: self.survey, members: self.members, versions: self.versions).findings }
+    var brief: [String] { self.findings.map { "\($0.severity) \($0.code) \($0.nodes.joined(separator: ","))" } }
+    var details: [String] { self.findings.flatMap(\.details) }
+
+    var text: String {
+        DoctorResult(cluster: "shop", checked: self.survey.reports.count, notChecked: self.survey.unsupported, findings: self.findings)
+            .text(for: .plain)
+    }
+}
+
+private func problem(_ code: String, _ severity: String, _ summary: String = "it is broken") -> ProblemAnswer {
+    ProblemAnswer(code: code, severity: severity, summary: summary, advice: "repair it", since: "")
+}
+
+@Suite("Doctor")
+struct DoctorTests {
+    @Test func aHealthyClusterGivesOneLine() throws {
+        #expect(try Patient().text == "cluster shop is healthy; 3 members checked\n")
+    }
+
+    @Test(arguments: ["no_handler", "bad_answer"]) func aMemberThatCannotReportIsNoFault(code: String) throws {
+        var patient = try Patient()
+        patient.fail("c", code)
+        #expect(patient.text == "cluster shop is healthy; 2 members checked; not checked: c (cannot report)\n")
+    }
+
+    @Test func criticalFindingsComeFirst() throws {
+        var patient = try Patient()
+        patient.survey.reports[0].info.problems = [problem("aaa", "warning")]
+        patient.survey.reports[1].info.problems = [problem("zzz", "error")]
+        patient.survey.reports[2].info.isJoined = false
+        #expect(patient.brief == ["critical not_joined c", "critical zzz b", "warning aaa a"])
+    }
+
+    @Test(arguments: [false, true]) func theSameProblemOf200NodesIsOneShortFinding(differs: Bool) throws {
+        var patient = try Patient((100..<300).map { "n\($0)" })
+        for index in 0..<200 {
+            patient.survey.reports[index].info.problems = [problem("full", "error", "full (disk \(differs ? index : 0))")]
+        }
+        #expect(patient.findings.map(\.nodes.count) == [200])
+        #expect(patient.findings.map(\.summary) == [differs ? "full" : "full (disk 0)"])
+        #expect(patient.details.count == (differs ? 200 : 0))
+        #expect(patient.details.last == (differs ? "n299: disk 199" : nil))
+        #expect(patient.text.contains("n107 and 192 more\n"))
+        #expect(patient.text.split(separator: "\n").count == (differs ? 10 : 4))
+    }
+
+    @Test(arguments: [
+        ("alive", "timed_out", ["critical member_unresponsive c"]), ("suspect", "timed_out", ["critical member_unresponsive c"]),
+        ("suspect", "peer_too_old", ["critical member_unresponsive c", "warning mixed_versions a,b,c"]),
+        ("dead", "member_died", ["critical member_dead c"]), ("left", "member_died", []),
+        ("alive", "overloaded", ["warning report_failed c"]), ("suspect", "", ["warning member_suspect c"]),
+    ]) func statusAndAnswerDecideTheFinding(status: String, code: String, expected: [String]) throws {
+        var patient = try Patient()
+        patient.members.members[2].status = status
+        if !code.isEmpty { patient.fail("c", code) }
+        #expect(patient.brief == expected)
+    }
+
+    @Test func disagreementsNameBothViews() throws {
+        var patient = try Patient()
+        patient.survey.reports[1].check?.disputed = ["c": "dead"]
+        patient.survey.reports[1].check?.unexpected = ["x"]
+        patient.survey.reports[2].check?.behind = ["a"]
+        #expect(patient.brief == ["warning members_differ b", "warning state_behind c"])
+        #expect(
+            patient.details == ["c is live for a, but dead for b", "x is unknown for a, but live for b", "changes of a are missing on c"]
+        )
+    }
+
+    @Test func membersThatJoinOrLeaveDuringTheCheckAreNoDisagreement() throws {
+        var patient = try Patient()
+        patient.members.members[2].status = "left"
+        patient.survey.reports[1].check = .init(behind: ["c"], disputed: ["c": "left"], unexpected: ["a", "c"], dials: [])
+        patient.survey.reports[0].check?.dials = [.init(peer: "c", outcome: "refused")]
+        #expect(patient.brief == [])
+    }
+
+    @Test func theVersionOfAnOldMemberComesFromItsValues() throws {
+        var patient = try Patient()
+        patient.fail("c", "peer_too_old")
+        patient.versions = ["c": "0.1.0"]
+        #expect(patient.details == ["0.1.0 on c", "0.2.0 on a, b"])
+    }
+
+    @Test(
+        arguments: [
+            ([0, 999, -999], []), ([0, 0, 2_500], ["c is about 2.5 s ahead"]), ([0, 60_000, 60_000], ["a is about 60.0 s behind"]),
+        ] as [([Int64], [String])]
+    ) func skewIsMeasuredFromTheMedian(skews: [Int64], expected: [String]) throws {
+        var patient = try Patient()
+        for index in 0..<3 { patient.survey.reports[index].clockSkew = skews[index] }
+        #expect(patient.details == expected)
+    }
+
+    @Test func extremeSkewsDoNotOverflow() throws {
+        var patient = try Patient()
+        (patient.survey.reports[1].clockSkew, patient.survey.reports[2].clockSkew) = (.min, .max)
+        #expect(patient.brief == ["warning clock_skew b,c"])
+    }
+
+    @Test(arguments: [
+        ("answered", "warning one_way_link b,c", "b cannot dial c at c:8081"),
+        ("refused", "critical no_connection b,c", "between b at b:8081 and c at c:8081"),
+        ("restarted", "warning dial_failed b,c", "b cannot dial c at c:8081"),
+    ]) func theOtherDirectionDecidesWhatAFailedDialMeans(back: String, finding: String, detail: String) throws {
+        var patient = try Patient()
+        patient.survey.reports[1].check?.dials = [.init(peer: "c", outcome: "unreachable")]
+        patient.survey.reports[2].check?.dials = [.init(peer: "b", outcome: back)]
+        #expect(patient.brief == [finding])
+        #expect(patient.details == [detail])
+    }
+
+    @Test func aMemberBehindNATIsNoFinding() throws {
+        var patient = try Patient()
+        patient.members.members[2].reachability = "nat"
+        patient.survey.reports[1].check?.dials = [.init(peer: "c", outcome: "unreachable")]
+        #expect(patient.brief == [])
+    }
+
+    @Test func textFromTheClusterCannotDriveTheTerminal() throws {
+        let evil = "\u{1b}[2J"
+        var patient = try Patient(["a", evil])
+        patient.survey.reports[1].info.problems = [ProblemAnswer(code: evil, severity: evil, summary: evil, advice: evil, since: "")]
+        patient.survey.reports[1].links = [.init(peer: evil, kind: evil, roundTrip: .min, phi: 1e300)]
+        patient.survey.hops = [TraceHop(node: evil, parent: evil, pulled: false)]
+        let others = [ReachabilityResult(patient.survey).text(for: .plain), TraceTree(patient.survey, origin: "a").text(for: .plain)]
+        for text in others + [patient.text] {
+            #expect(text.contains("\\u{1b}") && !text.unicodeScalars.contains("\u{1b}"))
+        }
+    }
+
+    @Test func aTraceIsDrawnWithItsGapsAndCycles() {
+        var survey = Survey()
+        let hops: [(String, String?, Int64?)] = [
+            ("d", "b", 250), ("a", nil, nil), ("b", "a", 1_000), ("c", "a", .max), ("e", "old", nil), ("x", "y", 10), ("y", "x", 10),
+        ]
+        survey.hops = hops.map { TraceHop(node: $0.0, parent: $0.1, pulled: $0.0 == "d", delay: $0.2) }
+        survey.add(NoReplyAnswer(node: "old", code: "peer_too_old", message: ""))
+        survey.add(NoReplyAnswer(node: "z", code: "timed_out", message: ""))
+        let lines = TraceTree(survey, origin: "a").text(for: .plain).split(separator: "\n")
+        #expect(
+            lines.map { $0.split(separator: " ").joined(separator: " ") } == [
+                "NODE HOP ERROR TOTAL NOTE", "a - - 0.00 ms origin", "├─ b 1.00 ms - 1.00 ms", "│ └─ d 0.25 ms - 1.25 ms pulled",
+                "└─ c - - -", "old - - - did not report", "└─ e - - -", "x 0.01 ms - - from y; the path has a cycle", "└─ y 0.01 ms - -",
+                "reached 7 of 8 members; slowest d after 1.25 ms; depth 2; 1 pulled; not reached: z (timed out); not checked: old (too old)",
+            ]
+        )
+    }
+
+    @Test func aLongChainIsNotIndentedWithoutBound() {
+        var survey = Survey()
+        survey.hops = (1...1_000).map { TraceHop(node: "n\($0)", parent: "n\($0 - 1)", pulled: false, delay: 1) }
+        let last = TraceTree(survey, origin: "n0").hops.last
+        #expect(last?.depth == 1_000 && last?.total == 1_000 && last?.branch.count == 51)
+    }
+}

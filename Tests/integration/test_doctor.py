@@ -1,0 +1,219 @@
+# SPDX-License-Identifier: Apache-2.0
+"""gofer doctor, reachability and trace on real nodes. RELEASED_GOFER names a `gofer` of release 0.1 for the mixed cluster."""
+
+import itertools
+import os
+import secrets
+import signal
+import subprocess
+import threading
+import unittest
+
+from client import Client
+from support import Case, alive, interrupt, wait_until
+from tls_support import TLSCase, client_port, problems, request, wait_for_exchange
+from topology import PORT, TopologyCase, members, public_address, statuses
+
+RELEASED_GOFER = os.environ.get("RELEASED_GOFER", "")
+# A busy machine must not turn a slow node into a dead one.
+PATIENT = "Cluster.SuspicionTime", "10m"
+
+
+def doctor(node, *options):
+    """The exit status, and the findings by their codes. Every cluster without TLS beyond loopback has the one that is left out."""
+    answer = node.ask("doctor", "--json", *options)
+    assert answer.output, answer
+    return answer.code, {found["code"]: found for found in answer.json["findings"] if found["code"] != "gossip_not_encrypted"}
+
+
+def expect_findings(node, expected, *options):
+    """Waits until the findings have exactly these codes and nodes. A busy machine can add a short suspicion."""
+    results = []
+
+    def matches():
+        results.append(doctor(node, *options))
+        return {code: found["nodes"] for code, found in results[-1][1].items()} == expected
+
+    wait_until(matches, lambda: f"the findings are {expected}: {results[-1]}")
+    return results[-1]
+
+
+def configure(node, key, value):
+    answer = request(node, "config_set", key=key, value=value)
+    assert "error" not in answer, answer
+
+
+class HealthyTests(TLSCase):
+    def assert_quiet(self, nodes):
+        """Also while every node writes all the time."""
+        wait_for_exchange(nodes)
+        healthy = (0, f"cluster test is healthy; {len(nodes)} members checked\n", "")
+        answer = nodes[0].ask("doctor")
+        self.assertEqual((answer.code, answer.output, answer.error), healthy)
+        done = threading.Event()
+        written = []
+
+        def write(node):
+            with Client(node.socket) as client:
+                for number in range(10_000):
+                    written.append(client.ask(verb="set", group="load", key=f"k{number % 50}", value=str(number)))
+                    if done.wait(0.005):
+                        return
+
+        writers = [threading.Thread(target=write, args=(node,)) for node in nodes]
+        for writer in writers:
+            writer.start()
+        try:
+            wait_until(lambda: len(written) > 20, "the writers run")
+            answers = [node.ask("doctor") for node in nodes[1:]]
+        finally:
+            done.set()
+            for writer in writers:
+                writer.join()
+        self.assertEqual([(answer.code, answer.output, answer.error) for answer in answers], [healthy] * len(answers))
+        self.assertEqual([answer for answer in written if "error" in answer], [])
+
+    def test_a_local_cluster_is_quiet_also_after_a_member_has_left(self):
+        nodes = self.place.cluster(4)
+        self.assertEqual(interrupt(nodes.pop()), 0)
+        wait_until(lambda: all(statuses(node)["n4"] == "left" for node in nodes), "n4 has left")
+        self.assert_quiet(nodes)
+
+    def test_a_cluster_with_tls_is_quiet(self):
+        first = self.place.found("n1", *self.member_flags("n1"))
+        self.assert_quiet([first, *(self.place.join(name, first, arguments=self.member_flags(name)) for name in ("n2", "n3"))])
+
+    def test_a_read_only_client_may_survey_but_not_trace(self):
+        token = secrets.token_hex(16)
+        node = self.place.found("n1", "--client-port", "0", "--client-token-file", self.place.file("tokens", f"{token} read-only\n"))
+        remote = ["--node", f"127.0.0.1:{client_port(node)}", "--token-file", self.place.file("token", token + "\n"), "--json"]
+        self.assertEqual(self.place.gofer("doctor", *remote).json, {"cluster": "test", "checked": 1, "findings": [], "not_checked": []})
+        self.assertEqual(self.place.gofer("reachability", *remote).json["members"], [{"node": "n1", "links": []}])
+        answer = self.place.gofer("trace", *remote)
+        self.assertEqual((answer.code, answer.error_json["code"]), (1, "forbidden"))
+
+
+class FaultTests(TLSCase):
+    def test_a_full_disk_is_critical(self):
+        disk = self.folder / "disk"
+        disk.mkdir()
+        # The small file system exists only in the node's mount namespace, and the node does not start without it.
+        within = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs -o size=256k tmpfs "$0" && exec "$@"', str(disk)]
+        if subprocess.run([*within, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("mounting a tmpfs needs root")
+        first = self.place.found("n1")
+        full = self.place.join("full", first, arguments=["--data-directory", str(disk / "data")], within=within)
+        self.assert_exit(full.ask("set", "g", "large", "--file", "-", data=b"x" * (1 << 19)), 0)
+        wait_until(lambda: "data_directory_full" in problems(full), "the disk is full")
+        answer = first.ask("doctor")
+        self.assert_exit(answer, 1, "data_directory_full")
+        self.assertRegex(answer.output, r"^CRITICAL data_directory_full: full\n.*\n  What to do: .*space")
+
+    def test_an_expiring_certificate_is_a_warning(self):
+        first = self.place.found("n1", *self.member_flags("n1"))
+        self.place.join("old", first, arguments=self.member_flags("old", validity=(-36_000, 3_600)))
+        code, found = expect_findings(first, {"certificate_expiring": ["old"]})
+        self.assertEqual((code, found["certificate_expiring"]["severity"]), (0, "warning"))
+        self.assertIn("renew", found["certificate_expiring"]["advice"])
+
+    def test_a_frozen_node_is_critical_before_and_after_it_is_declared_dead(self):
+        first, second, frozen = self.place.cluster(3)
+        configure(first, *PATIENT)
+        wait_for_exchange([first, second, frozen])
+        wait_until(lambda: any(e["key"] == PATIENT[0] and e.get("stamp") for e in request(second, "config_show")["entries"]), "n2 has it")
+        frozen.send(signal.SIGSTOP)
+        code, found = expect_findings(first, {"member_unresponsive": ["n3"]}, "--timeout", "1s")
+        self.assertEqual((code, found["member_unresponsive"]["severity"]), (1, "critical"))
+        for command in ("reachability", "trace"):
+            self.assert_exit(first.ask(command, "--timeout", "500ms"), 1, "n3 (timed out)")
+        configure(first, PATIENT[0], "1s")
+        wait_until(lambda: statuses(first)["n3"] == "dead", "n3 is dead")
+        code, found = expect_findings(first, {"member_dead": ["n3"]})
+        self.assertEqual((code, found["member_dead"]["severity"]), (1, "critical"))
+
+
+class OverlayTests(Case):
+    def test_reachability_and_trace_show_every_member(self):
+        first, *_ = self.place.cluster(3)
+
+        def measured():
+            reports = first.ask("reachability", "--json").json["members"]
+            return {(report["node"], link["peer"]) for report in reports for link in report["links"] if "round_trip_us" in link}
+
+        wait_until(lambda: measured() == set(itertools.permutations(("n1", "n2", "n3"), 2)), "each link has a round-trip time at both ends")
+        text = first.ask("reachability").output
+        self.assertRegex(text, r"(?m)^n3 +n1 +direct +\d+\.\d\d ms +\d+\.\d$")
+        self.assertRegex(text, r"\n3 members reported 3 links\n$")
+        answer = first.ask("trace")
+        self.assert_exit(answer, 0)
+        self.assertRegex(answer.output, r"(?s)\nn1 .* origin\n.*└─ n\d +\d+\.\d\d ms.*\nreached 3 of 3 members; slowest")
+
+
+@unittest.skipUnless(RELEASED_GOFER, "the mixed cluster needs a gofer of release 0.1")
+class MixedClusterTests(Case):
+    def test_a_released_node_is_a_warning_and_cannot_be_asked(self):
+        first = self.place.found("n1")
+        old = self.place.join("old", first, executable=os.path.abspath(RELEASED_GOFER))
+        wait_until(lambda: alive(first) == 2 and first.ask("get", "old", "system", "version").code == 0, "n1 knows the old node")
+        code, found = expect_findings(first, {"mixed_versions": ["n1", "old"]})
+        self.assertEqual((code, found["mixed_versions"]["details"][0]), (0, "0.1.0 on old"))
+        for command in ("doctor", "reachability", "trace"):
+            answer = first.ask(command)
+            self.assert_exit(answer, 0)
+            self.assertIn("not checked: old (too old)", answer.output)
+            self.assert_exit(old.ask(command), 1, f"older release that does not support `gofer {command}`")
+
+
+class NetworkTests(TopologyCase):
+    def lan(self):
+        hosts = [self.net.host("lan", f"10.1.0.{number}") for number in (1, 2, 3)]
+        nodes = self.start_all(hosts, network_type="PRIVATE")
+        self.assert_converges(nodes)
+        self.assertEqual(doctor(nodes[0]), (0, {}))
+        return hosts, nodes
+
+    def block(self, host, rule):
+        host.nft(f"table ip fault {{ chain inward {{ type filter hook input priority filter; {rule} drop; }}; }}")
+
+    def test_new_connections_that_are_blocked_one_way(self):
+        hosts, nodes = self.lan()
+        self.block(hosts[2], f"ip saddr 10.1.0.2 tcp dport {PORT} tcp flags syn")
+        _, found = expect_findings(nodes[0], {"one_way_link": ["n2", "n3"]})
+        self.assertEqual(found["one_way_link"]["details"], [f"n2 cannot dial n3 at 10.1.0.3:{PORT}"])
+
+    def test_all_packets_that_are_dropped_one_way(self):
+        hosts, nodes = self.lan()
+        self.block(hosts[2], "ip saddr 10.1.0.2")
+        code, found = expect_findings(nodes[0], {"no_connection": ["n2", "n3"]})
+        self.assertEqual((code, found["no_connection"]["details"]), (1, [f"between n2 at 10.1.0.2:{PORT} and n3 at 10.1.0.3:{PORT}"]))
+
+    def test_a_trace_takes_two_hops_between_nodes_without_a_link(self):
+        hosts = [self.net.host("lan", f"10.1.0.{number}") for number in (1, 2, 3)]
+        self.block(hosts[2], "ip saddr 10.1.0.2")
+        nodes = self.start_all(hosts, network_type="PRIVATE")
+        self.assert_converges(nodes)
+        answer = nodes[1].ask("trace", "--json")
+        self.assert_exit(answer, 0)
+        hops = answer.json["hops"]
+        path = [(hop["node"], hop.get("parent"), hop["depth"]) for hop in hops]
+        self.assertEqual(path, [("n2", None, 0), ("n1", "n2", 1), ("n3", "n1", 2)])
+        self.assertEqual(hops[2]["total_us"], hops[1]["delay_us"] + hops[2]["delay_us"])
+
+    def test_an_advertised_loopback_address(self):
+        seed_host, host = (self.net.host("lan", f"10.1.0.{number}") for number in (1, 2))
+        seed = self.start(seed_host, "seed", seed_host.address, network_type="PRIVATE")
+        web = self.start(host, "web", seed_host.address, bind="web", hosts_file="127.0.1.1 web\n", network_type="PRIVATE")
+        found = self.wait(lambda: doctor(seed)[1].get("advertised_address_loopback"), "the address is a finding", [seed, web])
+        self.assertEqual(found["nodes"], ["web"])
+        self.assertIn("--advertise", found["advice"])
+
+
+@unittest.skipUnless(os.environ.get("GB_TEST_LONG") == "1", "set GB_TEST_LONG=1")
+class SlowNATTests(TopologyCase):
+    def test_nodes_behind_nat_are_no_finding(self):
+        hosts = [self.net.host("internet", public_address(1)), *(self.net.home(number)[1][0] for number in (1, 2))]
+        nodes = self.start_all(hosts)
+        self.assert_converges(nodes)
+        self.wait(lambda: all(members(node)[name]["reachability"] == "nat" for node in nodes for name in ("n2", "n3")), "NAT", nodes)
+        for node in nodes:
+            self.assertEqual(doctor(node), (0, {}))
