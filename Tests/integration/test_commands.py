@@ -169,7 +169,9 @@ class CommandTests(Case):
 
     def test_version_and_help_need_no_node(self):
         version = self.place.gofer("--version").output
-        self.assertEqual(self.place.gofer("version").output, version)
-        self.assertEqual(self.place.gofer("version", "--json").json, {"version": version.strip()})
+        fields = self.place.gofer("version", "--json").json
+        commit = f" (commit {fields.pop('commit')})" if "commit" in fields else ""
+        self.assertEqual(self.place.gofer("version").output, f"{version.strip()}{commit}\n")
+        self.assertEqual(fields, {"version": version.strip()})
         for command in ("list", "wait", "join", "forget", "monitor", "members", "version"):
             self.assertRegex(self.place.gofer(command, "--help").output, rf"(?s)Examples:\s+gofer {command}.*--json")

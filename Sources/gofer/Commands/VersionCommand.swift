@@ -4,13 +4,21 @@
 internal import ArgumentParser
 internal import GoferBroke
 
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
 /// `gofer version`
 struct VersionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "version",
         abstract: "Prints the version of this program.",
         discussion: """
-            gofer info shows the version of a running node.
+            A packaged gofer also prints the commit that it was built from. gofer info shows the version of a running node.
 
             Examples:
 
@@ -21,7 +29,18 @@ struct VersionCommand: ParsableCommand {
 
     @Flag(name: .long, help: "Print JSON.") var json = false
 
+    /// scripts/package links this string in. As a compile-time constant, it would make every commit recompile the module.
+    private static var commit: String? {
+        dlsym(dlopen(nil, RTLD_LAZY), "gofer_source_commit").map { String(cString: $0.assumingMemoryBound(to: CChar.self)) }
+    }
+
     func run() throws {
-        try Console.write(line: self.json ? JSONText.object([("version", .text(CoreVersion.text))]) : CoreVersion.text)
+        var fields: [(String, JSONText.Value)] = [("version", .text(CoreVersion.text))]
+        var line = CoreVersion.text
+        if let commit = Self.commit {
+            fields.append(("commit", .text(commit)))
+            line += " (commit \(commit))"
+        }
+        try Console.write(line: self.json ? JSONText.object(fields) : line)
     }
 }
