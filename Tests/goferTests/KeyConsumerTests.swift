@@ -62,6 +62,10 @@ struct KeyConsumerTests {
     /// What ``ScriptHandlers`` reads. Tests/integration/test_handlers.py shows the effect of each key.
     private static let scripts: Consumer = { _, node in String(describing: node.scripts) }
     private static let files: Consumer = { _, node in String(describing: FileService.options(node)) }
+    private static let http: Consumer = { _, node in String(describing: NodeHTTP.options(node)) }
+    private static let httpOnAPort: Consumer = { cluster, node in
+        try http(cluster, node.setting(key: "HTTPPort", to: "1", isRunning: false))
+    }
     private static let log: Consumer = { _, node in
         "\(LogSink.Destination(node.logOutput)) from \(LogSink(node).level)"
     }
@@ -144,6 +148,9 @@ struct KeyConsumerTests {
         "node MaxHandlerOutputSize": scripts,
         "node MaxHandlerQueries": scripts,
         "node MaxHandlerQueueLength": scripts,
+        "node HTTPPort": http,
+        "node HTTPHost": httpOnAPort,
+        "node HTTPAllowedHosts": httpOnAPort,
         "node FileQuota": files,
         "node FileRateLimit": files,
         "node Internal.LogOutput": log,

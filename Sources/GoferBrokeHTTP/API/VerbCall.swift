@@ -28,7 +28,7 @@ struct VerbCall {
                 try await self.connection.sendEvent(try item.payload())
             }
             guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
-            await self.connection.respond(HTTPResponse(json: json))
+            await self.connection.respond(HTTPResponse(json: json), access: ClientVerb.readOnly.contains(self.verb) ? .read : .write)
             // In a task of its own, because the leave must go on if the client disconnects.
             if self.verb == .leave { Task { [node] in await node.leave() } }
         } catch {

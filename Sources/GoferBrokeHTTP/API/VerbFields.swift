@@ -72,7 +72,9 @@ enum VerbFields {
                 continue
             }
             let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { throw ClientFailure(.badRequest, "a % in the query needs two hexadecimal digits; write % as %25") }
+            guard digits.count == 2 else {
+                throw ClientFailure(.badRequest, "a % in the query needs two hexadecimal digits; write % as %25")
+            }
             bytes.append(UInt8(digits[0] * 16 + digits[1]))
             rest = rest.dropFirst(2)
         }

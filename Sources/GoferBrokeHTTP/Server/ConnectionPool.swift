@@ -9,17 +9,17 @@ internal import NIOPosix
 /// `@unchecked Sendable`: the mutable state is used only on the server's one event loop.
 final class ConnectionPool: @unchecked Sendable {
     static let headerSizeMax = 16 << 10
-    /// The largest body without a read-write token, and the largest answer that is sent regardless of ``unsentSizeMax``.
+    /// The largest body without a read-write token.
     static let smallSize = 16 << 10
     /// Requests that wait behind the one that is being answered.
     static let pipelinedMax = 8
     /// Each survey makes every member work.
     static let surveysMax = 4
-    private static let unsentSizeMax = 8 << 20
     /// A client that makes no progress for this long is the first to lose its connection when a limit is reached.
-    private static let patience = TimeAmount.seconds(1)
+    static let patience = TimeAmount.seconds(1)
 
     let site: Site
+    let answers = AnswerBudget()
     private let connectionsMax: Int
     private var connections: [ObjectIdentifier: HTTPConnection] = [:]
     private var tasks: [UInt64: Task<Void, Never>] = [:]
@@ -79,16 +79,6 @@ final class ConnectionPool: @unchecked Sendable {
     func hasRoom(forBody size: Int) -> Bool {
         let total = self.connections.values.reduce(size) { $0 + $1.bodySize }
         return total <= max(16 << 20, self.site.options.maxBodySize)
-    }
-
-    /// Closes stalled connections until an answer fits. A probe also displaces connections that have not stalled yet.
-    func makeRoom(forAnswer size: Int, isProbe: Bool) -> Bool {
-        guard size > Self.smallSize else { return true }
-        while self.connections.values.reduce(size, { $0 + $1.unsentSize }) > Self.unsentSizeMax, let victim = self.slowestReader {
-            guard isProbe || victim.since + Self.patience < .now() else { return false }
-            victim.close()
-        }
-        return true
     }
 
     /// Why a stream or a waiting call cannot start now.

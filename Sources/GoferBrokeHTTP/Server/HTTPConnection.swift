@@ -28,6 +28,9 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     private var hasSentHead = false
     private var ignoresInput = false
     private var isClosed = false
+    /// Whether no byte has arrived since the last answer.
+    private var isIdle = false
+    private var hasParsedInThisRead = false
 
     /// When the connection began to wait for a request, or the client last read a part of an answer.
     private(set) var since = NIODeadline.now()
@@ -80,6 +83,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !self.ignoresInput else { return }
+        (self.isIdle, self.hasParsedInThisRead) = (false, true)
         switch Self.unwrapInboundIn(data) {
         case .head(let head): self.begin(head)
         case .body(let bytes):
@@ -90,6 +94,15 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
             self.incoming?.request.body.append(contentsOf: bytes.readableBytesView)
         case .end: self.enqueue()
         }
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        // The decoder passes nothing on until a request's headers are complete, so this is the only sign that one has begun.
+        if self.isIdle, !self.hasParsedInThisRead {
+            self.isIdle = false
+            self.close(after: self.options.requestTimeout)
+        }
+        self.hasParsedInThisRead = false
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -144,14 +157,16 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     private func answerNext() {
         guard self.current == nil, !self.waiting.isEmpty else { return }
         let exchange = self.waiting.removeFirst()
-        self.current = exchange
+        (self.current, self.isIdle) = (exchange, false)
         self.close(after: nil)
         do throws(HTTPResponse) {
             let (request, node, loop) = (exchange.request, self.pool.site.node, self.channel.eventLoop)
             switch try exchange.route.get().handler {
             case .immediate(let handler): self.send(handler(request))
             case _ where self.pool.isBehind: throw HTTPResponse(ClientFailure(.busy, "too many requests are running; try again later"))
-            case .task(let handler): self.task = self.pool.spawn(on: loop) { await self.respond(await handler(request)) }
+            case .task(let handler):
+                let access = try exchange.route.get().access
+                self.task = self.pool.spawn(on: loop) { await self.respond(await handler(request), access: access) }
             case .verb(let verb):
                 self.task = self.pool.spawn(on: loop) { await VerbCall(verb: verb, node: node, connection: self).answer(request) }
             }
@@ -163,12 +178,6 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     @discardableResult
     private func send(_ response: HTTPResponse) -> EventLoopFuture<Void> {
         var response = response
-        let isProbe = (try? self.current?.route.get())?.access == .probe
-        if !self.isClosed, !self.pool.makeRoom(forAnswer: response.body.count, isProbe: isProbe) {
-            // The code `busy` promises that nothing was done.
-            let hasRun = (try? self.current?.route.get())?.access == .write
-            response = HTTPResponse(ClientFailure(hasRun ? .answerLost : .busy, Self.noRoom))
-        }
         response.headers.replaceOrAdd(name: "Content-Length", value: String(response.body.count))
         self.writeHead(response.status, response.headers)
         return self.write(self.current?.request.head.method == .HEAD ? [] : response.body, isEnd: true)
@@ -199,7 +208,10 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         var rest = ByteBuffer(bytes: bytes)
         // Each slice that leaves shows that the client still reads.
         while rest.readableBytes > 64 << 10, let slice = rest.readSlice(length: 64 << 10) {
-            self.channel.write(HTTPServerResponsePart.body(.byteBuffer(slice))).whenSuccess { self.close(after: self.options.writeTimeout) }
+            self.channel.write(HTTPServerResponsePart.body(.byteBuffer(slice))).whenSuccess {
+                self.close(after: self.options.writeTimeout)
+                self.pool.answers.noteProgress(of: self)
+            }
         }
         var written = self.channel.write(HTTPServerResponsePart.body(.byteBuffer(rest)))
         if isEnd { written = self.channel.write(HTTPServerResponsePart.end(nil)) }
@@ -221,7 +233,8 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
             self.channel.close(mode: .output, promise: nil)
             return self.close(after: .seconds(2))
         }
-        self.close(after: self.incoming == nil ? self.options.idleTimeout : self.options.requestTimeout)
+        self.isIdle = self.incoming == nil
+        self.close(after: self.isIdle ? self.options.idleTimeout : self.options.requestTimeout)
         self.answerNext()
     }
 
@@ -251,9 +264,19 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         try await self.channel.eventLoop.submit(body).get().get()
     }
 
-    /// Sends the whole answer. Returns when it is sent or the connection has closed.
-    func respond(_ response: HTTPResponse) async {
+    func closeSoon() {
+        self.channel.eventLoop.execute { self.close() }
+    }
+
+    /// Sends the whole answer, or an error if there is no room for it. A probe's answer is always sent.
+    func respond(_ response: HTTPResponse, access: Route.Access = .read) async {
+        guard let ticket = self.pool.answers.reserve(access == .probe ? 0 : response.body.count, for: self) else {
+            // The code `busy` promises that nothing was done.
+            let refusal = HTTPResponse(ClientFailure(access == .write ? .answerLost : .busy, Self.noRoom))
+            return self.channel.eventLoop.execute { self.send(refusal) }
+        }
         try? await self.onLoop { self.send(response) }
+        self.pool.answers.release(ticket)
     }
 
     /// Counts the request as a stream or a waiting call until it is answered, and ends it if its token is revoked.
@@ -270,20 +293,13 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
 
     /// Sends one server-sent event, and waits while the client is slow. Returns false if the connection has closed.
     func sendEvent(_ json: [UInt8]) async throws(ClientFailure) -> Bool {
-        do {
-            try await self.onLoop {
-                guard self.isClosed || self.pool.makeRoom(forAnswer: json.count, isProbe: false) else {
-                    throw ClientFailure(.busy, Self.noRoom)
-                }
-                self.writeStreamHead()
-                return self.write(Self.event(json))
-            }
-            return true
-        } catch let failure as ClientFailure {
-            throw failure
-        } catch {
-            return false
+        guard let ticket = self.pool.answers.reserve(json.count, for: self) else { throw ClientFailure(.busy, Self.noRoom) }
+        defer { self.pool.answers.release(ticket) }
+        let sent: Void? = try? await self.onLoop {
+            self.writeStreamHead()
+            return self.write(Self.event(json))
         }
+        return sent != nil
     }
 
     func endStream(_ result: Result<[UInt8], ClientFailure>) async {

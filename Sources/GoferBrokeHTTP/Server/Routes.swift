@@ -55,6 +55,7 @@ struct Site: Sendable {
         let metrics = MetricsExporter(node: node)
         routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })
         routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
+        routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: PackageResources.openapi_json) })
         for verb in ClientVerb.allCases {
             routes["/v1/\(verb.rawValue)"] = Route(ClientVerb.readOnly.contains(verb) ? .read : .write, .verb(verb))
         }

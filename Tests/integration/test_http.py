@@ -1,0 +1,356 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The HTTP server of `gofer node`: health checks, the JSON API, access checks and limits."""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import select
+import socket
+import subprocess
+import sys
+import time
+import unittest
+
+from http_support import HTTP, READER, WRITER, Response, fetch, http_address, http_port, send, token_arguments
+from support import PATIENCE, Case, alive, interrupt, wait_until
+
+try:
+    import jsonschema
+except ImportError:
+    jsonschema = None
+
+
+class HTTPCase(Case):
+    def start(self, *arguments):
+        self.node = self.place.found("n1", *HTTP, *token_arguments(self.place), *arguments)
+        return self.node
+
+    def write(self, verb, **fields):
+        response = fetch(self.node, f"/v1/{verb}", fields, token=WRITER)
+        self.assertEqual(response.status, 200, response)
+        return response
+
+    def stream(self, path, body=None, **options):
+        """The connection of a stream that has started, and an iterator over its elements."""
+        connection = send(self.node, path, body, **options)
+        self.addCleanup(connection.close)
+        response = connection.getresponse()
+        self.assertEqual((response.status, response.headers["Content-Type"]), (200, "text/event-stream"))
+        return connection, (json.loads(line[6:]) for line in response if line.startswith(b"data: "))
+
+    def raw(self, data):
+        """A socket with a small receive buffer that has sent `data`."""
+        client = socket.socket()
+        self.addCleanup(client.close)
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client.settimeout(PATIENCE)
+        client.connect(("127.0.0.1", http_port(self.node)))
+        client.sendall(data)
+        return client
+
+    def statuses(self, data):
+        """The status of each response to `data`, until the server closes the connection."""
+        with self.raw(data).makefile("rb") as reader:
+            return [int(status) for status in re.findall(rb"HTTP/1\.[01] (\d+)", reader.read())]
+
+    def assert_refused(self, response, status, *words):
+        self.assertEqual(response.status, status, response)
+        for word in words:
+            self.assertIn(word, response.json["error"]["message"])
+
+
+class Basics(HTTPCase):
+    def test_health_and_methods(self):
+        node = self.start()
+        wait_until(lambda: fetch(node, "/readyz").status == 200, "the node is ready")
+        health = fetch(node, "/healthz")
+        self.assertEqual((health.status, health.text), (200, "ok\n"))
+        self.assertEqual((health.headers["Cache-Control"], health.headers["X-Content-Type-Options"]), ("no-store", "nosniff"))
+        with self.raw(b"HEAD /healthz HTTP/1.1\r\nConnection: close\r\n\r\n").makefile("rb") as reader:
+            self.assertRegex(reader.read(), rb"(?s)^HTTP/1.1 200 .*Content-Length: 3\r\n.*\r\n\r\n\Z")
+        self.assertEqual(fetch(node, "/v1/events", method="HEAD").status, 200)
+        self.assert_refused(fetch(node, "/nothing"), 404)
+        self.assert_refused(fetch(node, "/v1/nothing"), 404, "members")
+        for path, method, allowed in [("/healthz", "POST", "GET, HEAD"), ("/v1/leave", "GET", "POST"), ("/v1/set", "OPTIONS", "POST")]:
+            response = fetch(node, path, method=method, token=WRITER)
+            self.assertEqual((response.status, response.headers["Allow"]), (405, allowed))
+
+    def test_the_flag(self):
+        shown = self.place.gofer("node", "--http", "[::1]:9100", "--show-config").output
+        self.assertRegex(shown, r"HTTPHost.*::1")
+        self.assertRegex(shown, r"HTTPPort.*9100")
+        self.assert_exit(self.place.gofer("node", "--http", "localhost", "--show-config"), 64, "--http", "HOST:PORT")
+        address = http_address(self.start())
+        second = self.place.launch("n2", "--node-port", "0", "--seed", self.node.address, "--http", address)
+        self.assertEqual(second.end(), 1)
+        self.assertRegex(second.text, f"{address}.*in use.*--http")
+
+    def test_fields(self):
+        node = self.start()
+        self.write("set", group="a b&", key={"base64": "/w=="}, type="uint64", value=2**64 - 1)
+        self.assertEqual(fetch(node, "/v1/get?group=a+b%26&key=%FF").json["value"], 2**64 - 1)
+        self.write("set", group="1", key="true", value="text")
+        self.assertEqual(fetch(node, "/v1/get?group=1&key=true").json["value"], "text")
+        self.assertEqual(fetch(node, "/v1/get", {"verb": "get", "group": "1", "key": "true"}).json["value"], "text")
+        self.assert_refused(fetch(node, "/v1/get?group=1&key=none"), 404, "no key")
+        self.assert_refused(fetch(node, "/v1/list?node=nobody"), 404, "nobody")
+        for query, word in [
+            ("get?group=g", '"key"'), ("members?x=1", '"x"'), ("wait_synced?timeout_ms=soon", "timeout_ms"), ("survey?check=2", "check"),
+            ("get?group=%4&key=k", "%25"), ("get?key=a&key=b", "twice"), ("members?verb=leave", "verb"),
+        ]:
+            self.assert_refused(fetch(node, f"/v1/{query}"), 400, word)
+        for body in [b'{"verb":"leave"}', b'{"verb":null,"verb":"leave","x":1}', b"[]", b"{", b"\xff"]:
+            self.assert_refused(fetch(node, "/v1/members", body, token=WRITER), 400)
+        self.assert_refused(fetch(node, "/v1/leave", {}, token=WRITER, headers={"Content-Type": "text/plain"}), 415, "application/json")
+        self.assertTrue(node.is_running)
+
+    def test_a_client_that_disconnects_cancels_its_call_or_stream(self):
+        node = self.start()
+        server, calls = self.stream("/v1/serve", {"name": "job"}, token=WRITER)
+        self.assertEqual(next(calls)["event"], "started")
+        caller = send(node, "/v1/request", {"node": "n1", "name": "job", "timeout_ms": 3_600_000}, token=WRITER)
+        call = next(calls)["call"]
+        caller.close()
+        self.assertEqual(next(calls), {"event": "cancelled", "call": call})
+        server.close()
+        ask = {"node": "n1", "name": "job"}
+        wait_until(lambda: "no_handler" in fetch(node, "/v1/request", ask, token=WRITER).text, "the name is free")
+
+    def test_a_signal_stops_a_node_with_open_requests(self):
+        node = self.start()
+        self.stream("/v1/watch")
+        self.raw(b"GET /healthz HT")
+        self.assertEqual(interrupt(node), 0, node.text)
+
+    def test_targets(self):
+        node = self.start("--tag", "rack.id=7")
+        silent = self.place.file("silent.conf", "Internal { DisableInternalGossipSystemUpdate = true }\n")
+        dying = self.place.join("n2", node, arguments=(*HTTP, "--config", silent))
+        leaving = self.place.join("n3", node, arguments=HTTP)
+        self.place.join("n4", node)
+        self.write("config_set", key="Cluster.SystemFacts", value="false")
+
+        def targets():
+            return {group["labels"]["node"]: group["targets"] for group in fetch(node, "/v1/prometheus-targets").json}
+
+        expected = {member.name: [http_address(member)] for member in (node, dying, leaving)}
+        wait_until(lambda: targets() == expected, lambda: f"all are listed: {targets()}")
+        labels = fetch(node, "/v1/prometheus-targets").json[0]["labels"]
+        self.assertEqual(labels, {"cluster": "test", "node": "n1", "__meta_gofer_tag_rack_id": "7"})
+        interrupt(leaving)
+        dying.kill()
+        wait_until(lambda: (node.status_of("n2"), node.status_of("n3")) == ("dead", "left"), "n2 is dead and n3 has left")
+        del expected["n3"]
+        self.assertEqual(targets(), expected)
+
+
+class Description(HTTPCase):
+    def test_it_has_every_verb_with_its_fields_and_methods(self):
+        node = self.start()
+        paths = fetch(node, "/v1/openapi.json").json["paths"]
+        verbs = fetch(node, "/v1/nothing").json["error"]["message"].partition("the verbs are ")[2].split(", ")
+        self.assertEqual({path[4:] for path in paths if "post" in paths[path]}, set(verbs))
+        for path, item in paths.items():
+            methods = set(fetch(node, path, method="PUT").headers["Allow"].lower().split(", ")) - {"head"}
+            self.assertEqual(methods, set(item) - {"summary"}, path)
+        for verb in verbs:
+            item = paths[f"/v1/{verb}"]
+            takes = fetch(node, f"/v1/{verb}", {"unknown": 1}, token=WRITER).json["error"]["message"].partition(" takes ")[2]
+            fields = set(takes.split(", ")) - {"no fields"}
+            self.assertEqual(set(item["post"]["requestBody"]["content"]["application/json"]["schema"].get("properties", {})), fields)
+            if "get" in item:
+                self.assertEqual({parameter["name"] for parameter in item["get"].get("parameters", [])}, fields)
+
+    @unittest.skipUnless(jsonschema, "needs python3-jsonschema")
+    def test_real_answers_fit_it(self):
+        node = self.start()
+        other = self.place.join("n2", node)
+        wait_until(lambda: alive(node) == 2, "n2 has joined")
+        components = fetch(node, "/v1/openapi.json").json["components"]
+        checked = set()
+
+        def check(name, *answers):
+            (content,) = components["responses"][name]["content"].values()
+            for answer in answers:
+                jsonschema.Draft202012Validator({**content["schema"], "components": components}).validate(answer)
+                checked.add(name)
+            return answers[0]
+
+        def ask(verb, **fields):
+            response = self.write(verb, **fields)
+            answers = response.events or [response.json]
+            self.assertNotIn("error", answers[-1])
+            check(verb, *answers)
+
+        streams = {verb: self.stream(f"/v1/{verb}")[1] for verb in ("watch", "events", "monitor", "user_events")}
+        calls = self.stream("/v1/serve", {"name": "job"}, token=WRITER)[1]
+        check("serve", next(calls))
+        check("user_events", next(streams["user_events"]))
+        for verb in ("members", "info", "security", "config_show", "tags", "wait_synced", "trace"):
+            ask(verb)
+        ask("set", group="g", key="k", value=1.5, type="float64", ttl_ms=600_000, wait="all")
+        ask("get", group="g", key="k")
+        ask("list")
+        check("watch", next(streams["watch"]))
+        ask("delete", group="g", key="k")
+        ask("explain", node="n2")
+        ask("survey", check=True)
+        ask("config_set", key="Cluster.PhiThreshold", value="9")
+        ask("join", addresses=[other.address])
+        ask("tags_set", tags={"a": "b"})
+        ask("tags_delete", keys=["a"])
+        ask("event", name="deploy", payload={"base64": "/w=="})
+        for verb, fields in [("request", {"node": "n1"}), ("query", {})]:
+            caller = send(node, f"/v1/{verb}", {"name": "job", **fields}, token=WRITER)
+            self.addCleanup(caller.close)
+            ask("answer", call=check("serve", next(calls))["call"], payload="done")
+            response = Response(caller.getresponse())
+            self.assertIn("done", response.text)
+            check(verb, *(response.events or [response.json]))
+        for verb, elements in streams.items():
+            check(verb, next(elements))
+        check("Error", fetch(node, "/v1/get").json)
+        interrupt(other)
+        wait_until(lambda: node.status_of("n2") == "left", "n2 has left")
+        ask("forget", node="n2")
+        ask("leave")
+        self.assertEqual(node.end(), 0)
+        self.assertEqual(checked, set(components["responses"]) - {"Health"})
+
+
+class Access(HTTPCase):
+    def test_tokens(self):
+        node = self.start()
+        change = {"group": "g", "key": "k", "value": "v"}
+        self.assert_refused(fetch(node, "/v1/set", change), 401, "gofer keygen", "--client-token-file")
+        self.assert_refused(fetch(node, "/v1/set", change, token=READER), 403, "read-only")
+        for token in ("wrong-0123456789abcdef", ""):
+            self.assert_refused(fetch(node, "/v1/members", token=token), 401, "not valid")
+        self.assert_refused(fetch(node, "/v1/get?group=g&key=k", token=READER), 404)
+        self.assertEqual(fetch(node, "/v1/info", token=READER).json["problems"], [])
+        elements = self.stream("/v1/watch", token=READER)[1]
+        self.place.file("tokens", f"{WRITER} read-write\n")
+        self.assertEqual(list(elements), [], "a revoked token ends its stream")
+
+    def test_host_and_origin(self):
+        node = self.start("--config", self.place.file("node.conf", 'HTTPAllowedHosts = "a.test, B.test"\n'))
+        for host in ("localhost:1", "127.0.0.1", "[::1]:80", "a.test", "b.TEST.:80"):
+            self.assertEqual(fetch(node, "/v1/tags", headers={"Host": host}).status, 200, host)
+        for host in ("c.test", "127.0.0.1.c.test", "localhost.c.test"):
+            self.assert_refused(fetch(node, "/v1/tags", headers={"Host": host}), 403, "HTTPAllowedHosts")
+        self.assertEqual(fetch(node, "/v1/tags", headers={"Host": "c.test"}, token=READER).status, 200)
+        for path in ("/healthz", "/metrics"):
+            self.assertEqual(fetch(node, path, headers={"Host": "c.test"}).status, 200)
+        self.assertEqual(fetch(node, "/v1/tags", headers={"Origin": f"http://{http_address(node)}"}).status, 200)
+        for headers in ({"Origin": "http://127.0.0.1:1"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"}):
+            response = fetch(node, "/v1/leave", {}, token=WRITER, headers=headers)
+            self.assert_refused(response, 403, "origin")
+            self.assertNotIn("Access-Control-Allow-Origin", response.headers)
+
+    @unittest.skipUnless(os.geteuid() == 0, "needs root for a network namespace")
+    def test_an_address_other_than_loopback(self):
+        within = ["unshare", "--net", "sh", "-c", 'ip link set lo up && ip address add 10.9.0.1/32 dev lo && exec "$@"', "sh"]
+        arguments = ("--cluster-network", "PRIVATE", "--seed", "10.9.0.1:8081", "--http", "0.0.0.0:9100", *token_arguments(self.place))
+        node = self.place.launch("n1", *arguments, host="10.9.0.1", within=within)
+        node.expect(r"\bjoined ")
+        client = (
+            "import http.client, json, sys\n"
+            "for path, headers in json.loads(sys.argv[1]):\n"
+            "    connection = http.client.HTTPConnection('10.9.0.1:9100')\n"
+            "    connection.request('GET', path, headers=headers)\n"
+            "    response = connection.getresponse()\n"
+            "    print(json.dumps([response.status, response.read().decode()]))\n"
+        )
+        requests = [(path, {}) for path in ("/healthz", "/metrics", "/v1/members", "/v1/prometheus-targets", "/v1/openapi.json")]
+        requests.append(("/v1/prometheus-targets", {"Authorization": f"Bearer {READER}"}))
+        command = ["nsenter", "--net", "--target", str(node.popen.pid), sys.executable, "-c", client, json.dumps(requests)]
+        answers = [json.loads(line) for line in subprocess.check_output(command, timeout=PATIENCE).splitlines()]
+        self.assertEqual([status for status, _ in answers], [200, 200, 401, 401, 401, 200])
+        self.assertEqual(json.loads(answers[-1][1])[0]["targets"], ["10.9.0.1:9100"])
+        wait_until(lambda: "http_token_not_encrypted" in node.ask("info", "--json").output, "the problem is listed")
+
+
+def resident_megabytes(node):
+    return int(re.search(r"VmRSS:\s*(\d+)", pathlib.Path(f"/proc/{node.popen.pid}/status").read_text())[1]) / 1024
+
+
+class StallCase(HTTPCase):
+    HALF_HEADER = b"GET /v1/members HTTP/1.1\r\nHost: localhost\r\nX: " + b"x" * 8000
+    HALF_BODY = b"POST /v1/get HTTP/1.1\r\nHost: localhost\r\nContent-Length: 16000\r\n\r\n" + b" " * 8000
+    STREAM = b"GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    BIG_ANSWER = b"GET /v1/get?group=big&key=0 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+    def stall(self, scrapes, size):
+        node = self.start()
+        nodes = [node, self.place.join("n2", node), self.place.join("n3", node)]
+        # This is more than the kernel buffers for a connection.
+        self.write("set", group="big", key="0", value="x" * size, wait="all")
+        wait_until(lambda: all(alive(member) == 3 for member in nodes), "all have joined")
+        watchers = [self.place.stream(member, "events") for member in nodes]
+        for watcher in watchers:
+            watcher.expect("snapshot")
+        fetch(node, "/metrics")
+        self.descriptors = len(os.listdir(f"/proc/{node.popen.pid}/fd"))
+        before = peak = resident_megabytes(node)
+        for data in [self.HALF_HEADER, self.HALF_BODY, self.STREAM, self.BIG_ANSWER] * 25:
+            self.raw(data)
+        for _ in range(scrapes):
+            due = time.monotonic() + 0.1
+            for path in ("/metrics", "/healthz"):
+                self.assertEqual(fetch(node, path).status, 200)
+            peak = max(peak, resident_megabytes(node))
+            time.sleep(max(0, due - time.monotonic()))
+        print(f"growth with 100 stalled clients: {peak - before:.1f} MB", file=sys.stderr)
+        self.assertLess(peak - before, 32)
+        wait_until(lambda: fetch(node, "/v1/get?group=big&key=0").status == 200, "a client that reads displaces the stalled ones")
+        for watcher in watchers:
+            self.assertNotRegex(watcher.text, "member_suspect|member_dead|accused")
+
+
+class Limits(StallCase):
+    def test_sizes(self):
+        self.start()
+        self.assertEqual(self.statuses(b"GET / HTTP/1.1\r\nX: " + b"x" * 20_000 + b"\r\n\r\n"), [431])
+        self.assertEqual(self.statuses(b"GET /" + b"x" * 100_000), [431])
+        self.assertEqual(self.statuses(b"GET / HTTP/1.1\r\n" + b"X: x\r\n" * 200 + b"\r\n"), [431])
+        self.assertEqual(self.statuses(b"\x16\x03\x01 not HTTP\r\n\r\n"), [400])
+        post = b"POST /v1/get HTTP/1.1\r\nHost: localhost\r\n"
+        self.assertEqual(self.statuses(post + b"Content-Length: 20000\r\n\r\n"), [413])
+        self.assertEqual(self.statuses(post + b"Transfer-Encoding: chunked\r\n\r\n" + (b"1000\r\n" + b" " * 4096 + b"\r\n") * 5), [413])
+        post += f"Authorization: Bearer {WRITER}\r\n".encode()
+        self.assertEqual(self.statuses(post + b"Content-Length: 9000000\r\n\r\n"), [413])
+        self.assertIn(b" 100 ", self.raw(post + b"Content-Length: 20000\r\nExpect: 100-continue\r\n\r\n").recv(100))
+        holders = [self.raw(post + b"Content-Length: 8000000\r\n\r\n" + b" " * 6_000_000) for _ in range(3)]
+        self.assertIn(b" 503 ", wait_until(lambda: select.select(holders, [], [], 0)[0], "one body is refused")[0].recv(100))
+
+    def test_pipelining(self):
+        self.start()
+        pair = b"GET /v1/tags HTTP/1.1\r\nHost: localhost\r\n\r\nGET /nothing HTTP/1.1\r\n\r\n"
+        self.assertEqual(self.statuses(pair * 2 + b"GET /healthz HTTP/1.0\r\n\r\n"), [200, 404, 200, 404, 200])
+        self.assertIn(len(self.statuses(pair * 500)), range(8, 1000))
+
+    def test_a_full_server_still_answers_probes(self):
+        # An eighth of 256 descriptors makes 32 connections, of which 16 may be streams.
+        self.node = node = self.place.found("n1", *HTTP, within=["sh", "-c", 'ulimit -n 256 && exec "$@"', "sh"])
+        streams = [self.stream("/v1/events") for _ in range(16)]
+        self.assert_refused(fetch(node, "/v1/events"), 503, "16 streams")
+        stalled = [self.raw(b"GET /") for _ in range(100)]
+        for path in ("/healthz", "/metrics"):
+            self.assertEqual(fetch(node, path).status, 200)
+        with contextlib.suppress(ConnectionResetError):
+            self.assertEqual(stalled[0].recv(1), b"")
+        node.ask("config", "set", "Cluster.PhiThreshold", "9")
+        for _, elements in streams:
+            self.assertIn("config_changed", (element["event"] for element in elements))
+
+    def test_100_stalled_clients_and_a_scrape_every_100_ms(self):
+        self.stall(scrapes=30, size=500_000)
+
+
+@unittest.skipUnless(os.environ.get("GB_TEST_LONG") == "1", "set GB_TEST_LONG=1")
+class SlowLimits(StallCase):
+    def test_stalled_clients_lose_their_connections_in_the_end(self):
+        self.stall(scrapes=400, size=500_000)
+        wait_until(lambda: len(os.listdir(f"/proc/{self.node.popen.pid}/fd")) < self.descriptors + 5, "the connections are closed")
