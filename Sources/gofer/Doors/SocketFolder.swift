@@ -23,7 +23,19 @@ extension SocketFolder {
             // One may be a link to another: /var/run is /run.
             if !folders.contains(where: { $0 == folder || $0.isSamePlace(as: folder) }) { folders.append(folder) }
         }
-        return folders
+        guard let service = self.ofService(userID: userID) else { return folders }
+        return folders.filter { !$0.isSamePlace(as: service) } + [service]
+    }
+
+    /// The folder that systemd makes for the service's user, if the caller is that user or root.
+    ///
+    /// Root trusts the folder's owner only if nobody but root can have created the folder.
+    static func ofService(parent: String = "/run", userID: UInt32) -> SocketFolder? {
+        let path = parent + "/goferbroke"
+        var (outer, status) = (stat(), stat())
+        guard stat(parent, &outer) == 0, outer.st_uid == 0, outer.st_mode & 0o022 == 0 else { return nil }
+        guard lstat(path, &status) == 0, status.st_uid != 0, userID == 0 || userID == status.st_uid else { return nil }
+        return SocketFolder(path: path, userID: status.st_uid)
     }
 
     private func isSamePlace(as other: SocketFolder) -> Bool {
@@ -53,7 +65,7 @@ extension SocketFolder {
             throw CommandFailure(.failed, .failed, "cannot make the socket folder \(self.path.quoted): \(reason); give --client-socket")
         }
         if let problem = self.problem() {
-            throw CommandFailure(.failed, .failed, "the socket folder \(self.path.quoted) \(problem)")
+            throw CommandFailure(.failed, .failed, "the socket folder \(self.path.quoted) \(problem); fix that, or give --client-socket")
         }
     }
 

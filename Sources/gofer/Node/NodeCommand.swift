@@ -176,10 +176,15 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        #if os(Linux)
+            ContainerInit.runIfProcessOne()
+        #endif
         // A log that nobody reads any more is no reason to drop out of the cluster without a word.
         signal(SIGPIPE, SIG_IGN)
         let flags = try self.flags
-        let environment = Environment.all
+        var inherited = Environment.all
+        let managerVariables = ServiceManager.takeVariables(from: &inherited)
+        let environment = inherited
         let settings = try NodeSettings.load(flags, environment: environment)
         if self.showConfig {
             let effective = EffectiveConfiguration(settings)
@@ -206,7 +211,9 @@ struct NodeCommand: AsyncParsableCommand {
         }
         let http = try await NodeHTTP.start(on: node)
         NodeCommand.logDoors(node, logger, http: http?.address)
-        let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger) { () throws(CommandFailure) in
+        let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
+        let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager) {
+            () throws(CommandFailure) in
             try NodeSettings.reload(flags, environment: environment)
         }
         // The group logs its own steps, which say nothing that the node does not.
@@ -225,6 +232,11 @@ struct NodeCommand: AsyncParsableCommand {
         if let http { group.services.insert(.init(service: http), at: 0) }
         do {
             try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
+                let reports = manager.map { manager in Task { await manager.run() } }
+                defer {
+                    manager?.reportStopping()
+                    reports?.cancel()
+                }
                 try await ServiceGroup(configuration: group).run()
             }
         } catch let error as GoferBrokeError {
@@ -361,6 +373,7 @@ struct ReloadService: Service {
     let node: GossipNode
     let sink: LogSink
     let logger: Logger
+    var manager: ServiceManager?
     let load: @Sendable () throws(CommandFailure) -> NodeSettings
 
     /// Lasts until the group shuts down.
@@ -370,6 +383,8 @@ struct ReloadService: Service {
         // The group traps its own before it runs anybody.
         EarlySignals.raiseAgain()
         for await _ in signals.cancelOnGracefulShutdown() {
+            self.manager?.beginReload()
+            defer { self.manager?.endReload() }
             do {
                 current = self.apply(try self.load(), over: current)
             } catch {
