@@ -18,7 +18,7 @@ export function chart({ title, points, format, span = 120000, limit = null, note
     html("figcaption", {}, title, html("b", {}, isCurrent && shown.length ? format(shown.at(-1)[1]) : "–")),
     svg("svg", { class: "chart", viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": true },
       limit && svg("path", { class: "limit", d: "M0,20H100" }),
-      xy.length > 0 && [svg("path", { class: "area", d: `${line}V100H${xy[0][0]}Z` }), svg("path", { d: line })]),
+      xy.length > 0 && [svg("path", { class: "area", d: `${line}V100H${xy[0][0]}Z` }), svg("path", { d: line }), svg("path", { class: "last", d: `M${xy.at(-1)}h0` })]),
     html("small", {}, shown.length ? `Peak ${format(peak)} in ${Math.round(width / 1000)} s. ` : "No data yet. ", note));
 }
 

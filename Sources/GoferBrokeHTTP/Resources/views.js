@@ -5,6 +5,7 @@ import { badge, byId, clock, count, html, memberButton, pager, roundTrip, shorte
 import { byName, cannotReport, cluster, infoOf, isLive, linksOf, problems } from "./cluster.js";
 import { chart, renderGraph, renderTraffic } from "./charts.js";
 
+const isStatus = ({ code }) => code === "dead" || code === "suspect";
 const sentence = (text = "") => shorten(text, 600).replace(/[^.…]$/, "$&.");
 
 function renderVerdict(tone, verdict, explanation) {
@@ -26,16 +27,16 @@ function renderHealth(found) {
   ].join(" ");
   const failing = ["dead", "suspect"].filter(number).map((status) => `${count(number(status), "member")} ${status}`);
   const others = found.length - failing.length;
-  if (others) failing.push(count(others, failing.length ? "other problem" : "problem"));
+  const affected = new Set(found.filter((p) => !isStatus(p)).flatMap((p) => [...p.names]));
+  if (others) failing.push(`${count(others, failing.length ? "other problem" : "problem")} on ${count(affected.size, "member")}`);
   if (found.length) renderVerdict(found[0].severity, failing.join(", "), explanation);
   else renderVerdict(cluster.surveyed ? "good" : "", cluster.surveyed ? "Healthy" : "Checking…", explanation);
   show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, names }) => {
-    const isStatus = code === "dead" || code === "suspect";
-    const example = names.size > 1 && !isStatus ? ` (as reported for ${[...names][0]})` : "";
+    const example = names.size > 1 && !isStatus({ code }) ? ` (as reported for ${[...names][0]})` : "";
     return html("li", { "data-key": key }, badge(severity), html("div", {},
       html("p", {}, [...names].slice(0, 8).map(memberButton), names.size > 8 && `and ${names.size - 8} more: `,
         html("b", {}, shorten(summary ?? "", 600)), example),
-      html("p", { class: "muted" }, sentence(advice), " ", !isStatus && html("code", {}, code))));
+      html("p", { class: "muted" }, sentence(advice), " ", !isStatus({ code }) && html("code", {}, code))));
   }));
 }
 
@@ -57,7 +58,7 @@ function expiry(name) {
 const pageOfMembers = pager("member", 15, () => renderMembers(problems()));
 
 function renderMembers(found) {
-  const troubles = (name) => found.filter((p) => p.names.has(name) && p.code !== "dead" && p.code !== "suspect");
+  const troubles = (name) => found.filter((p) => p.names.has(name) && !isStatus(p));
   const rank = (m) => (m.status === "dead" ? 0 : m.status === "suspect" ? 1 : troubles(m.name).length ? 2 : isLive(m) ? 3 : 4);
   const sorted = [...cluster.members.values()].sort((a, b) => rank(a) - rank(b) || byName(a.name, b.name));
   const textOf = (m) => [
