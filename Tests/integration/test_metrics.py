@@ -163,7 +163,7 @@ class Prometheus(MetricsCase):
 
     def start_prometheus(self, node):
         """Runs the shipped files with another address, token file and intervals. Returns a function that evaluates a query."""
-        text = (DEPLOY / "prometheus.yml").read_text().replace("10.0.0.1:8080", http_address(node))
+        text = (DEPLOY / "prometheus.yml").read_text().replace("10.0.0.1:9081", http_address(node))
         text = text.replace("/etc/prometheus/goferbroke.token", self.place.file("token", READER + "\n"))
         configuration = self.place.file("prometheus.yml", re.sub(r"_interval: \w+", "_interval: 1s", text))
         shutil.copy(DEPLOY / "alerts.yml", self.place.folder)

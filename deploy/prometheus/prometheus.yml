@@ -12,7 +12,7 @@ scrape_configs:
   - job_name: goferbroke
     http_sd_configs:
       # Any node lists the whole cluster. While this one is down, Prometheus keeps the last list.
-      - url: http://10.0.0.1:8080/v1/prometheus-targets
+      - url: http://10.0.0.1:9081/v1/prometheus-targets
         refresh_interval: 30s
         # A file with one read-only token of the node's ClientTokenFile. /metrics itself needs no token.
         authorization:
