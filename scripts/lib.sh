@@ -38,6 +38,23 @@ build_dependent_package() {
     cp "$root/Package.resolved" "$1/" && swift build --package-path "$@" "${swift_options[@]}"
 }
 
+# import_options BUILD-FOLDER MODULE: prints, one on each line, the options that a Swift tool needs to import a module of a debug build.
+# They come from SwiftPM's build plan, because only that lists the module maps of all C dependencies.
+import_options() {
+    python3 - "$1/debug" "$2" <<'END'
+import json, sys
+folder, module = sys.argv[1:]
+with open(f"{folder}/description.json") as plan:
+    found = [c["otherArguments"] for c in json.load(plan)["swiftCommands"].values() if c["moduleName"] == module]
+if not found:
+    sys.exit(f"the build in {folder} has no module {module}; build the whole package there")
+print("-I", f"{folder}/Modules", sep="\n")
+for option, value in zip(found[0], found[0][1:]):
+    if option in ("-target", "-Xcc"):
+        print(option, value, sep="\n")
+END
+}
+
 # A command as root: directly, or through sudo.
 as_root() {
     if [ "$(id -u)" = 0 ]; then
