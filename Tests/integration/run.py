@@ -50,7 +50,7 @@ def main():
     # Those are stages of their own.
     apart = ("test_compatibility", "test_examples", "test_hosts", "test_dns", "test_nat", "test_network_faults", "test_networks")
     apart += ("test_doctor", "test_http", "test_metrics", "test_otlp", "test_page")
-    apart += ("test_file_spread", "test_sdks")
+    apart += ("test_file_spread", "test_packages", "test_sdks")
     apart += ("test_container", "test_watchdog")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:

@@ -1,0 +1,163 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The files that scripts/package has written to dist/, inspected here and installed on a bare Debian."""
+
+import configparser
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+
+from bare_debian import BareDebian, output
+from support import ROOT, Case, interrupt, wait_until
+
+DIST = ROOT / "dist"
+VERSION = re.search(r'GB_VERSION_STRING "(.+)"', (ROOT / "include/goferbroke/version.h").read_text())[1]
+
+
+def shipped(pattern):
+    found = list(DIST.glob(pattern))
+    if len(found) != 1:
+        raise AssertionError(f"expected one {pattern} in {DIST}, found {len(found)}; run scripts/package")
+    return found[0]
+
+
+class ContentTests(Case):
+    def unpack(self, package):
+        output("dpkg-deb", "--extract", shipped(f"{package}_*.deb"), self.place.folder)
+        return self.place.folder / "usr"
+
+    def test_every_file_has_the_version_and_a_checksum(self):
+        checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=DIST, text=True)
+        patterns = ("gofer-{}-*.tar.gz", "gofer_{}_*.deb", "libgoferbroke_{}_*.deb", "libgoferbroke-dev_{}_*.deb", "goferbroke-{}-*.whl")
+        self.assertCountEqual(checked.splitlines(), [f"{shipped(pattern.format(VERSION)).name}: OK" for pattern in patterns])
+
+    def test_gofer_is_small_and_names_its_commit(self):
+        gofer = self.unpack("gofer") / "bin/gofer"
+        self.assertLessEqual(gofer.stat().st_size, 35_000_000)
+        self.assertNotRegex(output("readelf", "--dynamic", gofer), "swift|Foundation|dispatch|PATH")
+        self.assertEqual(output(gofer, "--version"), f"{VERSION}\n")
+        if not (ROOT / ".git").exists() and not os.environ.get("GOFERBROKE_COMMIT"):
+            self.skipTest("these sources have no commit")
+        commit = json.loads(output(gofer, "version", "--json"))["commit"]
+        self.assertEqual(output(gofer, "version"), f"{VERSION} (commit {commit})\n")
+        if given := os.environ.get("GOFERBROKE_COMMIT"):
+            self.assertEqual(commit, given)
+        else:
+            output("git", "-C", ROOT, "cat-file", "commit", commit.removesuffix("-dirty"))
+
+    def test_gofer_and_the_library_are_hardened(self):
+        gofer = self.unpack("gofer") / "bin/gofer"
+        (library,) = self.unpack("libgoferbroke").glob("lib/*/libgoferbroke.so.0.1")
+        self.assertRegex(output("readelf", "--dynamic", gofer), r"FLAGS_1.*\bPIE\b")
+        for file in (gofer, library):
+            text = output("readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms", file)
+            for pattern in ("GNU_RELRO", "BIND_NOW", r"GNU_STACK.* RW ", "UND __stack_chk_fail", r"UND __v?snprintf_chk"):
+                self.assertTrue(re.search(pattern, text), f"{file.name} lacks {pattern}")
+
+    def test_man_pages_render_without_warnings(self):
+        pages = sorted(self.unpack("gofer").glob("share/man/*/*"))
+        texts = {}
+        for page in pages:
+            done = subprocess.run(["man", "--warnings", "-l", page], capture_output=True, text=True, check=True)
+            self.assertEqual(done.stderr, "", page.name)
+            texts[page.name] = done.stdout
+        self.assertIn("gofer-node(1)", texts["gofer.1.gz"])
+        self.assertIn("--cluster-config", texts["gofer-node.1.gz"])
+        self.assertIn("gofer config check", texts["gofer-config-check.1.gz"])
+        for variable in re.findall(r"`(GOFERBROKE_\w+)` \|$", (ROOT / "docs/CONFIGURATION.md").read_text(), re.MULTILINE):
+            self.assertIn(variable, texts["gofer.conf.5.gz"])
+
+    def test_tarball_has_completions_and_every_licence_notice(self):
+        output("tar", "-xf", shipped("gofer-*.tar.gz"), "-C", self.place.folder, "--strip-components=1")
+        share = self.place.folder / "share"
+        for name in ("bash-completion/completions/gofer", "zsh/site-functions/_gofer", "fish/vendor_completions.d/gofer.fish"):
+            self.assertIn("cluster-config", (share / name).read_text())
+        titles = "\n".join(re.findall("(?m)^===== .*", (share / "doc/gofer/THIRD-PARTY-NOTICES").read_text()))
+        packages = [pin["identity"] for pin in json.loads((ROOT / "Package.resolved").read_text())["pins"]]
+        for name in ("Swift runtime", *packages, *os.listdir(self.place.folder / "lib")):
+            self.assertIn(name, titles)
+
+    def test_lintian_reports_no_error(self):
+        output("lintian", "--fail-on", "error", *DIST.glob("*.deb"))
+
+
+class InstallTests(Case):
+    def setUp(self):
+        self.debian = BareDebian(self.addCleanup)
+        # The nodes must end before their root is removed.
+        super().setUp()
+        shutil.copytree(DIST, self.debian.path / "dist")
+        # The service uses a fixed port, so the nodes get a network of their own.
+        holder = self.place.run(["unshare", "--net", "sh", "-c", "ip link set lo up && echo ready && exec cat"], stdin=subprocess.PIPE)
+        holder.expect("ready")
+        self.network = ["nsenter", f"--net=/proc/{holder.popen.pid}/ns/net"]
+
+    def install(self, *packages):
+        self.debian.install(*(f"/dist/{shipped(f'{name}_*.deb').name}" if "gofer" in name else name for name in packages))
+
+    def start(self, *arguments, user="0:0"):
+        node = self.place.run([*self.network, *self.debian.command(*arguments, user=user)])
+        node.expect("node listens")
+        return node
+
+    def start_seed(self, gofer):
+        address = ("--node-ip", "127.0.0.1", "--node-port", "8082", "--seed", "127.0.0.1:8082")
+        return self.start(gofer, "node", "--name", "seed", *address, "--client-socket", "/tmp/seed.sock")
+
+    def start_service(self):
+        """Does what systemd does for the installed unit, apart from its restrictions."""
+        text = (self.debian.path / "usr/lib/systemd/system/gofer.service").read_text().replace("%H", "packaged")
+        unit = configparser.ConfigParser(strict=False, interpolation=None)
+        unit.read_string(text)
+        service = unit["Service"]
+        self.debian.run("install", "-d", "-m700", "-o", service["User"], "-g", service["Group"], f"/run/{service['RuntimeDirectory']}")
+        variables = re.findall(r"(?m)^Environment=(.*)", text)
+        return self.start("env", *variables, *shlex.split(service["ExecStart"]), user=f"{service['User']}:{service['Group']}")
+
+    def wait_for_members(self, gofer, names, *options):
+        def alive():
+            members = json.loads(self.debian.run(gofer, "members", "--json", *options))["members"]
+            return {member["name"] for member in members if member["status"] == "alive"}
+
+        wait_until(lambda: alive() == names, lambda: f"the live members are {names}, not {alive()}")
+
+    def test_packaged_node_joins_and_its_data_outlasts_the_package(self):
+        self.install("gofer")
+        self.assertEqual(list(self.debian.path.glob("etc/systemd/system/*/gofer.service")), [], "the service must not be enabled")
+        with (self.debian.path / "etc/gofer/cluster.conf").open("a") as file:
+            file.write("SeedServers = [ 127.0.0.1:8082 ]\n")
+        seed, node = self.start_seed("gofer"), self.start_service()
+        self.wait_for_members("gofer", {"seed", "packaged"})
+        self.debian.run("gofer", "set", "g", "k", "kept", "--sync")
+        self.assertEqual((interrupt(node), interrupt(seed)), (0, 0))
+
+        self.debian.run("dpkg", "--remove", "gofer")
+        self.assertFalse((self.debian.path / "usr/bin/gofer").exists())
+        self.assertIn("127.0.0.1:8082", (self.debian.path / "etc/gofer/cluster.conf").read_text())
+        self.assertIn("Keeping the node's data", self.debian.run("dpkg", "--purge", "gofer"))
+        self.assertFalse((self.debian.path / "etc/gofer").exists())
+
+        self.debian.run("dpkg", "--install", f"/dist/{shipped('gofer_*.deb').name}")
+        self.start_service()
+        self.assertEqual(self.debian.run("gofer", "get", "packaged", "g", "k"), "kept\n")
+
+    def test_tarball_node_joins_without_any_package(self):
+        self.debian.run("tar", "-xf", f"/dist/{shipped('gofer-*.tar.gz').name}", "-C", "/opt", "--strip-components=1")
+        self.assertEqual(list(self.debian.path.glob("usr/lib/*/libuv*")), [])
+        # Debian always has libstdc++, but another system may not.
+        for name in re.findall(r"(\S+) => /(?!opt/)", self.debian.run("ldd", "/opt/bin/gofer")):
+            self.assertRegex(name, r"^lib(c|m|dl|rt|pthread)\.so", "only glibc may come from the system")
+        self.debian.run("ln", "-s", "/opt/bin/gofer", "/usr/local/bin/gofer")
+        gofer = "/usr/local/bin/gofer"
+        self.start_seed(gofer)
+        self.start(gofer, "node", "--name", "unpacked", "--seed", "127.0.0.1:8082", user="nobody:nogroup")
+        self.wait_for_members(gofer, {"seed", "unpacked"}, "--node", "/tmp/seed.sock")
+
+    def test_c_program_builds_against_the_development_package(self):
+        self.install("libgoferbroke", "libgoferbroke-dev", "gcc", "pkgconf")
+        (source,) = (ROOT / "Tests/c/install").glob("*.c")
+        shutil.copy(source, self.debian.path / "tmp/main.c")
+        script = "cd /tmp && gcc -Wall -Werror main.c $(pkg-config --cflags --libs goferbroke) && ./a.out"
+        self.assertEqual(output(*self.network, *self.debian.command("sh", "-c", script)).split()[0], VERSION)

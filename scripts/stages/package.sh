@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: Apache-2.0
+# Stages of scripts/test for the files that scripts/package writes to dist/.
+# shellcheck shell=bash
+
+package_tests() { PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py "test_packages.$1"; }
+
+stage_package() {
+    need_packages "${log:?}" lintian man-db
+    scripts/package && package_tests ContentTests
+}
+
+stage_package-install() {
+    need_packages "${log:?}" debootstrap
+    [ -f dist/SHA256SUMS ] || scripts/package || return 1
+    package_tests InstallTests
+}
