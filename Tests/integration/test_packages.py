@@ -159,5 +159,6 @@ class InstallTests(Case):
         self.install("libgoferbroke", "libgoferbroke-dev", "gcc", "pkgconf")
         (source,) = (ROOT / "Tests/c/install").glob("*.c")
         shutil.copy(source, self.debian.path / "tmp/main.c")
-        script = "cd /tmp && gcc -Wall -Werror main.c $(pkg-config --cflags --libs goferbroke) && ./a.out"
-        self.assertEqual(output(*self.network, *self.debian.command("sh", "-c", script)).split()[0], VERSION)
+        for compiler, options in (("gcc", ""), ("gcc -static", "--static")):
+            self.debian.run("sh", "-c", f"cd /tmp && {compiler} -Werror -o main main.c $(pkg-config {options} --cflags --libs goferbroke)")
+            self.assertEqual(output(*self.network, *self.debian.command("/tmp/main")).split()[0], VERSION)
