@@ -20,8 +20,13 @@
 
         /// Returns only if this process must run the node itself: it is not process 1, or it cannot start a child.
         static func runIfProcessOne() {
-            guard getpid() == 1, let executable = realpath("/proc/self/exe", nil) else { return }
-            defer { free(executable) }
+            guard getpid() == 1 else { return }
+            // Not realpath: with _FORTIFY_SOURCE, Glibc and COpenSSL define it differently, and the compiler refuses the call.
+            let executable = UnsafeMutablePointer<CChar>.allocate(capacity: Int(PATH_MAX) + 1)
+            defer { executable.deallocate() }
+            let length = readlink("/proc/self/exe", executable, Int(PATH_MAX))
+            guard length > 0 else { return }
+            executable[length] = 0
             // Initialized here, because a signal handler must not do that.
             self.child.store(0, ordering: .sequentiallyConsistent)
             self.pending.store(0, ordering: .sequentiallyConsistent)
