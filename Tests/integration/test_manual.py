@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the `console` blocks of the README, the guide and the security page, each page in one shell.
+"""Runs the `console` blocks of the README, the guide and the security and deployment pages, each page in one shell.
 
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
@@ -103,3 +103,6 @@ class ManualTests(Case):
 
     def test_the_security_page(self):
         self.run_page("docs/SECURITY.md")
+
+    def test_the_deployment_page(self):
+        self.run_page("docs/DEPLOYMENT.md")

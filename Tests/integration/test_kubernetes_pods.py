@@ -1,0 +1,225 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the containers of deploy/kubernetes in network namespaces. See pods.py for what stands in for Kubernetes."""
+
+import shutil
+import signal
+import subprocess
+import time
+
+import network
+import pods
+from support import PATIENCE, Case, wait_until
+
+PURPOSES = {"server auth": "serverAuth", "client auth": "clientAuth"}
+KEY_USAGES = {"digital signature": "digitalSignature", "cert sign": "keyCertSign", "crl sign": "cRLSign"}
+
+
+class PodCase(Case):
+    def setUp(self):
+        if reason := pods.obstacle():
+            self.skipTest(reason)
+        hosts = network.Network(11)
+        self.addCleanup(hosts.close)
+        super().setUp()
+        self.cluster = pods.Cluster(self.place, hosts)
+        self.workload = pods.read("base/statefulset.yaml")
+
+    def create(self, count):
+        return [self.cluster.create(self.workload, f"gofer-{i}") for i in range(count)]
+
+    def start(self, group):
+        for pod in group:
+            pod.start()
+        for pod in group:
+            pod.wait_for("startupProbe")
+
+    def form(self, count):
+        group = self.create(count)
+        self.cluster.publish(group)
+        self.start(group)
+        self.assert_one_cluster(group)
+        return group
+
+    def delete(self, *group):
+        for pod in group:
+            pod.node.send(signal.SIGTERM)
+        for pod in group:
+            self.assertEqual(pod.finish(), 0, pod.node.text)
+
+    def replace(self, group, index):
+        """One step of a rolling update. DNS has the old address until the new pod is ready."""
+        self.delete(group[index])
+        group[index] = self.cluster.create(self.workload, group[index].name)
+        self.start([group[index]])
+        group[index].wait_for("readinessProbe")
+        self.cluster.publish(group)
+
+    def ask(self, pod, *arguments):
+        answer = pod.gofer(*arguments, "--json")
+        self.assertEqual(answer.code, 0, answer)
+        return answer.json
+
+    def assert_one_cluster(self, group, left=()):
+        """Each pod is ready and sees exactly these members, and no node that ever ran has logged a death."""
+        expected = {pod.name: ("alive", f"{pod.address}:8081") for pod in group}
+        expected |= {pod.name: ("left", f"{pod.address}:8081") for pod in left}
+
+        def view(pod):
+            return {member["name"]: (member["status"], member["address"]) for member in self.ask(pod, "members")["members"]}
+
+        for pod in group:
+            if "readinessProbe" in pod.containers["gofer"]:
+                pod.wait_for("readinessProbe")
+            wait_until(
+                lambda p=pod: view(p) == expected or time.sleep(0.5),
+                lambda p=pod: f"{p.name} sees {expected}, not {view(p)}:\n{p.node.text}",
+                4 * PATIENCE,
+            )
+            self.assertEqual(pod.probe("livenessProbe"), 200)
+            # Shows that the log has membership events, so that the absence of a death means something.
+            pod.node.expect("member joined")
+        for pod in self.cluster.pods:
+            self.assertNotIn("member died", pod.node.text)
+
+
+class StatefulSet(PodCase):
+    def test_five_pods_start_at_once_restart_at_new_addresses_and_scale_to_three(self):
+        group = self.form(5)
+        for pod in group:
+            self.ask(pod, "set", "pods", "first-address", pod.address)
+        values = {pod.name: pod.address for pod in group}
+        for index in reversed(range(5)):
+            self.replace(group, index)
+            # A ready pod already holds the values of the others, and its own from its volume.
+            listed = group[index].gofer("list", "pods").output
+            for name, address in values.items():
+                self.assertRegex(listed, rf"{name}\s.*{address}\b")
+        self.assert_one_cluster(group)
+        self.delete(*group[3:])
+        self.cluster.publish(group[:3])
+        self.assert_one_cluster(group[:3], left=group[3:])
+        self.assertIn("gofer-2", group[0].gofer("members").output)
+        self.assertEqual([problem["code"] for problem in self.ask(group[0], "info")["problems"]], ["gossip_not_encrypted"])
+
+    def test_pods_are_live_but_not_ready_until_their_dns_records_appear(self):
+        group = self.create(5)
+        self.start(group)
+        for pod in group:
+            pod.node.expect("no_seed_answers")
+            self.assertEqual((pod.probe("livenessProbe"), pod.probe("readinessProbe")), (200, 503))
+        for count in range(1, 6):
+            self.cluster.publish(group[-count:])
+            # The first pod finds only itself, and waits for another one.
+            if count > 1:
+                group[-count].wait_for("readinessProbe")
+        self.assert_one_cluster(group)
+
+    def test_groups_that_saw_different_dns_records_merge(self):
+        group = self.create(5)
+        for part in (group[:2], group[2:]):
+            self.cluster.publish(part)
+            self.start(part)
+            for pod in part:
+                pod.wait_for("readinessProbe")
+        self.cluster.publish(group)
+        self.assert_one_cluster(group)
+
+    def test_all_pods_restart_at_once_while_dns_has_their_old_addresses(self):
+        self.delete(*self.form(3))
+        group = self.create(3)
+        self.start(group)
+        for pod in group:
+            pod.node.expect("no_seed_answers")
+        self.cluster.publish(group)
+        self.assert_one_cluster(group)
+
+    def test_the_application_beside_a_sidecar_sees_the_values_of_the_cluster(self):
+        (seed,) = self.create(1)
+        self.cluster.publish([seed])
+        self.start([seed])
+        seed.wait_for("readinessProbe")
+        web = self.cluster.create(pods.read("sidecar/deployment.yaml"), "web-5d9c7-x2k4q")
+        self.start([web])
+        application = web.start("application")
+        self.ask(seed, "set", "limits", "rate", "4711")
+        application.expect("rate.*4711")
+        self.assert_one_cluster([seed, web])
+
+
+class Overlays(PodCase):
+    def setUp(self):
+        if not shutil.which("kubectl"):
+            self.skipTest("the overlays are not run, because kubectl is not on the PATH")
+        super().setUp()
+
+    def use(self, overlay):
+        objects = pods.render(f"overlays/{overlay}")
+        self.workload = objects["StatefulSet", "gofer"]
+        return objects
+
+    def assert_secure(self, group, proof):
+        for pod in group:
+            info = self.ask(pod, "info")
+            security = info["security"]
+            self.assertEqual((security["mode"], security["proof"], security["plain_links"], info["problems"]), ("require", proof, 0, []))
+
+    def swap(self, group, name, files):
+        """Updates a Secret in one pod after another, and waits until each node has loaded it."""
+        self.cluster.secrets[name] = files
+        for pod in group:
+            before = self.ask(pod, "info")["security"]["reloads"]
+            pod.update_secrets()
+            wait_until(lambda p=pod, n=before: self.ask(p, "info")["security"]["reloads"] > n or time.sleep(0.5), f"{pod.name} reloads")
+            self.assertNotIn("tls_reload_failed", pod.node.text)
+
+    def openssl(self, *arguments):
+        subprocess.run(["openssl", *arguments], cwd=self.place.folder, check=True, capture_output=True, timeout=PATIENCE)
+
+    def issue(self, spec, signer=None):
+        """Returns the Secret that cert-manager documents for a Certificate. `signer` is the name of the CA's Secret."""
+        name, key = spec["secretName"], spec["privateKey"]
+        self.assertEqual(key["algorithm"], "ECDSA")
+        if key["rotationPolicy"] == "Always" or not (self.place.folder / f"{name}.key").exists():
+            self.openssl("ecparam", "-genkey", "-noout", "-name", f"P-{key['size']}", "-out", f"{name}.key")
+        extensions = {
+            "basicConstraints=critical,": [f"CA:{str(spec.get('isCA', False)).upper()}"],
+            "keyUsage=critical,": [KEY_USAGES[usage] for usage in spec["usages"] if usage not in PURPOSES],
+            "extendedKeyUsage=": [PURPOSES[usage] for usage in spec["usages"] if usage in PURPOSES],
+            "subjectAltName=": [f"DNS:{dns}" for dns in spec.get("dnsNames", [])],
+        }
+        options = [word for prefix, values in extensions.items() if values for word in ("-addext", prefix + ",".join(values))]
+        options += ["-CA", f"{signer}.crt", "-CAkey", f"{signer}.key"] if signer else []
+        options += ["-subj", f"/CN={spec['commonName']}", "-days", str(int(spec["duration"].removesuffix("h")) // 24)]
+        self.openssl("req", "-x509", "-config", "/dev/null", "-key", f"{name}.key", "-out", f"{name}.crt", *options)
+        files = {"ca.crt": f"{signer or name}.crt", "tls.crt": f"{name}.crt", "tls.key": f"{name}.key"}
+        return {key: (self.place.folder / file).read_bytes() for key, file in files.items()}
+
+    def test_a_shared_key_is_used_and_rotated_without_a_restart(self):
+        self.use("shared-key")
+        old, new = (self.place.gofer("keygen").bytes for _ in range(2))
+        self.cluster.secrets["gofer-key"] = {"cluster.key": old}
+        group = self.form(3)
+        for keys in (old + new, new + old, new):
+            self.swap(group, "gofer-key", {"cluster.key": keys})
+        # The new pod has only the new key.
+        self.replace(group, 2)
+        self.assert_one_cluster(group)
+        self.assert_secure(group, "shared-key")
+
+    def test_certificates_as_from_cert_manager_are_accepted_and_renewed_without_a_restart(self):
+        objects = self.use("cert-manager")
+        authority, member = (objects["Certificate", name]["spec"] for name in ("gofer-ca", "gofer"))
+        signer = objects["Issuer", member["issuerRef"]["name"]]["spec"]["ca"]["secretName"]
+        self.issue(authority)
+        self.cluster.secrets[member["secretName"]] = self.issue(member, signer)
+        group = self.form(3)
+        self.issue(authority)
+        renewed = self.issue(member, signer)
+        # A pod with the renewed CA and certificate joins pods that still have the old ones.
+        self.cluster.secrets[member["secretName"]] = renewed
+        self.replace(group, 2)
+        self.swap(group[:2], member["secretName"], renewed)
+        self.assert_one_cluster(group)
+        self.assert_secure(group, "ca")
+        certificates = [self.ask(pod, "info")["security"]["certificate"] for pod in group]
+        self.assertEqual(certificates, [certificates[2]] * 3)

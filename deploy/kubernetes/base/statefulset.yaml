@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: Apache-2.0
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: gofer
+  labels:
+    app.kubernetes.io/name: gofer
+spec:
+  serviceName: gofer
+  replicas: 3
+  # Nodes can start in any order. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: gofer
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: gofer
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # Keep this above LeaveTimeout, which is 5s by default.
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: gofer
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: gofer
+      containers:
+        - name: gofer
+          image: goferbroke/gofer:0.2.0
+          args:
+            - node
+            - --name=$(POD_NAME)
+            # Pod addresses are reused. With this name, a node never joins the cluster of another namespace.
+            - --cluster=$(POD_NAMESPACE)
+            - --cluster-network=PRIVATE
+            - --node-ip=$(POD_IP)
+            # Do not add --mode=seed: a pod would then start its own cluster and report ready while DNS fails.
+            - --seed=gofer.$(POD_NAMESPACE).svc:8081
+            # Pods that start together can form separate groups through the Service's name. This seed merges them within seconds.
+            - --seed=gofer-0.gofer.$(POD_NAMESPACE).svc:8081
+            # If pods have only IPv6 addresses, use [::]:9081.
+            - --http=0.0.0.0:9081
+            - --data-directory=/var/lib/gofer
+            - --client-socket=$(GOFER_NODE)
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # Commands in `kubectl exec` find the node through this variable.
+            - {name: GOFER_NODE, value: /run/gofer/gofer.sock}
+            # Files share the volume with the node's values. The default quota is larger than the volume.
+            - {name: GOFERBROKE_FILE_QUOTA, value: 512MiB}
+          ports:
+            - {name: gossip, containerPort: 8081}
+            - {name: http, containerPort: 9081}
+          startupProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 3
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          # There is no CPU limit, because a throttled node sends its heartbeats late.
+          resources:
+            requests: {cpu: 50m, memory: 128Mi}
+            limits: {memory: 512Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/gofer}
+            - {name: socket, mountPath: /run/gofer}
+      volumes:
+        - name: socket
+          emptyDir: {medium: Memory, sizeLimit: 1Mi}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 2Gi}

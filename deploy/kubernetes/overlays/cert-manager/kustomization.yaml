@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+# Nodes use TLS with a certificate from cert-manager, which must be installed.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: gofer
+resources:
+  - ../../base
+  - certificates.yaml
+patches:
+  - path: statefulset.yaml
