@@ -14,7 +14,7 @@ find_kubernetes() {
         micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge \
             "kubernetes-server=$kubernetes_version" "kubernetes-client=$kubernetes_version" etcd || return 1
     fi
-    PATH=$PATH:$folder/bin
+    PATH=$folder/bin:$PATH
 }
 
 stage_kubernetes() {
