@@ -23,7 +23,6 @@ COPY --from=build /gofer /usr/bin/gofer
 COPY LICENSE /usr/share/doc/gofer/copyright
 # The client socket goes to /dev/shm/goferbroke. Container runtimes keep /dev/shm writable when the root is read-only.
 ENV XDG_RUNTIME_DIR=/dev/shm
-ENV GOFERBROKE_DATA_DIRECTORY=/var/lib/gofer
 VOLUME ["/var/lib/gofer"]
 # Numeric, so that Kubernetes can check runAsNonRoot.
 USER 65532:65532
@@ -33,4 +32,4 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/usr/bin/gofer"
 # The node leaves the cluster on SIGTERM. As process 1, gofer also reaps orphaned processes, so the image needs no init.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/bin/gofer"]
-CMD ["node"]
+CMD ["node", "--data-directory", "/var/lib/gofer"]

@@ -19,6 +19,7 @@ x-node: &node
   environment:
     GOFERBROKE_CLUSTER_NAME: demo
     GOFERBROKE_CLUSTER_CLUSTER_NETWORK_TYPE: PRIVATE
+    GOFERBROKE_DATA_DIRECTORY: /var/lib/gofer
     GOFERBROKE_HOST: 0.0.0.0
     GOFERBROKE_SEEDS: gofer-1,gofer-2,gofer-3
     # Any node can start the cluster, so the order of the starts does not matter.
