@@ -52,7 +52,6 @@ def main():
     apart += ("test_doctor", "test_http", "test_metrics", "test_otlp", "test_page")
     apart += ("test_file_spread", "test_packages", "test_sdks")
     apart += ("test_container", "test_watchdog")
-    apart += ("test_file_spread", "test_sdks")
     apart += ("test_kubernetes_api", "test_kubernetes_pods")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:
