@@ -123,6 +123,11 @@ class InstallTests(Case):
 
         wait_until(lambda: alive() == names, lambda: f"the live members are {names}, not {alive()}")
 
+    def test_gofer_installs_where_its_user_exists_without_the_group(self):
+        self.debian.run("useradd", "--system", "--no-user-group", "gofer")
+        self.install("gofer")
+        self.assertEqual(self.debian.run("stat", "--format=%U:%G", "/var/lib/gofer"), "gofer:gofer\n")
+
     def test_packaged_node_joins_and_its_data_outlasts_the_package(self):
         self.install("gofer")
         self.assertEqual(list(self.debian.path.glob("etc/systemd/system/*/gofer.service")), [], "the service must not be enabled")
