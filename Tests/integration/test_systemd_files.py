@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import unittest
 
-from support import GOFER, ROOT, Case
+from support import GOFER, ROOT, Case, interrupt
 
 FOLDER = ROOT / "deploy/systemd"
 
@@ -33,6 +33,14 @@ class ConfigurationTests(Case):
         for pattern in (r"\bHost\W+10\.0\.0\.7", r"ClusterNetworkType\W+PRIVATE", r"HTTPPort\W+9081"):
             self.assertRegex(shown, pattern)
 
+    def test_a_new_name_with_the_old_data_directory_is_refused_with_advice(self):
+        data = ("--data-directory", str(self.place.folder / "data"))
+        self.assertEqual(interrupt(self.place.found("a", *data)), 0)
+        for name, cluster in (("a", "shop"), ("b", "test")):
+            node = self.place.launch(name, "--node-port", "0", "--seed", "127.0.0.1:1", *data, cluster=cluster)
+            self.assertEqual(node.end(), 1, node.text)
+            self.assertRegex(node.text, 'belongs to node "a" of cluster "test".*empty or move the data directory')
+
 
 @unittest.skipUnless(shutil.which("systemd-analyze"), "systemd-analyze is not installed")
 class UnitTests(Case):
@@ -53,21 +61,32 @@ class UnitTests(Case):
 
 
 class SocketFolderTests(Case):
-    def test_root_finds_the_node_of_the_service(self):
+    def test_the_service_and_root_have_separate_folders_and_root_searches_both(self):
         if subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode or os.geteuid() != 0:
             self.skipTest("a private /run needs root and mount namespaces")
-        self.place.environment["XDG_RUNTIME_DIR"] = re.search(r"XDG_RUNTIME_DIR=(\S+)", (FOLDER / "gofer.service").read_text())[1]
-        private = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs -o mode=755,size=1m tmpfs /run && exec "$@"', "sh"]
-        node = self.place.found("a", socket="default", within=private)
-        run = f"/proc/{node.popen.pid}/root/run"
-        os.chown(f"{run}/goferbroke", 65534, 65534)
+        unit = (FOLDER / "gofer.service").read_text()
+        runtime = "/run/" + re.search(r"(?m)^RuntimeDirectory=(\S+)", unit)[1]
+        self.assertIn(f"XDG_RUNTIME_DIR={runtime}\n", unit)
+        script = f'mount -t tmpfs -o mode=755,size=1m tmpfs /run && mkdir -m 700 {runtime} && exec env XDG_RUNTIME_DIR={runtime} "$@"'
         del self.place.environment["XDG_RUNTIME_DIR"]
-        command = ["nsenter", "--mount", "--target", str(node.popen.pid), GOFER, "members"]
-        found = self.place.run(command)
-        self.assertEqual(found.end(), 0, found.text)
-        self.assertIn(node.address, found.text)
-        # Now any user could have created the folder.
-        os.chmod(run, 0o1777)
-        refused = self.place.run(command)
-        self.assertEqual(refused.end(), 69, refused.text)
-        self.assertIn("belongs to user 65534", refused.text)
+        service = self.place.found("service", socket="default", within=["unshare", "--mount", "sh", "-c", script, "sh"])
+        inside = ["nsenter", "--mount", "--target", str(service.popen.pid)]
+        root = f"/proc/{service.popen.pid}/root"
+        subprocess.run(["chown", "-R", "65534:65534", root + runtime], check=True)
+
+        def members(*arguments, user=0):
+            # The capability lets the user run an executable in root's home.
+            become = ["setpriv", f"--reuid={user}", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"] if user else []
+            process = self.place.run([*inside, *become, GOFER, "members", *arguments])
+            return process.end(), service.address in process.text
+
+        self.assertEqual([members(user=user) for user in (0, 65534, 65533)], [(0, True), (0, True), (69, False)])
+        self.place.found("own", socket="default", within=inside)
+        self.assertEqual(os.listdir(f"{root}/run/goferbroke"), ["test.own.sock"])
+        self.assertEqual((members("--node", "own"), members("--node", "service")), ((0, False), (0, True)))
+        # With each of these modes, another user could have put the socket there.
+        for path in ("/run", runtime, f"{runtime}/goferbroke"):
+            mode = os.stat(root + path).st_mode
+            os.chmod(root + path, 0o1777)
+            self.assertEqual(members("--node", "service"), (69, False), path)
+            os.chmod(root + path, mode)

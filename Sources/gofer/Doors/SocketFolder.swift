@@ -23,19 +23,20 @@ extension SocketFolder {
             // One may be a link to another: /var/run is /run.
             if !folders.contains(where: { $0 == folder || $0.isSamePlace(as: folder) }) { folders.append(folder) }
         }
-        guard let service = self.ofService(userID: userID) else { return folders }
-        return folders.filter { !$0.isSamePlace(as: service) } + [service]
+        guard let service = self.ofService(userID: userID), !folders.contains(where: { $0 == service || $0.isSamePlace(as: service) })
+        else { return folders }
+        return folders + [service]
     }
 
-    /// The folder that systemd makes for the service's user, if the caller is that user or root.
+    /// The socket folder in the runtime directory of gofer.service, if the caller is the service's user or root.
     ///
-    /// Root trusts the folder's owner only if nobody but root can have created the folder.
-    static func ofService(parent: String = "/run", userID: UInt32) -> SocketFolder? {
-        let path = parent + "/goferbroke"
-        var (outer, status) = (stat(), stat())
-        guard stat(parent, &outer) == 0, outer.st_uid == 0, outer.st_mode & 0o022 == 0 else { return nil }
-        guard lstat(path, &status) == 0, status.st_uid != 0, userID == 0 || userID == status.st_uid else { return nil }
-        return SocketFolder(path: path, userID: status.st_uid)
+    /// The directory's owner is trusted only if nobody but root can have created it, and nobody else can write to it.
+    private static func ofService(userID: UInt32) -> SocketFolder? {
+        var (run, runtime) = (stat(), stat())
+        guard stat("/run", &run) == 0, run.st_uid == 0, run.st_mode & 0o022 == 0 else { return nil }
+        guard lstat("/run/gofer", &runtime) == 0, runtime.st_mode & S_IFMT == S_IFDIR, runtime.st_mode & 0o022 == 0 else { return nil }
+        guard userID == 0 || userID == runtime.st_uid else { return nil }
+        return SocketFolder(path: "/run/gofer/goferbroke", userID: runtime.st_uid)
     }
 
     private func isSamePlace(as other: SocketFolder) -> Bool {
