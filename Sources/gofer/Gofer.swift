@@ -61,6 +61,9 @@ struct Gofer: AsyncParsableCommand {
 @main
 enum Main {
     static func main() async {
+        #if os(Linux)
+            ContainerInit.runIfProcessOne()
+        #endif
         // Also where it was to be ignored, as systemd has it: who writes to nobody ends. A node minds no log that nobody reads.
         signal(SIGPIPE, SIG_DFL)
         let given = Array(CommandLine.arguments.dropFirst())

@@ -176,9 +176,6 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        #if os(Linux)
-            ContainerInit.runIfProcessOne()
-        #endif
         // A log that nobody reads any more is no reason to drop out of the cluster without a word.
         signal(SIGPIPE, SIG_IGN)
         let flags = try self.flags
@@ -274,6 +271,10 @@ struct NodeCommand: AsyncParsableCommand {
                 var explained = error
                 let option = error.description.contains(": client port: ") ? "--client-port" : "--node-port"
                 explained.reason += "; choose another port with \(option)"
+                throw CommandFailure(explained)
+            case _ where error.reason.contains("the directory belongs to node "):
+                var explained = error
+                explained.reason += "; use those names, or empty or move the data directory to start under a new node or cluster name"
                 throw CommandFailure(explained)
             default: throw CommandFailure(error)
             }
