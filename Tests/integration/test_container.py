@@ -18,6 +18,9 @@ from bare_debian import BareDebian, output
 from support import GOFER, ROOT, Case, wait_until
 
 FOLDER = ROOT / "deploy/container"
+# scripts/package --build-only writes this file. Other builds have none.
+NOTICES = pathlib.Path(GOFER).with_name("THIRD-PARTY-NOTICES")
+BUILT = {"--from=build /gofer": GOFER, "--from=build /THIRD-PARTY-NOTICES": NOTICES}
 MOUNTS = """
 root=$1
 mount --bind "$root" "$root"
@@ -57,7 +60,9 @@ class Image:
             source, target = rest.rsplit(maxsplit=1)
             path = self.root.path / target.lstrip("/")
             path.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(GOFER if source == "--from=build /gofer" else ROOT / source, path)
+            file = BUILT.get(source, ROOT / source)
+            if file != NOTICES or NOTICES.exists():
+                shutil.copy(file, path)
         elif instruction == "ENV":
             self.environment.update(word.split("=", 1) for word in rest.split())
         elif instruction in ("VOLUME", "ENTRYPOINT", "CMD", "HEALTHCHECK"):
@@ -154,6 +159,12 @@ class ImageTests(Case):
         container = self.start()
         container.wait_until_healthy()
         self.assertIn("kept", container.execute("gofer", "get", "node", "group", "key")[1])
+
+    @unittest.skipUnless(NOTICES.exists(), "GOFER was not built by scripts/package --build-only")
+    def test_the_image_has_the_notices_of_what_is_linked(self):
+        notices = self.image.root.run("cat", "/usr/share/doc/gofer/THIRD-PARTY-NOTICES", user=self.image.settings["USER"])
+        for title in ("Swift runtime", "swift-argument-parser/LICENSE", "swift-log/NOTICE"):
+            self.assertIn(f"===== {title}", notices)
 
     def test_the_health_check_fails_while_the_node_has_not_joined(self):
         container = self.start(command=["node", "--seed", "127.0.0.1:8082"])

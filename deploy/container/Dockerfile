@@ -10,7 +10,7 @@ WORKDIR /src
 COPY . .
 # The commit that `gofer version` prints. The build context has no .git.
 ARG GOFERBROKE_COMMIT=
-RUN built=$(scripts/package --build-only) && strip -o /gofer "$built"
+RUN built=$(scripts/package --build-only) && strip -o /gofer "$built" && cp "${built%/*}/THIRD-PARTY-NOTICES" /
 
 FROM debian:12-slim
 RUN apt-get update \
@@ -20,6 +20,7 @@ RUN apt-get update \
     && useradd --no-log-init --uid 65532 --gid 65532 --home-dir /var/lib/gofer --shell /usr/sbin/nologin gofer \
     && install -d -o 65532 -g 65532 -m 0700 /var/lib/gofer
 COPY --from=build /gofer /usr/bin/gofer
+COPY --from=build /THIRD-PARTY-NOTICES /usr/share/doc/gofer/THIRD-PARTY-NOTICES
 COPY LICENSE /usr/share/doc/gofer/copyright
 # The client socket goes to /dev/shm/goferbroke. Container runtimes keep /dev/shm writable when the root is read-only.
 ENV XDG_RUNTIME_DIR=/dev/shm
