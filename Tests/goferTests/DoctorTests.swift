@@ -62,9 +62,15 @@ struct DoctorTests {
         #expect(try Patient().text == "cluster shop is healthy; 3 members checked\n")
     }
 
-    @Test(arguments: ["no_handler", "bad_answer"]) func aMemberThatCannotReportIsNoFault(code: String) throws {
+    @Test func anUnreadableReportIsAFinding() throws {
         var patient = try Patient()
-        patient.fail("c", code)
+        patient.fail("c", "bad_answer")
+        #expect(patient.text.hasPrefix("WARNING report_failed: c\n"))
+    }
+
+    @Test func aMemberThatCannotReportIsNoFault() throws {
+        var patient = try Patient()
+        patient.fail("c", "no_handler")
         #expect(patient.text == "cluster shop is healthy; 2 members checked; not checked: c (cannot report)\n")
     }
 

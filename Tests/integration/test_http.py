@@ -230,9 +230,15 @@ class Access(HTTPCase):
             self.assert_refused(fetch(node, "/v1/members", token=token), 401, "not valid")
         self.assert_refused(fetch(node, "/v1/get?group=g&key=k", token=READER), 404)
         self.assertEqual(fetch(node, "/v1/info", token=READER).json["problems"], [])
+        self.assert_refused(fetch(node, "/v1/members", headers={"X-Forwarded-For": "192.0.2.1"}), 401, "needs a token")
+        self.assertEqual(fetch(node, "/v1/members", headers={"X-Forwarded-For": "192.0.2.1"}, token=READER).status, 200)
         elements = self.stream("/v1/watch", token=READER)[1]
         self.place.file("tokens", f"{WRITER} read-write\n")
         self.assertEqual(list(elements), [], "a revoked token ends its stream")
+
+    def test_a_request_for_an_upgrade_is_answered_and_ends_the_connection(self):
+        response = fetch(self.start(), "/v1/tags", headers={"Connection": "Upgrade, HTTP2-Settings", "Upgrade": "h2c"})
+        self.assertEqual((response.status, response.headers["Connection"]), (200, "close"))
 
     def test_host_and_origin(self):
         node = self.start("--config", self.place.file("node.conf", 'HTTPAllowedHosts = "a.test, B.test"\n'))
@@ -269,6 +275,8 @@ class Access(HTTPCase):
         answers = [json.loads(line) for line in subprocess.check_output(command, timeout=PATIENCE).splitlines()]
         self.assertEqual([status for status, _ in answers], [200, 200, 401, 401, 401, 200])
         self.assertEqual(json.loads(answers[-1][1])[0]["targets"], ["10.9.0.1:9100"])
+        self.assertNotIn("http_token_not_encrypted", node.ask("info", "--json").output)
+        subprocess.check_output([*command[:-1], json.dumps([("/v1/tags", {"Authorization": f"Bearer {WRITER}"})])], timeout=PATIENCE)
         wait_until(lambda: "http_token_not_encrypted" in node.ask("info", "--json").output, "the problem is listed")
 
 

@@ -85,6 +85,16 @@ gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice
     return self_set_fact(e, group, key, value);
 }
 
+gb_err gb_engine_dial(gb_engine *e, gb_time_us now, gb_slice name, uint64_t generation,
+                      gb_time_us timeout_us)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    return probe_for_host(e, name, generation, timeout_us) ? GB_OK : GB_EFULL;
+}
+
 gb_err gb_engine_trace(gb_engine *e, gb_time_us now, gb_slice mark)
 {
     uint64_t before = gb_map_version(e->self, GB_LANE_MEMBERSHIP);

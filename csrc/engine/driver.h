@@ -29,6 +29,9 @@ void gb_engine_mark_seeds_stored(gb_engine *engine);
 gb_err gb_engine_set_fact(gb_engine *engine, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value);
 
+/* See gb_node_dial. Errors: GB_ECLOSED, GB_EFULL. */
+gb_err gb_engine_dial(gb_engine *engine, gb_time_us now, gb_slice name, uint64_t generation,
+                      gb_time_us timeout_us);
 /* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 

@@ -252,6 +252,7 @@
 #define probe_dial gb_internal_probe_dial
 #define probe_dial_ended gb_internal_probe_dial_ended
 #define probe_due gb_internal_probe_due
+#define probe_for_host gb_internal_probe_for_host
 #define probe_helper_linked gb_internal_probe_helper_linked
 #define probe_link_lost gb_internal_probe_link_lost
 #define probe_local gb_internal_probe_local

@@ -16,6 +16,13 @@ extern "C" {
  * GB_EKEYS, GB_EFULL, GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_trace(gb_node *node, gb_slice mark);
 
+/* Tests whether a new connection reaches this generation of a member, without involving the failure
+ * detector. GB_EVENT_DIAL_RESULT follows within about `timeout_us`, which is limited as for
+ * GB_ACT_PROBE. Waits for the loop, but not for the result.
+ * Errors: GB_EINVAL (not a name), GB_ECLOSED, GB_EFULL, GB_ENOMEM. */
+GB_EXTERN gb_err gb_node_dial(gb_node *node, gb_slice name, uint64_t generation,
+                              gb_time_us timeout_us);
+
 /* How much of one member's state a node has. Frozen, because the caller allocates it. */
 typedef struct gb_member_versions {
     gb_slice name;                   /* set by the caller */

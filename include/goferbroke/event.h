@@ -49,6 +49,7 @@ enum {
     GB_EVENT_TRACE = 17,        /* name, generation (its origin), text (the mark), accuser (the
                                    neighbour that sent it; empty at the origin), flags (GB_TRACE_…):
                                    a mark of gb_node_trace has arrived */
+    GB_EVENT_DIAL_RESULT = 18,  /* name, generation, outcome, newer_generation: of gb_node_dial */
     /* --- facts for the host's detector (only where has_detector was given) --- */
     GB_EVENT_LINK_OPENED = 20, /* name, generation */
     GB_EVENT_LINK_CLOSED = 21, /* name, generation, cause */

@@ -41,6 +41,14 @@ extension NodeHandle {
         }
     }
 
+    /// Starts a dial whose outcome is ``NodeEvent/dialled(member:_:)``. Waits for the loop.
+    func dial(_ member: Member, timeout: Duration) throws(GoferBrokeError) {
+        try withSlice(Array(member.name.utf8)) { name throws(GoferBrokeError) in
+            let err = self.withCore { gb_node_dial($0, name, member.generation, timeout.clampedMicroseconds) }
+            try GoferBrokeError.check(err ?? GB_ECLOSED, "dial \(member.name)")
+        }
+    }
+
     /// One version for each name; the generation of an unknown name is 0. Waits for the loop.
     func versions(of names: [String]) throws(GoferBrokeError) -> [StateVersion] {
         var entries = Array(repeating: gb_member_versions(), count: names.count)

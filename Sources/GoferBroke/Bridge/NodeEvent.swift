@@ -45,6 +45,7 @@ package enum NodeEvent: Sendable {
     case linkStalled(member: String, count: Int)
     case call(CallEvent)
     case traced(TraceArrival)
+    case dialled(member: String, ProbeOutcome)
 }
 
 /// Deltas of which the core tells, in its terms: some more than asked for.
@@ -153,6 +154,8 @@ extension NodeEvent {
             self = .linkStalled(member: name, count: Int(clamping: event.count))
         case GB_EVENT_TRACE:
             self = .traced(TraceArrival(event))
+        case GB_EVENT_DIAL_RESULT:
+            self = .dialled(member: name, ProbeOutcome(event))
         case GB_EVENT_CALL...GB_EVENT_CALL_DONE:
             guard let call = CallEvent(event, name: name) else { return nil }
             self = .call(call)

@@ -20,13 +20,20 @@ extension ClientMessaging {
         let live = try self.node().members.filter { $0.status < .dead }
         let inspection = Inspection(expected: live.map { .init(name: $0.name, version: first[NodeName($0.name)]?.version) })
         let filter = MemberFilter(names: Set(first.keys.map(\.text)))
-        let patience = min(timeout + GossipNode.inspectionPatience + .seconds(1), Call.timeoutMax)
-        return try await self.gather(inspection, from: filter, timeout: patience, send: send) { name, found in
+        // A member may dial twice.
+        let patience = min(timeout + GossipNode.inspectionPatience * 2 + .seconds(1), Call.timeoutMax)
+        let isChecked = try await self.gather(inspection, from: filter, timeout: patience, send: send) { name, found in
             var report = found.report
             // The first round is quicker, so it bounds the skew more tightly.
-            report.clockSkew = first[NodeName(name)]?.report.clockSkew
+            report.clockSkew = first.removeValue(forKey: NodeName(name))?.report.clockSkew
             return ClientItem("report", report)
         }
+        guard isChecked else { return false }
+        // The problems of a member that failed the second round still matter.
+        for found in first.values {
+            guard try await send(ClientItem("report", found.report)) else { return false }
+        }
+        return true
     }
 
     /// Returns whether every live member has had its element.

@@ -96,18 +96,19 @@ extension GossipNode {
         }
     }
 
+    private func dialOnce(_ member: Member) async -> ProbeOutcome? {
+        let outcome = self.inspector.expectDial(to: member.name)
+        defer { self.inspector.forget(outcome, ofDialTo: member.name) }
+        guard (try? self.handle.dial(member, timeout: Self.inspectionPatience)) != nil else { return nil }
+        return await self.processRuntime.withTimeout(Self.inspectionPatience + .seconds(1)) { await outcome.value() }
+    }
+
     private func dial(_ member: Member) async -> NodeReport.Dial? {
-        guard let (promise, isNew) = self.inspector.expectProbe(of: member.name) else { return nil }
-        if isNew {
-            // Not tied to this call: the result of a probe that has started must be taken even if the caller cancels.
-            self.processRuntime.spawn { [inspector = self.inspector, handle = self.handle] in
-                let probe = DetectorAction.probe(target: member.name, generation: member.generation, timeout: Self.inspectionPatience)
-                if (try? handle.act([probe])) != nil { try? await Task.sleep(for: Self.inspectionPatience * 2) }
-                inspector.abandon(promise, of: member.name)
-            }
-        }
+        var outcome = await self.dialOnce(member)
+        // One lost packet or a short pause must not look like a firewall.
+        if outcome == .unreachable { outcome = await self.dialOnce(member) }
         let word: String
-        switch await self.processRuntime.withTimeout(Self.inspectionPatience + .seconds(1), { await promise.value() }) {
+        switch outcome {
         case .answered: word = "answered"
         case .refused: word = "refused"
         case .unreachable: word = "unreachable"

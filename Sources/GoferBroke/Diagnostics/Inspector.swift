@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps the trace marks that have arrived and the probes that a survey waits for.
+// Keeps the trace marks that have arrived and the dials that a survey waits for.
 
 internal import GoferBrokeMembership
 
@@ -7,12 +7,10 @@ internal import GoferBrokeMembership
 final class Inspector: Sendable {
     private struct State {
         var arrivals: [TraceArrival] = []
-        var probes: [NodeName: NodePromise<ProbeOutcome>] = [:]
+        var dials: [NodeName: NodePromise<ProbeOutcome>] = [:]
     }
 
     private static let arrivalCountMax = 32
-    /// Far below the core's limit of dials, so that the failure detector always has room.
-    private static let probeCountMax = 64
 
     private let state = Mutex(State())
 
@@ -27,28 +25,23 @@ final class Inspector: Sendable {
         self.state.withLock { $0.arrivals.first { $0.mark == mark } }
     }
 
-    /// The outcome of a probe of this member. The caller must start the probe if `isNew`. Nil if too many are open.
-    func expectProbe(of name: String) -> (outcome: NodePromise<ProbeOutcome>, isNew: Bool)? {
+    /// The outcome of the next dial to this member that ends. Concurrent surveys share it.
+    func expectDial(to name: String) -> NodePromise<ProbeOutcome> {
         self.state.withLock { state in
-            if let open = state.probes[NodeName(name)] { return (open, false) }
-            guard state.probes.count < Self.probeCountMax else { return nil }
-            let outcome = NodePromise<ProbeOutcome>()
-            state.probes[NodeName(name)] = outcome
-            return (outcome, true)
+            let outcome = state.dials[NodeName(name)] ?? NodePromise()
+            state.dials[NodeName(name)] = outcome
+            return outcome
         }
     }
 
-    /// Gives up a probe that did not start, or whose result was among dropped events.
-    func abandon(_ outcome: NodePromise<ProbeOutcome>, of name: String) {
-        self.state.withLock { state in
-            if state.probes[NodeName(name)] === outcome { state.probes[NodeName(name)] = nil }
-        }
+    func note(_ outcome: ProbeOutcome, ofDialTo name: String) {
+        self.state.withLock { $0.dials.removeValue(forKey: NodeName(name)) }?.fulfill(outcome)
     }
 
-    /// Takes the result of an own probe if a survey waits for one. So the detector gets as many results as it asked for.
-    func takes(_ outcome: ProbeOutcome, of name: String) -> Bool {
-        guard let open = self.state.withLock({ $0.probes.removeValue(forKey: NodeName(name)) }) else { return false }
-        open.fulfill(outcome)
-        return true
+    /// Ends a wait. It matters if the dial did not start, or if its result was among dropped events.
+    func forget(_ outcome: NodePromise<ProbeOutcome>, ofDialTo name: String) {
+        self.state.withLock { state in
+            if state.dials[NodeName(name)] === outcome { state.dials[NodeName(name)] = nil }
+        }
     }
 }

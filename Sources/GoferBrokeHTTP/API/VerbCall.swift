@@ -25,7 +25,7 @@ struct VerbCall {
                 try await self.connection.beginLasting(self.verb)
             }
             let json = try await self.node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
-                try await self.connection.sendEvent(try item.payload())
+                try await self.connection.sendEvent(try item.payload(), of: self.verb)
             }
             guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
             await self.connection.respond(HTTPResponse(json: json), access: ClientVerb.readOnly.contains(self.verb) ? .read : .write)

@@ -119,7 +119,9 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     private func begin(_ head: HTTPRequestHead) {
         var request = HTTPRequest(head: head, isLocal: self.channel.remoteAddress?.isLoopback == true)
         let route = Result { () throws(HTTPResponse) in try self.pool.site.admit(&request) }
-        let isLast = !head.isKeepAlive || head.version != .http1_1 || self.waiting.count + 1 >= ConnectionPool.pipelinedMax
+        // NIO's decoder reads nothing more after a request for an upgrade, such as Java's to HTTP/2.
+        let isUpgrade = head.headers.contains(name: "Upgrade") || head.method == .CONNECT
+        let isLast = isUpgrade || !head.isKeepAlive || head.version != .http1_1 || self.waiting.count + 1 >= ConnectionPool.pipelinedMax
         self.incoming = Exchange(request: request, route: route, isLast: isLast)
         let size = head.headers.first(name: "Content-Length").map { Int($0) ?? .max } ?? 0
         guard size > 0 || head.headers.contains(name: "Transfer-Encoding") else { return }
@@ -292,8 +294,10 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// Sends one server-sent event, and waits while the client is slow. Returns false if the connection has closed.
-    func sendEvent(_ json: [UInt8]) async throws(ClientFailure) -> Bool {
-        guard let ticket = self.pool.answers.reserve(json.count, for: self) else { throw ClientFailure(.busy, Self.noRoom) }
+    func sendEvent(_ json: [UInt8], of verb: ClientVerb) async throws(ClientFailure) -> Bool {
+        guard let ticket = self.pool.answers.reserve(json.count, for: self) else {
+            throw ClientFailure(ClientVerb.readOnly.contains(verb) ? .busy : .answerLost, Self.noRoom)
+        }
         defer { self.pool.answers.release(ticket) }
         let sent: Void? = try? await self.onLoop {
             self.writeStreamHead()

@@ -29,7 +29,9 @@ extension Site {
         let words = request.head.headers.first(name: "Authorization")?.split(separator: " ", maxSplits: 1) ?? []
         // Other schemes are meant for a proxy in front of the server.
         guard words.first?.lowercased() == "bearer" else {
-            guard access == .write || (access == .read && !self.isLoopback) else { return }
+            // A proxy makes remote clients look local.
+            let isForwarded = ["Forwarded", "X-Forwarded-For", "X-Real-IP"].contains { request.head.headers.contains(name: $0) }
+            guard access == .write || (access == .read && (!self.isLoopback || isForwarded)) else { return }
             let role = access == .write ? "read-write" : "read-only"
             let advice =
                 "make one with `gofer keygen`, add the line `TOKEN \(role)` to the file of the node's --client-token-file, "
@@ -38,9 +40,11 @@ extension Site {
         }
         let token = Array(words.dropFirst().joined().utf8.drop { $0 == UInt8(ascii: " ") })
         guard let isReadOnly = self.node.isReadOnly(token: token) else {
-            throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; use one from the node's --client-token-file")
+            let advice = "use one from the node's --client-token-file; with Cluster.ClientMTLSRequired no token is valid"
+            throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; \(advice)")
         }
-        if !request.isLocal { self.reportPlainToken() }
+        // Prometheus and the web page send a read-only token all the time, so that would be a problem without an end.
+        if !request.isLocal, !isReadOnly { self.reportPlainToken() }
         guard access != .write || !isReadOnly else {
             throw HTTPResponse(.forbidden, code: "forbidden", "the token is read-only; \(request.path) needs a read-write token")
         }
@@ -51,9 +55,9 @@ extension Site {
     private func reportPlainToken() {
         self.node.runtime?.report(
             Problem.Code(rawValue: "http_token_not_encrypted"),
-            message: "a client token crossed the network unencrypted",
+            message: "a read-write token crossed the network unencrypted",
             detail: "the HTTP server on \(self.options.host) has no TLS",
-            advice: "listen on loopback behind a TLS proxy or an SSH tunnel, or use only read-only tokens on a trusted network",
+            advice: "replace the token, and write through an SSH tunnel or the client port with TLS",
             quietTime: .seconds(600)
         )
     }

@@ -89,7 +89,7 @@ extension Simulation {
             self.tell { "\(place.name) left" }
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
-        case .linkStalled, .call, .traced: break
+        case .linkStalled, .call, .traced, .dialled: break
         }
     }
 

@@ -22,7 +22,7 @@ struct Survey {
         var message = ClientRequestMessage(verb)
         message.check = check ? true : nil
         // A check has two rounds, and no element may come before the second one ends.
-        let margin = check ? try client.patience(.seconds(10)) + .seconds(8) : .seconds(5)
+        let margin = check ? try client.patience(.seconds(10)) + .seconds(10) : .seconds(5)
         let session = try client.session(forCall: &message, margin: margin)
         var survey = Survey()
         do throws(CommandFailure) {
@@ -42,7 +42,7 @@ struct Survey {
     }
 
     mutating func add(_ failure: NoReplyAnswer) {
-        if ["peer_too_old", "no_handler", "bad_answer"].contains(failure.code) {
+        if ["peer_too_old", "no_handler"].contains(failure.code) {
             self.unsupported.append(failure)
         } else {
             self.failures.append(failure)
@@ -63,7 +63,7 @@ enum SurveyText {
     }
 
     private static func reason(_ code: String) -> String {
-        code == "no_handler" || code == "bad_answer" ? "cannot report" : ReceiptText.reason(code)
+        code == "no_handler" ? "cannot report" : ReceiptText.reason(code)
     }
 
     static func count(_ count: Int, _ noun: String) -> String {

@@ -119,10 +119,11 @@ static void tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, g
 
 static void tell_detector(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
-    if (!e->has_detector) {
+    bool is_for_host = op->kind == PROBE_FOR_HOST;
+    if (!e->has_detector && !is_for_host) {
         return;
     }
-    gb_event event = event_make(e, GB_EVENT_PROBE_RESULT);
+    gb_event event = event_make(e, is_for_host ? GB_EVENT_DIAL_RESULT : GB_EVENT_PROBE_RESULT);
     event.name = op_name(op);
     event.generation = op->generation;
     event.outcome = outcome;
@@ -218,6 +219,7 @@ static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t n
     switch (op->kind) {
     case PROBE_LOCAL:
     case PROBE_REMOTE:
+    case PROBE_FOR_HOST:
         tell_detector(e, op, outcome, newer);
         break;
     case PROBE_FOR_PEER:
@@ -325,6 +327,16 @@ static void op_ping_linked(gb_engine *e, gb_probe_op *op)
     op_ping(e, op, peer->link);
 }
 
+static void op_dial_within(gb_engine *e, gb_probe_op *op, gb_time_us timeout_us)
+{
+    gb_time_us most =
+        op->timeout_us > e->settings.dial_timeout_us ? op->timeout_us : e->settings.dial_timeout_us;
+    if (timeout_us != 0) {
+        op->timeout_us = timeout_us < most ? timeout_us : most;
+    }
+    op_dial(e, op);
+}
+
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
 {
     gb_probe_op *op = op_open(e, PROBE_LOCAL, name, generation);
@@ -332,12 +344,18 @@ void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us ti
         tell_unreachable(e, name, generation, gb_slice_make(NULL, 0));
         return;
     }
-    gb_time_us most =
-        op->timeout_us > e->settings.dial_timeout_us ? op->timeout_us : e->settings.dial_timeout_us;
-    if (timeout_us != 0) {
-        op->timeout_us = timeout_us < most ? timeout_us : most;
+    op_dial_within(e, op, timeout_us);
+}
+
+bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
+{
+    /* Most of the room for dials stays with the detector. */
+    bool has_room = e->probing.probe_count < GB_DIALS_MAX / 4;
+    gb_probe_op *op = has_room ? op_open(e, PROBE_FOR_HOST, name, generation) : NULL;
+    if (op != NULL) {
+        op_dial_within(e, op, timeout_us);
     }
-    op_dial(e, op);
+    return op != NULL;
 }
 
 void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation, uint64_t link,

@@ -16,6 +16,7 @@ typedef enum gb_probe_kind {
     PROBE_TAKEOVER, /* is the incumbent of a name still there? */
     PROBE_PROOF,    /* does its address work at all? Nobody waits for the answer */
     PROBE_SELF,     /* we asked another node whether a later life of ours answers */
+    PROBE_FOR_HOST, /* gb_node_dial asked; the detector does not hear of it */
 } gb_probe_kind;
 
 typedef struct gb_probe_op {
@@ -49,6 +50,8 @@ typedef struct gb_probe_op {
 
 /* Dial (name, generation) afresh for the host's detector; timeout 0: probe_timeout_us. */
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us);
+/* As probe_local, but the result is GB_EVENT_DIAL_RESULT. False if there is no room for it. */
+bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us);
 /* How long a dial of a probe may take to connect. */
 gb_time_us probe_timeout(gb_engine *e, const gb_link *link);
 /* Dial (name, generation) afresh for others. `request_id` and `link` as the kind says. */

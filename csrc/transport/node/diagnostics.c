@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* diagnostics.c: traces, lane versions and token checks for the host's monitoring. */
+/* diagnostics.c: traces, test dials, lane versions and token checks for the host's monitoring. */
 #include <goferbroke/diagnostics.h>
 
 #include "engine/driver.h"
@@ -11,6 +11,28 @@ typedef struct version_request {
     gb_member_versions *entries;
     size_t count;
 } version_request;
+
+typedef struct dial_request {
+    gb_slice name;
+    uint64_t generation;
+    gb_time_us timeout_us;
+} dial_request;
+
+static gb_err run_dial(gb_node *node, void *argument, gb_time_us now)
+{
+    const dial_request *request = argument;
+    return gb_engine_dial(node->engine, now, request->name, request->generation,
+                          request->timeout_us);
+}
+
+gb_err gb_node_dial(gb_node *node, gb_slice name, uint64_t generation, gb_time_us timeout_us)
+{
+    if (gb_name_validate(name) != GB_OK) {
+        return GB_EINVAL;
+    }
+    dial_request request = {.name = name, .generation = generation, .timeout_us = timeout_us};
+    return gb_command_run(node, run_dial, &request);
+}
 
 static gb_err run_trace(gb_node *node, void *argument, gb_time_us now)
 {

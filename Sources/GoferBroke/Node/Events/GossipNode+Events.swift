@@ -13,7 +13,6 @@ extension GossipNode: NodeEventSink {
 
     func handle(_ event: NodeEvent) {
         if case .call(let call) = event { return self.callBackend.deliver(call, to: self.messenger) }
-        if case .fact(.probeResult(let name, _, nil, let outcome, _), _) = event, self.inspector.takes(outcome, of: name) { return }
         self.observe(event)
         self.carryOut { $0.handle(event, reading: self.handle, now: self.detector.time) }
         switch event {
@@ -67,6 +66,7 @@ extension GossipNode: NodeEventSink {
             self.observeProblem(.linkStalls, subject: member, detail: "member \(member), stalls in a row: \(count)")
         case .member: self.networkState.withLock { $0.membersCheckedFor = nil }
         case .traced(let arrival): self.inspector.note(arrival)
+        case .dialled(let member, let outcome): self.inspector.note(outcome, ofDialTo: member)
         case .delta, .fact, .call: break
         }
     }

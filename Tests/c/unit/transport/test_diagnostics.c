@@ -56,6 +56,34 @@ GB_TEST(diagnostics, each_mark_is_reported_once_with_its_sender)
     kit_close(&k);
 }
 
+static uint8_t dial(kit *k, gb_node *node, const char *name, uint64_t generation)
+{
+    gb_test *t = k->t;
+    expect_ok(gb_node_dial(node, S(name), generation, KIT_PATIENCE_MS * UINT64_C(1000)));
+    const gb_event *event = kit_event(k, node, GB_EVENT_DIAL_RESULT);
+    expect_slice(event->name, S(name));
+    uint8_t outcome = event->outcome;
+    gb_event_release(node, event);
+    return outcome;
+}
+
+GB_TEST(diagnostics, a_dial_has_its_own_event)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = found(&k, kit_options("a"));
+    gb_node *b = kit_join(&k, "b", gb_node_port(a));
+    kit_wait_members(&k, a, GB_STATUS_ALIVE, 2);
+    uint64_t generation = gb_node_generation(b);
+    expect_uint(dial(&k, a, "b", generation), GB_PROBE_ANSWERED);
+    expect_uint(dial(&k, a, "nobody", 1), GB_PROBE_UNREACHABLE);
+    expect_err(gb_node_dial(a, S(""), 1, 0), GB_EINVAL);
+    expect_ok(gb_node_close(b));
+    expect_true(dial(&k, a, "b", generation) != GB_PROBE_ANSWERED);
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
 GB_TEST(diagnostics, versions_are_those_of_the_owner_once_its_values_have_arrived)
 {
     kit k;
