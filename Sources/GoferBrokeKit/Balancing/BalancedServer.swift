@@ -33,7 +33,7 @@ public final class BalancedServer: Sendable {
     ///   - name: The ``LoadBalancer/Options/name`` of the callers' balancers.
     ///   - quietTime: A drain ends when no handler has run for this long. It gives time to the requests and answers of callers that
     ///     use no balancer. It is positive, and at most 24 hours.
-    /// - Throws: ``GoferBrokeError``: `invalidArgument`, `notSupported`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `invalidArgument`, `notSupported`.
     public init(on node: any ClusterNode, name: String = "kit", quietTime: Duration = .milliseconds(100)) throws(GoferBrokeError) {
         let operation = "make a balanced server"
         try quietTime.checkAsBalancingTime("quietTime", operation: operation)
@@ -65,8 +65,8 @@ public final class BalancedServer: Sendable {
     ///
     /// The tag applies to the whole node, so the node also gives up its shards. It stays set after an error.
     ///
-    /// - Throws: ``GoferBrokeError``: `timedOut`, whose reason says what is missing; `invalidArgument` unless the timeout is positive
-    ///   and at most 24 hours; and as the node's `setTag` and `query`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `timedOut`, whose reason says what is missing; `invalidArgument` unless the timeout is
+    ///   positive and at most 24 hours; and as the node's `setTag` and `query`.
     public func drain(timeout: Duration = .seconds(30)) async throws(GoferBrokeError) {
         try timeout.checkAsBalancingTime("the timeout", operation: "drain")
         let deadline = self.runtime.now + timeout
@@ -90,7 +90,7 @@ public final class BalancedServer: Sendable {
 
     /// Deletes the tag `draining`, so that balancers choose this node again. It does nothing if the tag is not set.
     ///
-    /// - Throws: ``GoferBrokeError``: `closed`, `cancelled`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `closed`, `cancelled`.
     public func resume() async throws(GoferBrokeError) {
         do throws(GoferBrokeError) {
             try await self.node.deleteTag("draining")

@@ -59,7 +59,7 @@ public final class LoadBalancer: Sendable {
 
     /// Makes a balancer, which can be used at once.
     ///
-    /// - Throws: ``GoferBrokeError``: `invalidArgument`, `notSupported`, `closed`, and as `serve` for the drain query.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `invalidArgument`, `notSupported`, `closed`, and as `serve` for the drain query.
     public init(on node: any ClusterNode, among filter: MemberFilter, options: Options = Options()) throws(GoferBrokeError) {
         let operation = "make a load balancer"
         try options.check(operation)
@@ -100,7 +100,8 @@ public final class LoadBalancer: Sendable {
     ///     does not answer. An error of the handler itself is never retried.
     ///   - timeout: The time for all attempts together: positive, and at most 24 hours.
     /// - Returns: The handler's answer.
-    /// - Throws: ``GoferBrokeError``: `unknownNode` if no member is usable, or the error of the last attempt, as the node's `request`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `unknownNode` if no member is usable, or the error of the last attempt, as the node's
+    ///   `request`.
     public func request<Input: DeltaValue, Output: DeltaValue>(
         _ request: RequestKey<Input, Output>,
         _ input: Input,
@@ -126,8 +127,8 @@ public final class LoadBalancer: Sendable {
     ///   - timeout: The time for all attempts together: positive, and at most 24 hours.
     ///   - body: The work. It is cancelled when its time has passed, and must then end.
     /// - Returns: The result of `body`.
-    /// - Throws: The last error of `body`, or ``GoferBrokeError``: `unknownNode` if no member is usable, `timedOut`, `cancelled`,
-    ///   `closed`, `invalidArgument`.
+    /// - Throws: The last error of `body`, or ``/GoferBroke/GoferBrokeError``: `unknownNode` if no member is usable, `timedOut`,
+    ///   `cancelled`, `closed`, `invalidArgument`.
     public func withMember<Value: Sendable>(
         key: String? = nil,
         idempotent: Bool = false,

@@ -29,8 +29,8 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     ///   - name: Tells this cache from others. The tag may have at most 64 bytes, and no `=` or control characters.
     ///   - options: The limits and timeouts.
     ///   - loader: Produces the value of a key. It also runs for other members' readers, and should end when it is cancelled.
-    /// - Throws: ``GoferBrokeError``: `invalidArgument`, `invalidName`, `busy` if the node has a cache of this name, `notSupported`,
-    ///   `closed`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `invalidArgument`, `invalidName`, `busy` if the node has a cache of this name,
+    ///   `notSupported`, `closed`.
     public init(
         on node: any ClusterNode,
         name: String,
@@ -58,7 +58,7 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     /// Concurrent readers share one load, and cancelling one of them does not affect the others. If the owner does not answer, this node
     /// runs the loader itself. A failed load is not cached.
     ///
-    /// - Throws: ``GoferBrokeError``: `handlerFailed` with the description of the loader's error, `timedOut` after
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `handlerFailed` with the description of the loader's error, `timedOut` after
     ///   ``CacheOptions/loadTimeout``, `keySize` above 1,024 bytes, `overloaded`, `wrongType` if `Value` cannot decode its own bytes,
     ///   `cancelled`, `closed`.
     public func value(for key: String) async throws(GoferBrokeError) -> Value {
@@ -77,8 +77,8 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     /// ``CacheOptions/timeToLive``. Each member remembers the invalidation for that long and passes it on.
     ///
     /// - Returns: The names of the members that confirmed, in the order of their bytes.
-    /// - Throws: ``GoferBrokeError``: `notVisible` if a live member did not confirm within the timeout, `keySize`, `closed`, and as
-    ///   `query`. After any error but `keySize` and `closed` the invalidation still holds on this node and keeps spreading.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `notVisible` if a live member did not confirm within the timeout, `keySize`, `closed`,
+    ///   and as `query`. After any error but `keySize` and `closed` the invalidation still holds on this node and keeps spreading.
     @discardableResult
     public func invalidate(_ key: String, timeout: Duration = .seconds(10)) async throws(GoferBrokeError) -> [String] {
         try await self.spreadInvalidation(of: self.checked(key, verb: "invalidate"), timeout: timeout)

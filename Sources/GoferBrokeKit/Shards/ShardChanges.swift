@@ -45,7 +45,7 @@ public struct ShardChanges: AsyncSequence, Sendable {
         /// Releases the losses of the previous change, and waits for the next one.
         ///
         /// - Returns: Nil if the task is cancelled, or if the node has stopped and all shards were reported as lost.
-        /// - Throws: ``GoferBrokeError``: `busy` if another iterator is in use.
+        /// - Throws: ``/GoferBroke/GoferBrokeError``: `busy` if another iterator is in use.
         public func next() async throws(GoferBrokeError) -> ShardChange? {
             self.isConsumer =
                 self.isConsumer

@@ -12,7 +12,7 @@ public struct ShardTable: Sendable, Hashable {
 
     /// Assigns `count` shards (1 to 65,536) with `replicas` owners each (1 to 16) to all of `members`, whatever their status.
     ///
-    /// - Throws: ``GoferBrokeError``: `invalidArgument`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `invalidArgument`.
     public init(members: [Member], count: Int, replicas: Int = 1) throws(GoferBrokeError) {
         let candidates = members.map { CorePlacement.Candidate(name: $0.name, zone: $0.tags["zone"] ?? "", weight: $0.weight) }
         self.owners = try CorePlacement.assign(candidates, shardCount: count, replicaCount: replicas).map { $0.map { members[$0].name } }

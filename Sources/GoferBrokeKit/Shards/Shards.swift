@@ -91,8 +91,8 @@ public final class Shards: Sendable {
 
     /// Starts to take part. The node takes no shard before it is synced and the members have settled.
     ///
-    /// - Throws: ``GoferBrokeError``: `invalidArgument`, `invalidName`, `busy` if the node already has shards of this name, `closed`,
-    ///   `notSupported`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `invalidArgument`, `invalidName`, `busy` if the node already has shards of this name,
+    ///   `closed`, `notSupported`.
     public init(on node: any ClusterNode, options: Options = Options()) throws(GoferBrokeError) {
         let (settle, limit, timeout) = (options.settleTime, options.settleTimeLimit, options.handoffTimeout)
         guard settle >= .zero, settle <= limit, limit < timeout, timeout <= .seconds(86_400) else {

@@ -44,6 +44,7 @@ extension SimulatedCluster {
     /// Starts a process where none runs, under the same name; one that runs is killed first. Its handlers are made anew.
     ///
     /// - Parameters:
+    ///   - node: The node to restart.
     ///   - keepsData: Whether its data directory is there: with it the node knows its generation and the values that it had set.
     ///   - isMoved: Whether it starts at a new address.
     ///   - seeds: Whom to join through; nil: the first three of the others.
@@ -76,6 +77,7 @@ extension SimulatedCluster {
     /// A process' monotonic clock jumps ahead, as after its host slept, and its time of day by another amount, either way.
     ///
     /// - Parameters:
+    ///   - node: The node whose clocks jump.
     ///   - ahead: By how much the monotonic clock jumps; what is negative counts as nothing.
     ///   - timeOfDay: By how much the time of day jumps.
     public func jumpClock(of node: SimulatedNode, by ahead: Duration, timeOfDay: Duration = .zero) {

@@ -55,8 +55,8 @@ public final class SimulatedCluster: Sendable {
     ///   - tags: The tags that it has at each start, as `NodeConfiguration.tags`.
     ///   - handlers: What runs on it. The expression is evaluated anew at each start of the process: `[Counter()]` begins with nothing
     ///     after a restart, as in a real process, while of `[counter]` the object lives on.
-    /// - Throws: ``GoferBrokeError``: `nameInUse` where the cluster has one of that name, running or not; `invalidName`; `configuration`
-    ///   for a tag that is not valid.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `nameInUse` where the cluster has one of that name, running or not; `invalidName`;
+    ///   `configuration` for a tag that is not valid.
     @discardableResult
     public func add(
         _ name: String,
@@ -115,7 +115,8 @@ public final class SimulatedCluster: Sendable {
     /// Lets time pass, and handlers run.
     ///
     /// - Throws: ``Violation`` where a rule is broken; the cluster is left as it was at that moment. `CancellationError` where the task
-    ///   is cancelled; the cluster can be run on. ``GoferBrokeError`` with code `busy` where it runs already, as inside a handler.
+    ///   is cancelled; the cluster can be run on. ``/GoferBroke/GoferBrokeError`` with code `busy` where it runs already, as inside a
+    ///   handler.
     public func run(for duration: Duration) async throws {
         try await self.core.exclusively { try await self.core.run(until: self.core.time(after: duration)) }
     }
@@ -158,7 +159,7 @@ public final class SimulatedCluster: Sendable {
     ///   - bound: The most simulated time that may pass.
     ///   - body: It is cancelled if the run ends first.
     /// - Returns: What `body` returns.
-    /// - Throws: As ``run(for:)``, what `body` throws, and ``GoferBrokeError`` with code `timedOut` when `bound` has passed.
+    /// - Throws: As ``run(for:)``, what `body` throws, and ``/GoferBroke/GoferBrokeError`` with code `timedOut` when `bound` has passed.
     @discardableResult
     public func run<Value: Sendable>(
         within bound: Duration = .seconds(3_600),
@@ -183,7 +184,7 @@ public final class SimulatedCluster: Sendable {
 
     /// Waits for simulated time to pass, in a handler, a request handler or the body of ``run(within:_:)``. Use it to model slow work.
     ///
-    /// - Throws: `CancellationError`; ``GoferBrokeError`` with code `invalidArgument` anywhere else, where no time would pass.
+    /// - Throws: `CancellationError`; ``/GoferBroke/GoferBrokeError`` with code `invalidArgument` anywhere else, where no time would pass.
     public func sleep(for duration: Duration) async throws {
         let process = try self.core.activity(for: "sleep in the simulated cluster").process
         let (isDue, wake) = Waits.signal()

@@ -7,14 +7,14 @@ internal import GoferBrokeConfiguration
 extension SimulatedNode {
     /// Sets a tag of this node, as `GossipNode` does. After a restart the node has the tags that it was added with.
     ///
-    /// - Throws: ``GoferBrokeError`` as `GossipNode` does, and `busy` while the process is frozen.
+    /// - Throws: ``/GoferBroke/GoferBrokeError`` as `GossipNode` does, and `busy` while the process is frozen.
     public func setTag(_ key: String, to value: String) async throws(GoferBrokeError) {
         try self.write("set a tag") { engine, _, now throws(GoferBrokeError) in try engine.setTag(key, to: value, now: now) }
     }
 
     /// Deletes a tag of this node, for every member.
     ///
-    /// - Throws: ``GoferBrokeError``: `notFound`, `closed`, and `busy` while the process is frozen.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `notFound`, `closed`, and `busy` while the process is frozen.
     public func deleteTag(_ key: String) async throws(GoferBrokeError) {
         try self.write("delete a tag") { engine, _, now throws(GoferBrokeError) in try engine.deleteTag(key, now: now) }
     }

@@ -64,8 +64,8 @@ public final class SimulatedNode: ClusterNode {
 
     /// Changes a key of the cluster configuration for every node, as `GossipNode` does.
     ///
-    /// - Throws: ``GoferBrokeError``: `configuration` for an unknown key, a wrong value, and a key that counts only from the start;
-    ///   `closed` where no process runs; `busy` while it is frozen or does not know the cluster's configuration yet.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `configuration` for an unknown key, a wrong value, and a key that counts only from the
+    ///   start; `closed` where no process runs; `busy` while it is frozen or does not know the cluster's configuration yet.
     ///   After any other error the change is in force on this node, which tries to publish it again each second.
     public func changeConfiguration(_ key: String, to text: String) async throws(GoferBrokeError) {
         let operation = "set \(key) of the cluster configuration"
@@ -89,7 +89,7 @@ public final class SimulatedNode: ClusterNode {
 
     /// Sets an own value given as bytes of a wire type. When this returns it is readable on this node, and on its way.
     ///
-    /// - Throws: ``GoferBrokeError`` as `GossipNode` does: `groupSize`, `keySize`, `valueSize`, `tooManyKeys`, `wrongType`,
+    /// - Throws: ``/GoferBroke/GoferBrokeError`` as `GossipNode` does: `groupSize`, `keySize`, `valueSize`, `tooManyKeys`, `wrongType`,
     ///   `invalidArgument` for a time that is not positive, `closed` where no process runs or it leaves; and `busy` while the process is
     ///   frozen, in which no code of its own would run.
     public func set(
@@ -110,7 +110,7 @@ public final class SimulatedNode: ClusterNode {
 
     /// Deletes an own value, for everybody.
     ///
-    /// - Throws: ``GoferBrokeError``: `notFound` where there is none, and as ``set(group:key:type:bytes:expiresAfter:)``.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: `notFound` where there is none, and as ``set(group:key:type:bytes:expiresAfter:)``.
     public func delete(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) {
         try self.core.withHost { host throws(GoferBrokeError) in
             let place = try host.awake(self.slot, "delete \(group):\(key)")
