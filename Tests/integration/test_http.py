@@ -77,6 +77,12 @@ class Basics(HTTPCase):
             response = fetch(node, path, method=method, token=WRITER)
             self.assertEqual((response.status, response.headers["Allow"]), (405, allowed))
 
+    def test_a_node_that_has_not_joined_lists_no_targets(self):
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            node = self.place.launch("n1", *HTTP, "--node-port", "0", "--seed", f"127.0.0.1:{closed.getsockname()[1]}")
+            self.assert_refused(fetch(node, "/v1/prometheus-targets"), 503, "not joined")
+
     def test_the_flag(self):
         shown = self.place.gofer("node", "--http", "[::1]:9100", "--show-config").output
         self.assertRegex(shown, r"HTTPHost.*::1")
@@ -234,7 +240,7 @@ class Access(HTTPCase):
         self.assertEqual(fetch(node, "/v1/members", headers={"X-Forwarded-For": "192.0.2.1"}, token=READER).status, 200)
         elements = self.stream("/v1/watch", token=READER)[1]
         self.place.file("tokens", f"{WRITER} read-write\n")
-        self.assertEqual(list(elements), [], "a revoked token ends its stream")
+        self.assertEqual(list(elements), [{"reason": "cancelled"}], "a revoked token ends its stream")
 
     def test_a_request_for_an_upgrade_is_answered_and_ends_the_connection(self):
         response = fetch(self.start(), "/v1/tags", headers={"Connection": "Upgrade, HTTP2-Settings", "Upgrade": "h2c"})

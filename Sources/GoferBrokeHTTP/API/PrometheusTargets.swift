@@ -32,6 +32,8 @@ enum PrometheusTargets {
 
     /// Dead members stay in the list, so that an alert on `up == 0` can fire.
     static func response(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
+        // After an error Prometheus keeps its last list. A list with only this node would drop all others and their alerts.
+        guard node.isJoined else { return HTTPResponse(ClientFailure(.notJoined, "this node has not joined its cluster yet")) }
         let members = node.members
         let ownHost = members.first(where: \.isSelf)?.address?.host
         var groups: [Group] = []

@@ -158,7 +158,7 @@ final class OTLPExporter: @unchecked Sendable {
                 Problem.Code(rawValue: "otlp_export_failing"),
                 message: "cannot export spans to the OpenTelemetry collector",
                 detail: "\(self.settings.endpoint.authority): \(failure); spans dropped so far: \(droppedCount)",
-                advice: "Check the collector, and that OTEL_EXPORTER_OTLP_ENDPOINT names its HTTP port (usually 4318).",
+                advice: "check the collector, and that OTEL_EXPORTER_OTLP_ENDPOINT has its HTTP port (usually 4318) without /v1/traces",
                 quietTime: .seconds(4)
             )
         }

@@ -250,7 +250,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         self.ticks = 0
         self.streamTimer = self.channel.eventLoop.scheduleRepeatedTask(initialDelay: .milliseconds(100), delay: .seconds(1)) { _ in
             if let request = self.current?.request, let token = request.token {
-                guard self.pool.site.node.isReadOnly(token: token) == request.isReadOnly else { return self.close() }
+                if self.pool.site.node.isReadOnly(token: token) != request.isReadOnly { self.task?.cancel() }
             }
             if isStream, self.unsentSize == 0, !self.hasSentHead || self.ticks % 10 == 9 {
                 self.writeStreamHead()

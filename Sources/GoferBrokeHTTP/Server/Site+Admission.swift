@@ -40,7 +40,8 @@ extension Site {
         }
         let token = Array(words.dropFirst().joined().utf8.drop { $0 == UInt8(ascii: " ") })
         guard let isReadOnly = self.node.isReadOnly(token: token) else {
-            let advice = "use one from the node's --client-token-file; with Cluster.ClientMTLSRequired no token is valid"
+            var advice = "use one from the node's --client-token-file; without that file, or with Cluster.ClientMTLSRequired, none is"
+            if token.isEmpty { advice = "the Authorization header has nothing after `Bearer`" }
             throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; \(advice)")
         }
         // Prometheus and the web page send a read-only token all the time, so that would be a problem without an end.
