@@ -9,8 +9,8 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 swift_scratch="$root/.build"
 # The package and the Swift example share it; a cached manifest would be that of whichever was built last.
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
-# No test reads the index or line numbers, and they take a good part of the build's time. Stack traces still have function names.
-swift_options+=(--disable-index-store -debug-info-format none)
+# Debug information takes time to build, and no test reads it. Stack traces still have function names.
+swift_options+=(-debug-info-format none)
 # Package.swift reads this. It is set for every script, because builds with different flags would invalidate each other.
 export GOFERBROKE_WARNINGS_AS_ERRORS=1
 c_scratch="$root/.build-c"
