@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import network
-from support import Case, wait_until
+from support import Case, alive, wait_until
 
 PORT = 7000
 SERVER = "127.0.0.53"
@@ -119,6 +119,16 @@ class Names(Case):
         node = self.joiner(f"gossip.shop.test:{PORT}")
         node.expect("node listens")
         wait_until(lambda: node.find(JOINED), lambda: f"the node joins: {node.text}", seconds=10)
+
+    def test_a_new_node_joins_the_separate_groups_behind_a_name(self):
+        groups = [f"127.0.1.{i}" for i in range(1, 4)]
+        self.serve(*(host("gossip.shop.test", address) for address in [*groups, "127.0.0.1", "127.0.0.2", "127.0.3.1"]))
+        self.found("stranger", "127.0.0.2", "other")
+        for number, address in enumerate(groups):
+            self.found(f"member{number}", address)
+        node = self.joiner(f"gossip.shop.test:{PORT}")
+        node.expect(r"\bjoined ")
+        wait_until(lambda: alive(node) == 4, lambda: f"the groups merge: {node.text}")
 
     def test_a_name_with_only_foreign_addresses_ends_a_new_node(self):
         foreign = [f"127.0.0.{i}" for i in range(2, 6)]

@@ -25,6 +25,8 @@
 #define ENGINE_FOUNDING_TIME ENGINE_S
 /* The pause before the next address of a name, after one that did not let us in. */
 #define ENGINE_SWEEP_PAUSE (10 * ENGINE_MS)
+/* A new node greets at most this many of the members behind one name. */
+#define ENGINE_SWEEP_ANSWERS_MAX 16u
 
 static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 {
@@ -175,6 +177,24 @@ static bool sweep_continue(gb_engine *e, gb_seed *seed, gb_err code, gb_slice te
     return true;
 }
 
+/* Nodes that start together may each reach another address of the name first, and form separate
+ * groups. So the first pass that reaches a member goes on to more addresses. Failures of those
+ * dials are not the seed's. */
+static void sweep_widen(gb_engine *e, gb_seed *seed)
+{
+    gb_sweep *sweep = seed->sweep;
+    if (sweep->others_left == 0 || sweep->answer_count >= ENGINE_SWEEP_ANSWERS_MAX ||
+        sweep->dial_count >= GB_DIAL_ADDRESSES_MAX) {
+        sweep_end(e, seed);
+        return;
+    }
+    sweep->others_left = 0;
+    seed->link = 0;
+    seed->dial_at = e->now;
+    seed->is_new = true;
+    e->join.has_new_seeds = true;
+}
+
 void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
 {
     if (link->dial.seed_index >= e->join.seed_count ||
@@ -188,6 +208,10 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     gb_sweep *sweep = seed->sweep;
     if (sweep != NULL) {
         sweep->dial_count++;
+        if (sweep->answer_count > 0) {
+            sweep_widen(e, seed);
+            return;
+        }
         sweep->refusal_count += is_refusal ? 1 : 0;
         if (sweep_continue(e, seed, code, text)) {
             return;
@@ -214,9 +238,8 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     report_failure(e, seed, code, text);
 }
 
-void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
+static void report_answer(gb_engine *e, uint32_t index, gb_slice name)
 {
-    sweep_end(e, &e->join.seeds[index]);
     gb_event event = event_make(e, GB_EVENT_SEED_ANSWERED);
     event.host = gb_slice_from_str(e->join.seeds[index].host);
     event.port = e->join.seeds[index].port;
@@ -224,9 +247,38 @@ void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
     effect_notify(e, &event);
 }
 
+void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
+{
+    sweep_end(e, &e->join.seeds[index]);
+    report_answer(e, index, name);
+}
+
+void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer)
+{
+    gb_seed *seed = &e->join.seeds[index];
+    gb_sweep *sweep = seed->sweep;
+    bool is_widening = sweep != NULL && sweep->answer_count > 0;
+    bool is_first = seed->met_generation == 0;
+    seed->is_self = false;
+    seed->self_answers = 0;
+    seed->slot = peer->slot;
+    seed->met_generation = peer->generation;
+    if (!is_widening) {
+        report_answer(e, index, peer_name(e, peer));
+    }
+    if (sweep == NULL || !(is_first || is_widening)) {
+        sweep_end(e, seed);
+        return;
+    }
+    sweep->dial_count++;
+    sweep->answer_count++;
+    sweep_widen(e, seed);
+}
+
 static void dial_seed(gb_engine *e, uint32_t index)
 {
     gb_seed *seed = &e->join.seeds[index];
+    seed->is_new = seed->is_new && seed->sweep == NULL;
     gb_link *link = link_dial(e, PURPOSE_SEED, gb_slice_from_str(seed->host), seed->port);
     if (link == NULL) {
         seed->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;

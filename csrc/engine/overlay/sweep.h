@@ -20,12 +20,14 @@ typedef enum gb_sweep_mark {
 typedef struct gb_sweep {
     /* Written by the transport. */
     uint32_t left; /* addresses that remain after the one that the current dial connected to */
+    uint32_t others_left; /* of those, the ones that are not this node's own */
     uint32_t count;
     uint64_t keys[GB_DIAL_ADDRESSES_MAX];
     uint8_t marks[GB_DIAL_ADDRESSES_MAX];
     /* Written by the engine. */
     uint32_t dial_count;    /* finished dials */
     uint32_t refusal_count; /* those that reached another cluster or protocol version */
+    uint32_t answer_count;  /* those that reached a member */
 } gb_sweep;
 
 /* The pass that the dial `link` belongs to, lent until the next call of the engine. Returns NULL if

@@ -339,12 +339,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     }
     peer->is_visit_due = false;
     if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
-        gb_seed *seed = &e->join.seeds[link->dial.seed_index];
-        seed->is_self = false;
-        seed->self_answers = 0;
-        seed->slot = peer->slot;
-        seed->met_generation = peer->generation;
-        join_seed_answered(e, link->dial.seed_index, peer_name(e, peer));
+        join_seed_met(e, link->dial.seed_index, peer);
     }
     probe_helper_linked(e, link);
     engine_look_at_calls(e);

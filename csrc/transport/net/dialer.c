@@ -136,6 +136,7 @@ static void dial_succeed(gb_conn *conn, uint32_t index, uint32_t started)
                          i == index ? GB_SWEEP_CONNECTED : GB_SWEEP_OVERTAKEN);
         }
         sweep->left = dial->count - 1;
+        sweep->others_left = index < dial->own_from ? dial->own_from - 1 : 0;
     }
     gb_conn_connected(conn);
 }
