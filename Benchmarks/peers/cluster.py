@@ -14,11 +14,14 @@ import selectors
 import signal
 import subprocess
 import time
+from collections.abc import Callable, Iterable
 
 CLONE_NEWNET = 0x40000000
+VALUE = re.compile(rb"state-\d\d-\d\d\d")  # see Node.value
+VALUE_BYTES = 12
 
 
-def isolate():
+def isolate() -> None:
     """Puts this process, and what it starts from now on, into a new network namespace that has a loopback device alone."""
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWNET) != 0:
@@ -36,6 +39,7 @@ class Node:
     """A process with an address of its own, and what it told lately."""
 
     def __init__(self, number, folder):
+        self.number = number
         self.name = f"n{number}"
         self.address = f"127.0.0.{number}"
         self.folder = folder / self.name
@@ -44,11 +48,20 @@ class Node:
         self.link = None  # what `connect` returned: updates are sent and heard there
         self.told = b""
         self.is_killed = False
+        self.is_stopped = False
+        self.group = None  # the group id of its process, if it needs one of its own
+        self.values = set()  # the values that it has reported since Cluster.track_values
+
+    def value(self, version: int) -> bytes:
+        """The state that this node publishes. It has a fixed form, so one search finds it in the output of every product."""
+        return b"state-%02d-%03d" % (version, self.number)
 
     def cpu_seconds(self):
-        """Of all its threads."""
-        files = pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/schedstat")
-        return sum(int(file.read_text().split()[0]) for file in files) / 1e9
+        """Of all its threads, including those that have ended."""
+        clock = ctypes.c_int()
+        if error := ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)):
+            raise OSError(error, f"cannot read the CPU time of {self.name}")
+        return time.clock_gettime(clock.value)
 
     def memory(self):
         """(private, resident) bytes: what it has for itself, and that with what it shares, such as the program's code."""
@@ -60,13 +73,17 @@ class Node:
 class Cluster:
     """What all products have in common. A subclass says how its nodes are started and what they tell."""
 
-    packages = ()  # of Debian
+    name = ""
+    has_state = True  # whether every node can hold a value of every other node
+    packages: tuple[str, ...] = ()  # of Debian
     service = None  # which a package would start by itself
     ready = b""  # told by a node that others can join
     joined = b""  # pattern, told of each member that a node learns of; its group is the name
 
     def __init__(self, count, folder):
         folder.mkdir()
+        self.folder = folder
+        self.tails = None  # for each descriptor, the last bytes read, in case a value is split between two reads
         self.selector = selectors.DefaultSelector()
         self.nodes = [Node(number, folder) for number in range(1, count + 1)]
 
@@ -96,13 +113,33 @@ class Cluster:
         """A file or socket from which updates come that the node hears."""
         raise NotImplementedError
 
-    def send(self, node, text):
-        """Has the node tell all others."""
+    def update_request(self, node: Node, text: str) -> bytes:
+        """The request that makes the node send the text to all others."""
         raise NotImplementedError
 
-    def has_failed(self, text, node):
-        """Whether what another node told says that this one is dead."""
+    def store_request(self, node: Node, text: str) -> bytes:
+        """The request that makes the text the node's replicated state."""
         raise NotImplementedError
+
+    def request_descriptor(self, node: Node) -> int:
+        """Where requests are written."""
+        return node.link.fileno()
+
+    def follow_values(self, node: Node) -> None:
+        """Makes a connected node report the values that it holds, now and when they change."""
+
+    def on_log(self, node: Node, data: bytes) -> None:
+        """Receives the node's output while values are tracked."""
+
+    def death_pattern(self, node: Node) -> bytes:
+        """A regular expression for what another node logs when it declares this one dead."""
+        raise NotImplementedError
+
+    def preload(self, node: Node) -> None:
+        """Does the part of a late joiner's start that is not the product's own work."""
+
+    def join_again(self, node: Node) -> None:
+        """Makes a node exchange its member list with the first node. This only shortens the start, which is not measured."""
 
     # The processes
 
@@ -125,16 +162,39 @@ class Cluster:
         first, *others = self.nodes
         self.expect("the first node is ready", lambda: self.launch(first), lambda node: self.ready in node.told, [first])
 
-        def launch_others():
-            for node in others:
-                self.launch(node)
-            self.introduce()
+        # Dozens of joins at once can overload a small machine so much that the nodes suspect each other and never recover.
+        for node in others:
+            self.launch(node)
+            if self.wait(self.has_joined, [node], time.monotonic() + 30) == math.inf:
+                raise OSError(f"{node.name} did not join within 30 s: {node.told[-300:].decode('utf-8', 'replace')}")
+            self.wait(lambda node: False, [node], time.monotonic() + 0.05)
+        self.introduce()
+        deadline = time.monotonic() + 120
+        while missing := [node for node in self.nodes if not self.is_complete(node)]:
+            if time.monotonic() > deadline:
+                raise OSError(f"after 120 s, {len(missing)} nodes do not know all members")
+            if self.wait(self.is_complete, missing, time.monotonic() + 2) == math.inf:
+                for node in [node for node in missing if node is not first and not self.is_complete(node)][:8]:
+                    self.join_again(node)
 
-        self.expect("every node knows all", launch_others, self.is_complete, self.nodes)
+    def has_joined(self, node: Node) -> bool:
+        """Whether the node knows another member. Where `introduce` forms the cluster, whether the node is ready."""
+        if not self.joined:
+            return self.ready in node.told
+        return any(name.decode() != node.name for name in re.findall(self.joined, node.told))
 
-    def launch(self, node):
+    def add_node(self) -> Node:
+        """A further node, which is not started yet."""
+        self.nodes.append(Node(len(self.nodes) + 1, self.folder))
+        return self.nodes[-1]
+
+    def running(self) -> list[Node]:
+        return [node for node in self.nodes if not node.is_killed and not node.is_stopped]
+
+    def launch(self, node: Node) -> None:
+        group = [] if node.group is None else ["--regid", str(node.group), "--clear-groups"]
         # None outlives us, however we end.
-        words = ["setpriv", "--pdeathsig", "KILL", "--", *self.command(node)]
+        words = ["setpriv", *group, "--pdeathsig", "KILL", "--", *self.command(node)]
         environment = {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8"}
         node.process = subprocess.Popen(
             words, bufsize=0, cwd=node.folder, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
@@ -143,12 +203,32 @@ class Cluster:
 
     def connect_all(self):
         for node in self.nodes:
-            node.link = self.connect(node)
-            if node.link is not node.process.stdout:
-                self.selector.register(node.link, selectors.EVENT_READ, node)
+            self.attach(node)
+
+    def attach(self, node: Node) -> None:
+        """Connects to the node as soon as it listens."""
+        deadline = time.monotonic() + 30
+        while True:
+            try:
+                node.link = self.connect(node)
+                break
+            except (FileNotFoundError, ConnectionRefusedError):
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.001)
+        if node.link is not node.process.stdout:
+            self.selector.register(node.link, selectors.EVENT_READ, node)
+
+    def write(self, node: Node, request: bytes) -> None:
+        os.write(self.request_descriptor(node), request)
+
+    def track_values(self) -> None:
+        """From now on, Node.values is kept up to date."""
+        self.tails = {}
 
     def signal(self, node, number):
         node.is_killed = number == signal.SIGKILL
+        node.is_stopped = number == signal.SIGSTOP
         node.process.send_signal(number)
 
     # What they tell
@@ -157,11 +237,16 @@ class Cluster:
         """From right before the action until the last of the nodes told what fulfils the condition; infinity beyond the limit."""
         for node in self.nodes:
             node.told = b""
-        missing = set(nodes)
         begin = time.monotonic()
         action()
+        return self.wait(condition, nodes, begin + limit) - begin
+
+    def wait(self, condition: Callable[[Node], object], nodes: Iterable[Node], deadline: float) -> float:
+        """The time at which the last of the nodes reported something that meets the condition, or infinity after the deadline."""
+        missing = set(nodes)
+        now = time.monotonic()
         while missing:
-            left = begin + limit - time.monotonic()
+            left = deadline - time.monotonic()
             if left <= 0:
                 return math.inf
             ready = self.selector.select(left)
@@ -170,19 +255,25 @@ class Cluster:
                 self.read(key)
                 if key.data in missing and condition(key.data):
                     missing.remove(key.data)
-        return now - begin
+        return now
 
     def read(self, key):
         node = key.data
         data = os.read(key.fd, 1 << 16)
         node.told += data
+        if self.tails is not None:
+            text = self.tails.get(key.fd, b"") + data
+            node.values.update(VALUE.findall(text))
+            self.tails[key.fd] = text[-VALUE_BYTES:]
+            if key.fileobj is node.process.stdout:
+                self.on_log(node, data)
         if not data:
             self.selector.unregister(key.fileobj)
             key.fileobj.close()
             if not node.is_killed:
                 raise OSError(f"{node.name} ended: {node.told[-1000:].decode('utf-8', 'replace')}")
 
-    def expect(self, what, action, condition, nodes, limit=60):
+    def expect(self, what: str, action: Callable[[], object], condition: Callable[[Node], object], nodes: list[Node], limit=60) -> None:
         if self.seconds_until(action, condition, nodes, limit) == math.inf:
             raise OSError(f"waited {limit} s in vain until {what}")
 

@@ -1,11 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """GoferBroke: an update is a delta that a node sets, heard by watching its group."""
 
+import hashlib
+import json
+import pathlib
+import socket
 import subprocess
 
-from client import Client
-from cluster import Cluster
+from client import HELLO, REQUEST, frame, hello
+from cluster import Cluster, Node
 from support import GOFER
+
+
+def request(node: Node, **message: str) -> bytes:
+    node.last_id += 1
+    return frame(REQUEST, node.last_id, json.dumps(message).encode())
 
 
 class Gofer(Cluster):
@@ -15,19 +24,33 @@ class Gofer(Cluster):
 
     @classmethod
     def version(cls):
-        return subprocess.run([GOFER, "--version"], capture_output=True, text=True, check=True).stdout.strip()
+        """With the kind of build, because it changes the figures for memory."""
+        number = subprocess.run([GOFER, "--version"], capture_output=True, text=True, check=True).stdout.strip()
+        libraries = subprocess.run(["ldd", GOFER], capture_output=True, text=True, check=False).stdout
+        build = "Swift runtime in shared libraries" if "libswiftCore" in libraries else "Swift runtime linked in, as packaged"
+        return f"{number} ({build}; SHA-256 {hashlib.sha256(pathlib.Path(GOFER).read_bytes()).hexdigest()[:12]})"
 
     def command(self, node):
         door = ["--client-socket", str(node.folder / "socket")]
         return [GOFER, "node", "--name", node.name, "--node-ip", node.address, "--seed", self.nodes[0].address + ":8081", *door]
 
     def connect(self, node):
-        node.client = Client(str(node.folder / "socket"))
-        node.client.send({"verb": "watch", "group": "updates"})
-        return node.client.socket
+        link = socket.socket(socket.AF_UNIX)
+        link.connect(str(node.folder / "socket"))
+        link.sendall(frame(HELLO, 0, hello()))
+        link.recv(1 << 16)  # WELCOME
+        node.last_id = 0
+        link.sendall(request(node, verb="watch", group="updates"))
+        return link
 
-    def send(self, node, text):
-        node.client.send({"verb": "set", "group": "updates", "key": "latest", "value": text})
+    def update_request(self, node: Node, text: str) -> bytes:
+        return request(node, verb="set", group="updates", key="latest", value=text)
 
-    def has_failed(self, text, node):
-        return any(b"member died" in line and f"member={node.name} ".encode() in line for line in text.splitlines())
+    def store_request(self, node: Node, text: str) -> bytes:
+        return request(node, verb="set", group="state", key="value", value=text)
+
+    def follow_values(self, node: Node) -> None:
+        self.write(node, request(node, verb="watch", group="state"))
+
+    def death_pattern(self, node: Node) -> bytes:
+        return rb"member died .*member=%s\s" % node.name.encode()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// A node of memberlist: tells all nodes each line that it reads, and prints what it hears and who comes and goes.
+// A node of memberlist: prints what it hears, the members that come and go, and their metadata. It reads one command a line:
+// "send TEXT" broadcasts the text, "store TEXT" makes it the node's metadata, and "join" joins the seed again.
 //
 // usage: node NAME ADDRESS [SEED]
 package main
@@ -10,7 +11,9 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -24,6 +27,7 @@ func (m message) Finished()                             {}
 type node struct {
 	lock  sync.Mutex
 	known map[string]bool
+	meta  []byte
 	queue memberlist.TransmitLimitedQueue
 }
 
@@ -48,13 +52,19 @@ func (n *node) NotifyMsg(data []byte) {
 func (n *node) GetBroadcasts(overhead, limit int) [][]byte {
 	return n.queue.GetBroadcasts(overhead, limit)
 }
-func (n *node) NodeMeta(int) []byte           { return nil }
+
+func (n *node) NodeMeta(int) []byte {
+	n.lock.Lock()
+	defer n.lock.Unlock()
+	return n.meta
+}
+
 func (n *node) LocalState(bool) []byte        { return nil }
 func (n *node) MergeRemoteState([]byte, bool) {}
 
-func (n *node) NotifyJoin(member *memberlist.Node)  { fmt.Println("joined", member.Name) }
-func (n *node) NotifyLeave(member *memberlist.Node) { fmt.Println("failed", member.Name) }
-func (n *node) NotifyUpdate(*memberlist.Node)       {}
+func (n *node) NotifyJoin(m *memberlist.Node)   { fmt.Println("joined", m.Name, string(m.Meta)) }
+func (n *node) NotifyLeave(m *memberlist.Node)  { fmt.Println("failed", m.Name) }
+func (n *node) NotifyUpdate(m *memberlist.Node) { fmt.Println("updated", m.Name, string(m.Meta)) }
 
 func main() {
 	config := memberlist.DefaultLANConfig()
@@ -74,6 +84,19 @@ func main() {
 		log.Fatal(err)
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		self.spread(lines.Text())
+		switch verb, text, _ := strings.Cut(lines.Text(), " "); verb {
+		case "send":
+			self.spread(text)
+		case "store":
+			self.lock.Lock()
+			self.meta = []byte(text)
+			self.lock.Unlock()
+			// The timeout only ends the wait. The broadcast stays queued.
+			go members.UpdateNode(time.Second)
+		case "join":
+			if _, err := members.Join(os.Args[3:]); err != nil {
+				log.Print(err)
+			}
+		}
 	}
 }

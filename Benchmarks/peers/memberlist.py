@@ -5,7 +5,7 @@ import os
 import pathlib
 import subprocess
 
-from cluster import Cluster
+from cluster import Cluster, Node
 
 
 class Memberlist(Cluster):
@@ -28,8 +28,17 @@ class Memberlist(Cluster):
     def connect(self, node):
         return node.process.stdout
 
-    def send(self, node, text):
-        node.process.stdin.write(text.encode() + b"\n")
+    def request_descriptor(self, node: Node) -> int:
+        return node.process.stdin.fileno()
 
-    def has_failed(self, text, node):
-        return f"failed {node.name}\n".encode() in text
+    def update_request(self, node: Node, text: str) -> bytes:
+        return f"send {text}\n".encode()
+
+    def store_request(self, node: Node, text: str) -> bytes:
+        return f"store {text}\n".encode()
+
+    def join_again(self, node: Node) -> None:
+        self.write(node, b"join\n")
+
+    def death_pattern(self, node: Node) -> bytes:
+        return f"failed {node.name}\n".encode()

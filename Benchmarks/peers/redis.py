@@ -4,11 +4,12 @@
 import socket
 import subprocess
 
-from cluster import Cluster
+from cluster import Cluster, Node
 
 
 class Redis(Cluster):
     name = "redis"
+    has_state = False  # a key lives on one shard
     packages = ("redis-server",)
     service = "redis-server"
     ready = b"Ready to accept connections"
@@ -24,7 +25,7 @@ class Redis(Cluster):
             while not (node.folder / "socket").exists():
                 self.listen(0.1)
         words = ["redis-cli", "--cluster", "create", *addresses, "--cluster-yes"]
-        subprocess.run(words, stdout=subprocess.DEVNULL, check=True, timeout=60)
+        subprocess.run(words, stdout=subprocess.DEVNULL, check=True, timeout=120)
 
     def is_complete(self, node):
         return b"Cluster state changed: ok" in node.told
@@ -38,8 +39,8 @@ class Redis(Cluster):
         link.sendall(b"HELLO 3\r\nSUBSCRIBE updates\r\n")
         return link
 
-    def send(self, node, text):
-        node.link.sendall(f"PUBLISH updates {text}\r\n".encode())
+    def update_request(self, node: Node, text: str) -> bytes:
+        return f"PUBLISH updates {text}\r\n".encode()
 
-    def has_failed(self, text, node):
-        return b"about " + node.id in text or b"Marking node " + node.id in text
+    def death_pattern(self, node: Node) -> bytes:
+        return b"(?:about|Marking node) " + node.id

@@ -1,19 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Turns samples into a Markdown table and a picture of the same figures."""
+"""Turns samples into the cells of a table and a picture of the same figures."""
 
 import math
+import pathlib
 import typing
 
+import measure
 from matplotlib.figure import Figure
 
 OURS, PEER = "#d9480f", "#8a93a0"
-LEGEND = """Bars and numbers are medians.
-Thin lines end at the p99 of updates
-and at the longest time until a death
-was known.
-
-On a log scale equal steps are equal
-factors: compare the numbers."""
+LEGEND = """Bars and numbers are medians. Thin lines end at the p99 of updates, and at the longest time of the other trials.
+On a log scale equal steps are equal factors: compare the numbers."""
 
 
 def three_digits(value):
@@ -21,8 +18,6 @@ def three_digits(value):
 
 
 def duration(seconds):
-    if seconds == math.inf:
-        return "not in time"
     return f"{three_digits(seconds * 1000)} ms" if seconds < 1 else f"{three_digits(seconds)} s"
 
 
@@ -30,71 +25,75 @@ class Row(typing.NamedTuple):
     """A figure of the table, with a panel of the picture."""
 
     title: str
+    phase: str
     samples: str  # which of measure.Samples
     text: typing.Callable
     worst: tuple = ()  # (name, part of the samples that are no worse), where more than the median is told
+    limit: float = 0  # seconds after which a trial is given up
+
+    def cell(self, found: list[float] | str, part: float = 0.5) -> str:
+        """`found`: the samples, or why there are none."""
+        if isinstance(found, str):
+            return found
+        value = quantile(found, part)
+        return f"not within {self.limit:g} s" if value == math.inf else self.text(value)
 
 
+LONGEST = ("longest", 1)
+UPDATE = Row("An update is heard by all others", "speed", "propagation", duration, ("p99", 0.99), measure.UPDATE_SECONDS_MAX)
+WRITES = Row("Pipelined writes (higher is better)", "writes", "writes", lambda value: f"{value:,.0f} /s")
 ROWS = (
-    Row("An update is heard by all others", "propagation", duration, ("p99", 0.99)),
-    Row("A killed process is dead to all others", "killed", duration, ("longest", 1)),
-    Row("A frozen process is dead to all others", "frozen", duration, ("longest", 1)),
-    Row("Sent by an idle node", "traffic", lambda value: f"{value:,.0f} B/s"),
-    Row("CPU of an idle node", "cpu", lambda value: f"{three_digits(value * 100)} %"),
-    Row("Memory that a node has for itself", "private", lambda value: f"{three_digits(value / 1e6)} MB"),
-    Row("Memory with shared pages", "resident", lambda value: f"{three_digits(value / 1e6)} MB"),
+    UPDATE,
+    Row("A late joiner has all state", "speed", "joined", duration, LONGEST, measure.JOIN_SECONDS_MAX),
+    Row("A healed partition agrees", "partition", "healed", duration, LONGEST, measure.HEAL_SECONDS_MAX),
+    Row("A killed process is dead to all others", "speed", "killed", duration, LONGEST, measure.DEATH_SECONDS_MAX),
+    Row("A frozen process is dead to all others", "idle", "frozen", duration, LONGEST, measure.DEATH_SECONDS_MAX),
+    Row("Sent by an idle node", "idle", "traffic", lambda value: f"{value:,.0f} B/s"),
+    Row("CPU of an idle node", "idle", "cpu", lambda value: f"{three_digits(value * 100)} %"),
+    Row("Memory that a node has for itself", "idle", "private", lambda value: f"{three_digits(value / 1e6)} MB"),
+    Row("Memory with shared pages", "idle", "resident", lambda value: f"{three_digits(value / 1e6)} MB"),
 )
+# For a row and a cluster size: each product's samples, or why there are none.
+Results = typing.Callable[[Row, int], dict[str, list[float] | str]]
 
 
-def quantile(samples, part):
+def quantile(samples: list[float], part: float) -> float:
     """The least sample that at least such a part of them does not exceed."""
     return sorted(samples)[math.ceil(part * len(samples)) - 1]
 
 
-def table(names, results):
-    """`results`: measure.Samples of each name."""
-    lines = [("", *names), ("---",) * (len(names) + 1)]
-    for row in ROWS:
-        for name, part in (("median", 0.5), *([row.worst] if row.worst else [])):
-            title = f"{row.title}: {name}" if row.worst else row.title
-            lines.append((title, *(row.text(quantile(getattr(results[n], row.samples), part)) for n in names)))
-    return "\n".join("| " + " | ".join(line) + " |" for line in lines)
-
-
-def draw(names, results, title, path):
+def draw(results: Results, sizes: list[int], path: pathlib.Path) -> None:
     """Small multiples: in each panel a bar for a product's median, and a thin line up to its worst."""
-    figure = Figure(figsize=(16, 6), layout="constrained")
-    figure.get_layout_engine().set(hspace=0.1)
-    figure.suptitle(title, x=0.01, ha="left", fontsize=14)
-    *panels, legend = figure.subplots(2, 4).flat
-    for panel, shown in zip(panels, ROWS, strict=True):
-        draw_panel(panel, shown, names, results)
-    legend.axis("off")
-    legend.text(0, 1, LEGEND, va="top", linespacing=1.6)
-    figure.savefig(path, dpi=110)
+    figure = Figure(figsize=(18, 5 * len(sizes) + 0.6), layout="constrained")
+    figure.supxlabel(LEGEND, x=0.01, ha="left", fontsize=10)
+    for part, count in zip(figure.subfigures(len(sizes), 1, squeeze=False, hspace=0.06).flat, sizes, strict=True):
+        part.suptitle(f"{count} nodes on one machine. Lower is better, except for writes", x=0.01, ha="left", fontsize=14)
+        for panel, shown in zip(part.subplots(2, 5).flat, (*ROWS, WRITES), strict=True):
+            draw_panel(panel, shown, results(shown, count))
+    figure.savefig(path, dpi=100)
 
 
-def draw_panel(panel, shown, names, results):
-    samples = [getattr(results[name], shown.samples) for name in names]
-    medians = [quantile(found, 0.5) for found in samples]
+def draw_panel(panel, shown, results):
+    names, samples = list(results), list(results.values())
+    medians = [math.inf if isinstance(found, str) else quantile(found, 0.5) for found in samples]
     finite = [value for value in medians if 0 < value < math.inf] or [1]
     is_wide = max(finite) > 30 * min(finite)
     begin = min(finite) / 3 if is_wide else 0
     for row, (name, found, median) in enumerate(zip(names, samples, medians)):
         colour = OURS if name == "gofer" else PEER
-        end = min(median, 2 * max(finite))
+        end = begin if median == math.inf else median
         panel.barh(row, end - begin, left=begin, color=colour, height=0.62)
-        if shown.worst:
+        if shown.worst and median < math.inf:
             end = max(end, min(quantile(found, shown.worst[1]), 2 * max(finite)))
             panel.plot([median, end], [row, row], color=colour, linewidth=1.5)
-        panel.annotate(shown.text(median), (end, row), (5, 0), textcoords="offset points", va="center", fontsize=9)
+        panel.annotate(shown.cell(found), (end, row), (5, 0), textcoords="offset points", va="center", fontsize=9)
     if is_wide:
         panel.set_xscale("log")
     low, high = panel.get_xlim()
     panel.set_xlim(begin, high * (high / low) ** 0.25 if is_wide else high * 1.25)
     panel.set_title(shown.title + (" (log scale)" if is_wide else ""), loc="left", fontsize=10)
     panel.set_yticks(range(len(names)), names)
-    panel.invert_yaxis()
+    panel.set_ylim(len(names) - 0.5, -0.5)
     panel.set_xticks([])
     panel.minorticks_off()
     panel.spines[["top", "right", "bottom"]].set_visible(False)

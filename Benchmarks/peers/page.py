@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Writes peers.md and peers.png from the saved samples."""
+
+import math
+import pathlib
+from collections.abc import Iterable
+
+import report
+from records import Record
+from report import ROWS, UPDATE, WRITES, Row, quantile
+
+PAGE = """# Comparison with memberlist, Serf, Redis Cluster and Zenoh
+
+Each node is one process, and all run on one machine ({machine}). Measured on {date}.
+Lower is better, except for writes. The best figure of a row is bold.
+
+{figures}
+
+![The same figures as bars](peers.png)
+
+Versions: {versions}.
+
+- All products use their default timers. For memberlist and Serf these are `DefaultLANConfig`.
+- Redis Cluster keeps a key on one shard and does not replicate user data to all nodes. So it has no figure for the late
+  joiner and the partition.
+- Zenoh runs in peer mode over TCP, without multicast and shared memory. Its peers find each other through one seed.
+  **Its memory and CPU include a Python interpreter**, and its updates pass through Python. A Rust program would need less.
+
+## How it was measured
+
+{commands}
+
+Each cluster has its own network namespace, and each phase starts new clusters. One loop reads the output of all nodes. It
+encodes an update before the clock starts, and only searches the received bytes.
+
+| phase | rows | what else runs | highest mean load of all cores |
+| --- | --- | --- | --- |
+| writes | pipelined writes | nothing | {busy[writes]} |
+| speed | update, killed process, late joiner, in this order | nothing, not even an idle cluster | {busy[speed]} |
+| idle | traffic, CPU, memory, then frozen process | the other products' clusters of the same size | {busy[idle]} |
+| partition | healed partition | both sizes of two products, each on its own schedule | {busy[partition]} |
+
+- **An update is heard by all others**: a random node is asked to spread an 11-byte text, and the time runs until the
+  last other node has delivered it to its client. Only gofer also keeps this update as state.
+  - gofer: a delta that is set, and received with `watch`.
+  - memberlist: a broadcast, which each node that receives it passes on.
+  - serf: a user event, not coalesced, received through the RPC interface.
+  - redis: PUBLISH and SUBSCRIBE. A node sends directly to all others.
+  - zenoh: an express publication. A node sends directly to all others.
+- **A late joiner has all state**: every node that was not killed holds a 12-byte value of its own. The time runs from the
+  start of a new process until its client has all these values. For Zenoh it starts after Python has loaded the library.
+  - gofer: a delta.
+  - memberlist: the node's metadata.
+  - serf: a tag. The client reads `members` whenever the agent logs a change, because member events are delayed.
+  - zenoh: an advanced publisher with a cache, and an advanced subscriber with history that detects late publishers.
+- **A healed partition agrees**: nftables drops all packets between two halves of the cluster for {cut} s. Halfway through,
+  every node changes its value. The time runs from the end of the cut until every node has every new value. Nothing helps the
+  nodes to reconnect. memberlist leaves that to the application once it has given up on a member, and Serf adds it.
+- **A killed process is dead to all others**: the time from SIGKILL until the last other node has logged the death. gofer
+  takes refused connections as proof once a majority of the observers see them. Zenoh withdraws a peer's liveliness token
+  as soon as the connection closes. The other products give the node time to answer.
+- **A frozen process is dead to all others**: the same from SIGSTOP. The connections stay open, but nothing answers.
+- **Sent by an idle node**: loopback traffic with all headers over {idle} s. The measurement starts {settle} s after all
+  clusters are complete, before any client connects.
+- **CPU of an idle node**: the share of one core, for all threads, over the same period.
+- **Memory**: measured at the end of that period. Shared pages are mostly program code, which the nodes on one machine
+  share. A node that is alone on its machine pays for all of them.
+- **Pipelined writes**: one connection to a Unix socket, 64 requests in flight, 3-byte values. The clients are
+  `gofer bench client` and `redis-benchmark -t set -P 64 -c 1`. The first writes 1,000 keys and the second one key. The
+  Redis server is not in cluster mode.
+
+Every product has the same time budget for a row, so a slow one gets fewer trials. With fewer than 100 trials, the p99 is
+the longest time. These are the numbers of trials at {sizes} nodes:
+
+{trials}
+"""
+
+
+class Results:
+    """The saved samples, looked up by row and cluster size."""
+
+    def __init__(self, names: list[str], records: list[Record]) -> None:
+        self.names = [name for name in names if any(record.product == name for record in records)]
+        self.records = {(record.product, record.nodes, record.phase): record for record in records}
+
+    def __call__(self, row: Row, count: int) -> dict[str, list[float] | str]:
+        if row is WRITES:
+            return {name: self.find(name, 1, row) for name in ("gofer", "redis")}
+        return {name: self.find(name, count, row) for name in self.names}
+
+    def find(self, name: str, count: int, row: Row) -> list[float] | str:
+        if name == "redis" and row.samples in ("joined", "healed"):
+            return "no such feature"
+        record = self.records.get((name, count, row.phase))
+        return "not measured" if record is None else record.samples.get(row.samples) or "run failed"
+
+
+def markdown(head: Iterable[str], lines: Iterable[Iterable[str]]) -> str:
+    titles = list(head)
+    return "\n".join("| " + " | ".join(line) + " |" for line in (titles, ["---"] * len(titles), *lines))
+
+
+def cells(row: Row, found: dict[str, list[float] | str], part: float) -> list[str]:
+    """One for each product, with the best in bold."""
+    values = {name: quantile(samples, part) for name, samples in found.items() if not isinstance(samples, str)}
+    best = (max if row is WRITES else min)(values.values(), default=math.inf)
+    return [
+        f"**{row.cell(samples, part)}**" if values.get(name) == best < math.inf else row.cell(samples, part)
+        for name, samples in found.items()
+    ]
+
+
+def ratio(found: dict[str, list[float] | str]) -> str:
+    """gofer's median divided by Redis'."""
+    ours, theirs = found.get("gofer", ""), found.get("redis", "")
+    if isinstance(ours, str) or isinstance(theirs, str) or math.inf in (quantile(ours, 0.5), quantile(theirs, 0.5)):
+        return "not measured"
+    return f"{quantile(ours, 0.5) / quantile(theirs, 0.5):.2f}"
+
+
+def cluster_section(results: Results, count: int) -> str:
+    lines = []
+    for row in ROWS:
+        for name, part in (("median", 0.5), *([row.worst] if row.worst else [])):
+            lines.append([f"{row.title}: {name}" if row.worst else row.title, *cells(row, results(row, count), part)])
+    table = markdown(["", *results.names], lines)
+    return f"## {count} nodes\n\n{table}\n\nMedian time of an update, gofer / Redis: {ratio(results(UPDATE, count))}."
+
+
+def writes_section(results: Results) -> str:
+    found = results(WRITES, 1)
+    return "## One node\n\n" + markdown(["", *found, "gofer / Redis"], [[WRITES.title, *cells(WRITES, found, 0.5), ratio(found)]])
+
+
+def trials_table(results: Results, sizes: list[int]) -> str:
+    def trials(found: list[float] | str) -> str:
+        if isinstance(found, str):
+            return "0"
+        return f"{len(found)} ({found.count(math.inf)} not in time)" if math.inf in found else str(len(found))
+
+    lines = [
+        [row.title, *(" / ".join(trials(results.find(name, count, row)) for count in sizes) for name in results.names)]
+        for row in ROWS
+        if row.worst
+    ]
+    return markdown(["", *results.names], lines)
+
+
+def distinct(values: Iterable[str], separator: str = " or ") -> str:
+    return separator.join(dict.fromkeys(values))
+
+
+def write(names: list[str], records: list[Record], folder: pathlib.Path) -> str:
+    """Returns the tables of figures."""
+    records = sorted(records, key=lambda record: (record.started, names.index(record.product)))
+    results = Results(names, records)
+    sizes = sorted({record.nodes for record in records if record.phase != "writes"})
+    sections = [cluster_section(results, count) for count in sizes] + [writes_section(results)]
+    sections += [
+        f"The phase `{record.phase}` of {record.product} (nodes: {record.nodes}) ended early: `{' '.join(record.error.split())[:200]}`"
+        for record in records
+        if record.error
+    ]
+    commands = distinct((f"    {record.command}  # {record.started}" for record in records), "\n")
+    if "\n" in commands:
+        commands += "\n\nThe samples come from several runs. A later run replaced the samples that it measured again."
+
+    def planned(phase: str, field: str) -> str:
+        values = [record.plan[field] for record in [record for record in records if record.phase == phase] or records]
+        return distinct(" to ".join(map(str, value)) if isinstance(value, list) else f"{value:g}" for value in values)
+
+    def busy(phase: str) -> str:
+        loads = [record.busy for record in records if record.phase == phase]
+        return f"{max(loads) * 100:.0f} %" if loads else "not measured"
+
+    figures = "\n\n".join(sections)
+    page = PAGE.format(
+        machine=distinct(record.machine for record in records),
+        date=distinct((record.started.split()[0] for record in records), " and "),
+        figures=figures,
+        versions=distinct((f"{record.product} {record.version}" for record in records), ",\n"),
+        commands=commands,
+        busy={row.phase: busy(row.phase) for row in (*ROWS, WRITES)},
+        cut=planned("partition", "cut_seconds"),
+        idle=planned("idle", "idle_seconds"),
+        settle=planned("idle", "settle_seconds"),
+        sizes=" / ".join(map(str, sizes)),
+        trials=trials_table(results, sizes),
+    )
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "peers.md").write_text(page)
+    report.draw(results, sizes or [1], folder / "peers.png")
+    return figures
