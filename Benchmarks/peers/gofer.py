@@ -27,7 +27,7 @@ class Gofer(Cluster):
         """With the kind of build, because it changes the figures for memory."""
         number = subprocess.run([GOFER, "--version"], capture_output=True, text=True, check=True).stdout.strip()
         libraries = subprocess.run(["ldd", GOFER], capture_output=True, text=True, check=False).stdout
-        build = "Swift runtime in shared libraries" if "libswiftCore" in libraries else "Swift runtime linked in, as packaged"
+        build = "Swift runtime in shared libraries" if "libswiftCore" in libraries else "Swift runtime linked in"
         return f"{number} ({build}; SHA-256 {hashlib.sha256(pathlib.Path(GOFER).read_bytes()).hexdigest()[:12]})"
 
     def command(self, node):

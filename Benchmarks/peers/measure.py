@@ -26,7 +26,7 @@ class Plan:
     warm_seconds: float = 5
     settle_seconds: float = 30  # from then on memberlist and serf exchange their whole state periodically
     idle_seconds: float = 30
-    cut_seconds: tuple[float, float] = (20, 30)  # random, so that the end of a cut does not line up with a product's timers
+    cut_seconds: tuple[float, float] = (20, 30)  # random, so that cuts end at different points of a product's timers
     updates: tuple[int, float | None] = (100, 16)
     kills: tuple[int, float | None] = (3, 10)
     joins: tuple[int, float | None] = (5, 10)

@@ -23,7 +23,8 @@ Versions: {versions}.
 - All products use their default timers. For memberlist and Serf these are `DefaultLANConfig`.
 - Redis Cluster keeps a key on one shard and does not replicate user data to all nodes. So it has no figure for the late
   joiner and the partition.
-- Zenoh runs in peer mode over TCP, without multicast and shared memory. Its peers find each other through one seed.
+- Zenoh runs in peer mode over TCP, without multicast and shared memory. Each peer is given the addresses of all earlier
+  peers, because Zenoh's discovery by gossip needed too much CPU at 64 nodes. gofer, memberlist and Serf get one seed.
   **Its memory and CPU include a Python interpreter**, and its updates pass through Python. A Rust program would need less.
 
 ## How it was measured
@@ -54,8 +55,9 @@ encodes an update before the clock starts, and only searches the received bytes.
   - serf: a tag. The client reads `members` whenever the agent logs a change, because member events are delayed.
   - zenoh: an advanced publisher with a cache, and an advanced subscriber with history that detects late publishers.
 - **A healed partition agrees**: nftables drops all packets between two halves of the cluster for {cut} s. Halfway through,
-  every node changes its value. The time runs from the end of the cut until every node has every new value. Nothing helps the
-  nodes to reconnect. memberlist leaves that to the application once it has given up on a member, and Serf adds it.
+  every node changes its value. The time runs from the end of the cut until every node has every new value. The benchmark does
+  not reconnect the nodes. memberlist leaves that to the application once it has given up on a member. Serf
+  tries every 30 s, so its figure depends much on when the cut ends.
 - **A killed process is dead to all others**: the time from SIGKILL until the last other node has logged the death. gofer
   takes refused connections as proof once a majority of the observers see them. Zenoh withdraws a peer's liveliness token
   as soon as the connection closes. The other products give the node time to answer.
@@ -70,7 +72,8 @@ encodes an update before the clock starts, and only searches the received bytes.
   Redis server is not in cluster mode.
 
 Every product has the same time budget for a row, so a slow one gets fewer trials. With fewer than 100 trials, the p99 is
-the longest time. These are the numbers of trials at {sizes} nodes:
+the longest time. The median of an even number is the lower middle value. These are the numbers of trials at
+{sizes} nodes:
 
 {trials}
 """

@@ -32,8 +32,8 @@ class Zenoh(Cluster):
         return f"{VERSION} (eclipse-zenoh from PyPI)"
 
     def command(self, node: Node) -> list[str]:
-        seed = [] if node is self.nodes[0] else [self.nodes[0].address]
-        return [str(VENV / "bin/python"), "-I", str(pathlib.Path(__file__).with_name("zenoh_node.py")), node.name, node.address, *seed]
+        peers = [peer.address for peer in self.nodes[: node.number - 1] if not peer.is_killed]
+        return [str(VENV / "bin/python"), "-I", str(pathlib.Path(__file__).with_name("zenoh_node.py")), node.name, node.address, *peers]
 
     def preload(self, node: Node) -> None:
         """Starts the interpreter, which a Zenoh program in Rust or C would not need."""

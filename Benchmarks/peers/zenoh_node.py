@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A Zenoh peer: prints the updates and values that it receives, and the members that come and go.
 
-usage: zenoh_node.py NAME ADDRESS [SEED]
+usage: zenoh_node.py NAME ADDRESS [PEER...]
 
 It opens its session after the first line of input. Each further line is "send TEXT" or "store TEXT".
 """
@@ -30,13 +30,15 @@ def print_member(sample: Any) -> None:
     os.write(1, f"{change} {str(sample.key_expr).removeprefix('members/')}\n".encode())
 
 
-def main(name: str, address: str, *seeds: str) -> None:
+def main(name: str, address: str, *peers: str) -> None:
     settings = {
         "mode": "peer",
         "listen": {"endpoints": [f"tcp/{address}:7447"]},
-        "connect": {"endpoints": [f"tcp/{seed}:7447" for seed in seeds]},
-        # Peers find each other by gossip through the seed, as the nodes of the other products do.
-        "scouting": {"multicast": {"enabled": False}},
+        "connect": {"endpoints": [f"tcp/{peer}:7447" for peer in peers]},
+        # With gossip scouting, one join costs seconds of CPU time in a cluster of 50. A list of peers avoids that.
+        "scouting": {"multicast": {"enabled": False}, "gossip": {"enabled": False}},
+        # By default, opening a session can wait 500 ms for further peers.
+        "open": {"return_conditions": {"connect_scouted": False, "declares": False}},
         "transport": {"shared_memory": {"enabled": False}},
         "timestamping": {"enabled": True},  # the publisher's cache needs it
     }
