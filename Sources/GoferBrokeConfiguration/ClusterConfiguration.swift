@@ -262,7 +262,7 @@ public struct ClusterConfiguration: KeyedConfiguration {
             \.heartbeatInterval,
             .milliseconds(10)...(.seconds(3_600)),
             .live,
-            "Time between heartbeats on a link"
+            "Time between heartbeats on a link; with the default, healthy links take turns"
         ),
         .float("Cluster.PhiThreshold", \.phiThreshold, 1...100, .live, "Phi value at which a silent node is probed"),
         .integer(

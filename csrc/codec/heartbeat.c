@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* heartbeat.c: PING and PONG, HEARTBEAT and its acknowledgement. */
+#include "codec/heartbeat.h"
+
 #include "codec/fields.h"
 #include "codec/out.h"
 
@@ -42,6 +44,24 @@ gb_err gb_heartbeat_encode(gb_out *out, uint8_t frame_type, uint32_t request_id,
     if (heartbeat->has_load) {
         gb_load_write(&writer, &heartbeat->load);
     }
+    gb_out_frame_close(out, &writer, size, frame_type, request_id);
+    return GB_OK;
+}
+
+gb_err gb_heartbeat_encode_skips(gb_out *out, uint8_t frame_type, uint32_t request_id,
+                                 uint64_t map_hash, uint8_t skips)
+{
+    bool has_hash = frame_type == GB_FRAME_HEARTBEAT;
+    size_t size = (has_hash ? sizeof map_hash : 0) + sizeof skips;
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, size, &writer);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (has_hash) {
+        gb_writer_be64(&writer, map_hash);
+    }
+    gb_writer_u8(&writer, skips);
     gb_out_frame_close(out, &writer, size, frame_type, request_id);
     return GB_OK;
 }

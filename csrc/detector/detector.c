@@ -336,6 +336,7 @@ static void on_fact(gb_detector *d, const gb_event *event)
         on_link_closed(d, m, event->cause);
     } else if (event->kind == GB_EVENT_HEARTBEAT) {
         on_heartbeat(d, m, event->duration_us);
+        m->is_assumed = (event->flags & GB_HEARTBEAT_IS_ASSUMED) != 0;
     } else if (event->kind == GB_EVENT_PROBE_RESULT) {
         if (m->status != GB_STATUS_LEFT) {
             gb_fd_on_probe_result(d, m, event);

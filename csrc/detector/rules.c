@@ -188,6 +188,7 @@ void gb_fd_on_life(gb_detector *d, gb_fd_member *m)
     m->heard_at = d->now;
     m->has_hung_up = false;
     m->is_silent = false;
+    m->is_assumed = false;
     m->majority_at = 0;
     m->may_be_back = m->status == GB_STATUS_DEAD;
     d->is_component_stale = d->is_component_stale || m->is_buried;
@@ -285,7 +286,7 @@ static void judge_suspect(gb_detector *d, gb_fd_member *m)
     m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
     gb_time_us due = larger(m->suspect_at + suspicion_time(d, reports, observers.count),
                             m->majority_at + d->options.suspicion_min_us * 3 / 4);
-    if (is_heard(m) || m->check == GB_FD_CHECK_FINAL) {
+    if ((is_heard(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;
     }
     if (m->final_failed_at >= due) {
@@ -344,7 +345,7 @@ static gb_fd_check check_needed(const gb_detector *d, const gb_fd_member *m)
     if (m->is_linked) {
         /* If it cannot be dialled, a failed dial says nothing, and its link decides. */
         is_needed = m->status == GB_STATUS_SUSPECT && m->is_ours && m->is_diallable && is_rested &&
-                    d->now - m->heard_at > d->probe_us;
+                    (m->is_assumed || d->now - m->heard_at > d->probe_us);
     } else {
         /* This includes the dead, so that their reports outlast the first observers. */
         bool is_doubted = m->status != GB_STATUS_ALIVE || !m->is_in_component || m->is_buried;

@@ -65,6 +65,7 @@ struct gb_fd_member {
     bool is_linked;
     bool has_hung_up; /* its host closed the last link, and nothing was heard since */
     bool is_silent;   /* phi is over the threshold */
+    bool is_assumed;  /* its last sign of life was a heartbeat that the link skipped */
     bool was_late;    /* phi passed the threshold since the last heartbeat */
     bool was_late_before;
     uint8_t patience; /* without a link, its allowed silence is doubled this many times */

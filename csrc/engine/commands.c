@@ -24,6 +24,7 @@
 #include "engine/replication/flow.h"
 #include "engine/replication/send_queue.h"
 #include "engine/replication/trace.h"
+#include "engine/session/pace.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "state/map.h"
@@ -164,6 +165,7 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
     e->retention.departed_check_at = e->now;
     e->stall_at = e->now;
+    pace_alert(e);
     ENGINE_EACH_LINK(e, link)
     {
         gossip_look_at(link, e->now);
@@ -247,6 +249,10 @@ void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
     gb_peer *peer = find_peer(e, action);
     if (peer == NULL) {
         return;
+    }
+    /* A member that never answered a dial is probed from time to time, which is no trouble. */
+    if (action->kind != GB_ACT_ALIVE && (action->kind != GB_ACT_PROBE || peer->is_diallable)) {
+        pace_alert(e);
     }
     switch (action->kind) {
     case GB_ACT_PROBE:

@@ -204,7 +204,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     e->has_detector = options->has_detector;
-    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS;
+    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;

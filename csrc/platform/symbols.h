@@ -14,6 +14,9 @@
 #define identity_merge gb_internal_identity_merge
 #define identity_refuses_hello gb_internal_identity_refuses_hello
 #define identity_refuses_welcome gb_internal_identity_refuses_welcome
+#define pace_grant gb_internal_pace_grant
+#define pace_is_calm gb_internal_pace_is_calm
+#define pace_offer gb_internal_pace_offer
 #define probe_planted_answer gb_internal_probe_planted_answer
 #endif
 
@@ -328,6 +331,7 @@
 #define sending_cancel gb_internal_sending_cancel
 #define sending_link_lost gb_internal_sending_link_lost
 #define sending_timed_out gb_internal_sending_timed_out
+#define skip_heartbeat gb_internal_skip_heartbeat
 #define stalls_link_closed gb_internal_stalls_link_closed
 #define stalls_link_opened gb_internal_stalls_link_opened
 #define sync_check gb_internal_sync_check

@@ -53,7 +53,8 @@ enum {
     /* --- facts for the host's detector (only where has_detector was given) --- */
     GB_EVENT_LINK_OPENED = 20, /* name, generation */
     GB_EVENT_LINK_CLOSED = 21, /* name, generation, cause */
-    GB_EVENT_HEARTBEAT = 22,   /* name, generation, duration_us: round trip, 0 if not measured */
+    GB_EVENT_HEARTBEAT = 22,   /* name, generation, duration_us: round trip, 0 if not measured;
+                                  flags (GB_HEARTBEAT_…) */
     GB_EVENT_ACTIVITY = 23, /* name, generation: other bytes came; at most one each 200 ms a link */
     GB_EVENT_PROBE_RESULT = 24, /* name, generation, helper (empty: own dial), outcome,
                                    newer_generation; duration_us of an own dial that was answered */
@@ -87,6 +88,10 @@ enum {
 
 /* gb_event.flags of GB_EVENT_JOINED */
 #define GB_JOINED_IS_NEW 0x01u /* nobody that this node met was part of a cluster before */
+
+/* gb_event.flags of GB_EVENT_HEARTBEAT. Nothing was received: both ends agreed to skip this
+ * heartbeat, and no observer has reported the member. A detector may ignore the flag. */
+#define GB_HEARTBEAT_IS_ASSUMED 0x01u
 
 /* gb_event.flags of GB_EVENT_SEED_FAILED */
 #define GB_SEED_OTHERS_UNTRIED 0x01u /* of another one it is not known yet whether it answers */

@@ -235,7 +235,8 @@ public enum DetectorInput: Hashable, Sendable {
     case linkOpened(name: String, generation: UInt64)
     /// The link to that life of the peer is gone.
     case linkClosed(name: String, generation: UInt64, cause: LinkCloseCause)
-    /// A heartbeat, or the acknowledgement of ours: life, and a sample for phi.
+    /// A heartbeat, or the acknowledgement of ours: life, and a sample for phi. It also stands for a heartbeat that a healthy link
+    /// skipped, which has no round trip and is never reported while the member is accused.
     case heartbeat(name: String, generation: UInt64, roundTrip: Duration?)
     /// Any other bytes from the peer: life, no sample. Need not be told more than a few times a second.
     case activity(name: String, generation: UInt64)

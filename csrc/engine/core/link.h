@@ -169,6 +169,12 @@ typedef struct gb_link {
         uint64_t heartbeat_hash; /* what it said */
         uint64_t peer_hash;
         uint32_t mismatch_count;
+        uint8_t skips;          /* heartbeats that are still to be skipped */
+        uint8_t offered;        /* skips that the heartbeat `heartbeat_no` offered */
+        uint8_t turn;           /* counts intervals; see session/pace.c */
+        gb_time_us skip_at;     /* when the next of `skips` is due */
+        gb_time_us skipped_at;  /* when the last one was skipped; 0: never */
+        gb_time_us expected_at; /* when the next real heartbeat is due, whichever end sends it */
     } heartbeat;
 
     /* replication/exchange.c, digest_out.c */
@@ -273,6 +279,12 @@ gb_slice link_observed_host(const gb_link *link);
 static inline void engine_look_at_nat(gb_engine *e)
 {
     e->nat.due_at = e->nat.has_seen_nat ? e->now : e->nat.due_at;
+}
+/* Since when the peer's silence counts. Silence that both ends agreed on does not. */
+static inline gb_time_us link_silent_since(const gb_link *link)
+{
+    return link->heard_at > link->heartbeat.skipped_at ? link->heard_at
+                                                       : link->heartbeat.skipped_at;
 }
 /* Is the detector to be told again that the peer speaks? Then it is not for a while. */
 static inline bool link_activity_due(const gb_engine *e, gb_link *link)

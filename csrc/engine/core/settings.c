@@ -54,7 +54,7 @@ static uint64_t within(uint64_t value, uint64_t least, uint64_t most)
 void engine_fill_settings(gb_engine_settings *s)
 {
     s->gossip_interval_us = or_default(s->gossip_interval_us, ENGINE_S);
-    s->heartbeat_interval_us = or_default(s->heartbeat_interval_us, 2 * ENGINE_S);
+    s->heartbeat_interval_us = or_default(s->heartbeat_interval_us, ENGINE_HEARTBEAT_DEFAULT);
     s->probe_timeout_us = or_default(s->probe_timeout_us, 300 * ENGINE_MS);
     s->dial_timeout_us = or_default(s->dial_timeout_us, 3 * ENGINE_S);
     s->link_timeout_us = or_default(s->link_timeout_us, 15 * ENGINE_S);

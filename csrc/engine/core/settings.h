@@ -11,6 +11,8 @@
 #define FLOW_ONE UINT64_C(1000000)
 #define PPM UINT64_C(1000000)
 
+#define ENGINE_HEARTBEAT_DEFAULT (2 * ENGINE_S)
+
 /* Defaults and bounds of settings. */
 void engine_fill_settings(gb_engine_settings *settings);
 void flow_fill_settings(gb_engine_settings *settings);

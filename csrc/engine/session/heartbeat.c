@@ -2,6 +2,7 @@
 /* heartbeat.c: sending and answering heartbeats. */
 #include "engine/session/heartbeat.h"
 
+#include "codec/heartbeat.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -11,6 +12,7 @@
 #include "engine/replication/digest_out.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/send_queue.h"
+#include "engine/session/pace.h"
 #include "state/map.h"
 
 /* A peer that asks for heartbeats in time again, so often, is left to do so alone. */
@@ -34,28 +36,106 @@ static void compare_hashes(gb_engine *e, gb_link *link)
     }
 }
 
+/* The node with the lesser name sends the heartbeats of a link. */
+static bool is_peers_turn(const gb_engine *e, const gb_link *link)
+{
+    return gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
+}
+
 /* The peer asks. If it does so less often than our settings have it (the interval has changed, or
  * its host goes by another one), our detector would take every pause for a silence: where it has
- * not asked for two intervals we ask too. */
-static void note_asked(gb_engine *e, gb_link *link)
+ * not asked for two intervals we ask too. Returns whether the asking is left to the peer. */
+static bool note_asked(gb_engine *e, gb_link *link)
 {
     uint64_t interval = e->settings.heartbeat_interval_us;
     bool is_slow = link->heartbeat.asked_at != 0 &&
                    e->now - link->heartbeat.asked_at > interval + interval / 2;
     link->heartbeat.asked_in_time = is_slow ? 0 : link->heartbeat.asked_in_time + 1;
     link->heartbeat.asked_at = e->now;
-    bool is_peers_turn = gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
-    if (is_peers_turn && !is_slow &&
-        (link->heartbeat.asked_in_time >= ENGINE_ASKED_IN_TIME ||
-         link->heartbeat.heartbeat_sent == 0)) {
+    bool is_left_to_peer = is_peers_turn(e, link) && !is_slow &&
+                           (link->heartbeat.asked_in_time >= ENGINE_ASKED_IN_TIME ||
+                            link->heartbeat.heartbeat_sent == 0);
+    if (is_left_to_peer) {
         link->heartbeat.heartbeat_at = e->now + 2 * interval;
+    } else if (link->heartbeat.skips > 0) {
+        /* The peer wants every heartbeat again. */
+        link->heartbeat.heartbeat_at = engine_after(e, interval, interval);
+    }
+    link->heartbeat.skips = 0;
+    link->heartbeat.expected_at = e->now + interval;
+    return is_left_to_peer;
+}
+
+/* Both ends have agreed to skip the next `skips` heartbeats. They are counted from the arrival of
+ * this one, so that the detector sees even intervals whatever the latency. */
+static void begin_skipping(gb_engine *e, gb_link *link, uint8_t skips)
+{
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    link->heartbeat.skips = skips;
+    link->heartbeat.skip_at = e->now + interval;
+    link->heartbeat.heartbeat_at += skips * interval;
+    link->heartbeat.expected_at += skips * interval;
+    gossip_look_at(link, link->heartbeat.skip_at);
+}
+
+static void tell_heartbeat(gb_engine *e, const gb_link *link, uint64_t round_trip, uint32_t flags)
+{
+    gb_event event = event_make(e, GB_EVENT_HEARTBEAT);
+    event.name = peer_name(e, link->peer);
+    event.generation = link->peer->generation;
+    event.duration_us = round_trip;
+    event.flags = flags;
+    effect_notify(e, &event);
+}
+
+/* Returns false if the link has failed. */
+static bool answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_heartbeat *theirs,
+                   uint8_t offered)
+{
+    bool is_left_to_peer = note_asked(e, link);
+    link->heartbeat.peer_hash = theirs->map_hash;
+    gb_heartbeat ours = {.map_hash = gb_map_hash(e->map), .has_load = theirs->has_load};
+    ours.is_same = ours.map_hash == theirs->map_hash && !ours.has_load;
+    if (theirs->has_load) {
+        flow_answer(e, &theirs->load, &ours.load);
+    }
+    uint8_t skips =
+        offered > 0 && ours.is_same && is_left_to_peer ? pace_grant(e, link, offered) : 0;
+    gb_err err =
+        skips > 0
+            ? gb_heartbeat_encode_skips(&link->out, GB_FRAME_HEARTBEAT_ACK, request_id, 0, skips)
+            : gb_heartbeat_encode(&link->out, GB_FRAME_HEARTBEAT_ACK, request_id, &ours);
+    if (!link_encoded(e, link, err)) {
+        return false;
+    }
+    if (skips > 0) {
+        begin_skipping(e, link, skips);
+    }
+    if (theirs->map_hash == ours.map_hash) {
+        know_agreed(e, link); /* the asker begins an exchange where there is a difference */
+    }
+    return true;
+}
+
+/* The answer to this node's heartbeat grants `skips`. */
+static void note_granted(gb_engine *e, gb_link *link, uint8_t skips, uint64_t round_trip)
+{
+    link->heartbeat.expected_at = link->heartbeat.heartbeat_at;
+    /* After a slow answer the next heartbeat is near or already sent. */
+    if (skips > 0 && skips <= link->heartbeat.offered &&
+        round_trip < e->settings.heartbeat_interval_us / 2) {
+        begin_skipping(e, link, skips);
     }
 }
 
 void gossip_heartbeat(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_heartbeat heartbeat;
-    gb_err err = gb_heartbeat_decode(frame->type, frame->payload, &heartbeat);
+    gb_slice payload = frame->payload;
+    uint8_t skips = (link->features & GB_FEATURE_SKIP) != 0
+                        ? gb_heartbeat_take_skips(frame->type, &payload)
+                        : 0;
+    gb_err err = gb_heartbeat_decode(frame->type, payload, &heartbeat);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed heartbeat");
         return;
@@ -63,20 +143,8 @@ void gossip_heartbeat(gb_engine *e, gb_link *link, const gb_frame *frame)
     bool is_request = frame->type == GB_FRAME_HEARTBEAT;
     uint64_t round_trip = 0;
     if (is_request) {
-        note_asked(e, link);
-        link->heartbeat.peer_hash = heartbeat.map_hash;
-        gb_heartbeat ours = {.map_hash = gb_map_hash(e->map), .has_load = heartbeat.has_load};
-        ours.is_same = ours.map_hash == link->heartbeat.peer_hash && !ours.has_load;
-        if (heartbeat.has_load) {
-            flow_answer(e, &heartbeat.load, &ours.load);
-        }
-        if (!link_encoded(e, link,
-                          gb_heartbeat_encode(&link->out, GB_FRAME_HEARTBEAT_ACK, frame->request_id,
-                                              &ours))) {
+        if (!answer(e, link, frame->request_id, &heartbeat, skips)) {
             return;
-        }
-        if (link->heartbeat.peer_hash == ours.map_hash) {
-            know_agreed(e, link); /* the asker begins an exchange where there is a difference */
         }
     } else if (frame->request_id == link->heartbeat.heartbeat_no &&
                link->heartbeat.heartbeat_no != 0) {
@@ -87,16 +155,18 @@ void gossip_heartbeat(gb_engine *e, gb_link *link, const gb_frame *frame)
         if (heartbeat.has_load) {
             flow_moved(e, link, heartbeat.load.moved);
         }
+        note_granted(e, link, skips, round_trip);
         compare_hashes(e, link);
     } /* else to one that we did not wait for: what it says is old, and yet the peer lives */
     if (e->has_detector) {
-        gb_event event = event_make(e, GB_EVENT_HEARTBEAT);
-        event.name = peer_name(e, link->peer);
-        event.generation = link->peer->generation;
-        event.duration_us = round_trip;
-        effect_notify(e, &event);
+        tell_heartbeat(e, link, round_trip, 0);
         (void)link_activity_due(e, link);
     }
+}
+
+static void next_turn(gb_link *link)
+{
+    link->heartbeat.turn = (uint8_t)((link->heartbeat.turn + 1u) % ENGINE_PACE_TURNS);
 }
 
 void send_heartbeat(gb_engine *e, gb_link *link)
@@ -107,14 +177,43 @@ void send_heartbeat(gb_engine *e, gb_link *link)
     bool is_awaited = link->heartbeat.heartbeat_no == 0 ||
                       e->now >= link->heartbeat.heartbeat_sent + ENGINE_EXCHANGE_BOUND;
     heartbeat.has_load = is_awaited && !engine_is_paper(e) && flow_ask(e, link, &heartbeat.load);
+    uint8_t offered = is_awaited && !heartbeat.has_load ? pace_offer(e, link) : 0;
+    offered = offered > 0 && is_peers_turn(e, link) ? 0 : offered;
     uint32_t no = engine_request_no(e);
-    if (link_encoded(e, link,
-                     gb_heartbeat_encode(&link->out, GB_FRAME_HEARTBEAT, no, &heartbeat)) &&
-        is_awaited) {
+    gb_err err = offered > 0 ? gb_heartbeat_encode_skips(&link->out, GB_FRAME_HEARTBEAT, no,
+                                                         heartbeat.map_hash, offered)
+                             : gb_heartbeat_encode(&link->out, GB_FRAME_HEARTBEAT, no, &heartbeat);
+    if (link_encoded(e, link, err) && is_awaited) {
         link->heartbeat.heartbeat_no = no;
         link->heartbeat.heartbeat_hash = heartbeat.map_hash;
         link->heartbeat.heartbeat_sent = e->now;
     }
     uint64_t interval = e->settings.heartbeat_interval_us;
     link->heartbeat.heartbeat_at = engine_after(e, interval, interval);
+    link->heartbeat.expected_at = link->heartbeat.heartbeat_at + offered * interval;
+    link->heartbeat.offered = offered;
+    link->heartbeat.skips = 0;
+    next_turn(link);
+}
+
+void skip_heartbeat(gb_engine *e, gb_link *link)
+{
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    bool is_answerer = is_peers_turn(e, link);
+    if (is_answerer) {
+        link->heartbeat.asked_at = e->now; /* the peer is not late */
+        link->heartbeat.asked_in_time = ENGINE_ASKED_IN_TIME;
+    }
+    /* After a pause of this process, what it knows about the peer is old. */
+    bool is_late = e->now > link->heartbeat.skip_at + interval / 4;
+    if (is_late || !pace_is_calm(e, link)) {
+        send_heartbeat(e, link);
+        link->heartbeat.heartbeat_at += is_answerer ? interval : 0; /* the peer sends the next */
+        return;
+    }
+    link->heartbeat.skips--;
+    link->heartbeat.skip_at += interval;
+    link->heartbeat.skipped_at = e->now;
+    next_turn(link);
+    tell_heartbeat(e, link, 0, GB_HEARTBEAT_IS_ASSUMED);
 }

@@ -21,10 +21,12 @@
 #include "engine/replication/pull.h"
 #include "engine/replication/scuttlebutt.h"
 #include "engine/replication/tree.h"
+#include "engine/session/pace.h"
 #include "engine/session/stalls.h"
 #include "engine/traversal/reachability.h"
 #include "engine/traversal/tunnel.h"
 #include "platform/limits.h"
+#include "platform/hash.h"
 #include "platform/list.h"
 #include "platform/planted.h"
 #include "platform/rng.h"
@@ -317,10 +319,13 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
      * over the interval, so that of its monitors one misses it soon, whenever it falls silent.
      * A link in place of another keeps its turn: the peer's detector counts the time between. */
     uint64_t interval = e->settings.heartbeat_interval_us;
+    link->heartbeat.turn =
+        (uint8_t)(gb_hash_mix(e->self->name_hash + link->id) % ENGINE_PACE_TURNS);
     if (gb_slice_compare(engine_name(e), peer_name(e, peer)) > 0) {
         link->heartbeat.heartbeat_at = e->now + 2 * interval; /* unless it asks */
     } else if (old != NULL) {
-        link->heartbeat.heartbeat_at = old->heartbeat.heartbeat_at;
+        link->heartbeat.heartbeat_at =
+            old->heartbeat.skips > 0 ? old->heartbeat.skip_at : old->heartbeat.heartbeat_at;
     } else {
         link->heartbeat.heartbeat_at =
             engine_after(e, gb_rng_below(&e->rng, interval + 1), interval);

@@ -124,7 +124,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     if (link->role != GB_ROLE_MEMBER) {
         return link->role == GB_ROLE_BULK ? bulk_due(e, link) : next;
     }
-    gb_time_us silent_until = link->heard_at + e->settings.link_timeout_us;
+    gb_time_us silent_until = link_silent_since(link) + e->settings.link_timeout_us;
     if (e->now >= silent_until) {
         link_close(e, link, GB_CLOSE_TIMED_OUT);
         return next;
@@ -157,6 +157,12 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
             return GB_NO_TIME;
         }
         next = e->now + 500 * ENGINE_MS < next ? e->now + 500 * ENGINE_MS : next;
+    }
+    if (link->heartbeat.skips > 0 && e->now >= link->heartbeat.skip_at) {
+        skip_heartbeat(e, link);
+    }
+    if (link->heartbeat.skips > 0) {
+        next = earlier(next, link->heartbeat.skip_at);
     }
     if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
         if (e->now >= link->heartbeat.heartbeat_at) {

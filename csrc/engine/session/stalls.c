@@ -68,7 +68,7 @@ void stalls_link_closed(gb_engine *e, const gb_link *link, const gb_link *siblin
         streak = NULL;
     }
     bool is_silent = cause == GB_CLOSE_TIMED_OUT ||
-                     e->now > link->heard_at + e->settings.heartbeat_interval_us + ENGINE_S;
+                     e->now > link_silent_since(link) + e->settings.heartbeat_interval_us + ENGINE_S;
     if (!is_silent) {
         return;
     }

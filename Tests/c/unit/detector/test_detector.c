@@ -209,6 +209,23 @@ GB_TEST(detector, a_frozen_member_is_dead_within_8_seconds)
     gb_detector_close(r.d);
 }
 
+GB_TEST(detector, an_assumed_heartbeat_delays_neither_the_probe_nor_the_death)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    peer *p = silence(&r, 1);
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_HEARTBEAT, .flags = GB_HEARTBEAT_IS_ASSUMED});
+    uint32_t dials = p->dials;
+    for (uint32_t by = 2; by <= 4; by++) {
+        report(&r, by, 1, GB_ACCUSE_SILENT);
+    }
+    run(&r, 100 * MS);
+    expect_true(p->dials > dials);
+    run(&r, 2400 * MS);
+    expect_uint(p->status, GB_STATUS_DEAD);
+    gb_detector_close(r.d);
+}
+
 GB_TEST(detector, two_long_intervals_do_not_delay_later_detection)
 {
     rig r;
