@@ -11,7 +11,8 @@ gb_err gb_heartbeat_encode_skips(gb_out *out, uint8_t frame_type, uint32_t reque
                                  uint64_t map_hash, uint8_t skips);
 
 /* Removes the count from the end of `payload` and returns it, or returns 0 if there is none. The
- * rest is for gb_heartbeat_decode. A load takes at least three bytes, so the size is unambiguous. */
+ * rest is for gb_heartbeat_decode. A load takes at least three bytes, so the size is unambiguous.
+ */
 static inline uint8_t gb_heartbeat_take_skips(uint8_t frame_type, gb_slice *payload)
 {
     if (payload->len != (frame_type == GB_FRAME_HEARTBEAT ? sizeof(uint64_t) : 0) + 1) {

@@ -45,7 +45,7 @@ enum {
 /* DIAL-BACK, PUNCH and TUNNEL; offered only after gb_engine_enable_traversal. */
 #define GB_FEATURE_TRAVERSAL UINT64_C(0x4)
 #define GB_FEATURE_CALLS UINT64_C(0x10) /* MESSAGE and GB_ROLE_BULK */
-#define GB_FEATURE_SKIP UINT64_C(0x20) /* a healthy link may skip heartbeats */
+#define GB_FEATURE_SKIP UINT64_C(0x20)  /* a healthy link may skip heartbeats */
 #define GB_FEATURES_OURS (GB_FEATURE_PUSH | GB_FEATURE_LOAD)
 
 #define GB_PROTOCOL_MIN 1u

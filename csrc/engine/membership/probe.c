@@ -171,8 +171,8 @@ static void visit_who_answered(gb_engine *e, gb_peer *peer)
 {
     bool is_dead = peer->status == GB_STATUS_DEAD;
     /* A firewall may have forgotten the connection. The new one takes its place. */
-    bool is_mute = peer->link != NULL &&
-                   e->now > link_silent_since(peer->link) + e->settings.heartbeat_interval_us + ENGINE_S;
+    bool is_mute = peer->link != NULL && e->now > link_silent_since(peer->link) +
+                                                      e->settings.heartbeat_interval_us + ENGINE_S;
     if (!e->join.is_joined || e->is_leaving || (peer->link != NULL && !is_mute) ||
         peer->dialling != NULL ||
         !(is_mute || is_dead || peer->accuser_count > 0 || engine_is_cut_off(e, NULL))) {

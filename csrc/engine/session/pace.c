@@ -29,8 +29,8 @@ bool pace_is_calm(const gb_engine *e, const gb_link *link)
      * heartbeats, and without push only their hashes make data spread. */
     if ((link->features & GB_FEATURE_SKIP) == 0 ||
         e->settings.heartbeat_interval_us != ENGINE_HEARTBEAT_DEFAULT || e->flow.is_on ||
-        e->settings.is_push_disabled ||
-        e->now < e->rounds.alert_until || e->now < link->established_at + ENGINE_PACE_ALERT) {
+        e->settings.is_push_disabled || e->now < e->rounds.alert_until ||
+        e->now < link->established_at + ENGINE_PACE_ALERT) {
         return false;
     }
     /* Only the link shows whether a member that cannot be dialled is alive, and its heartbeats keep

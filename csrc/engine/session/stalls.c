@@ -67,8 +67,9 @@ void stalls_link_closed(gb_engine *e, const gb_link *link, const gb_link *siblin
         streak->count = 0;
         streak = NULL;
     }
-    bool is_silent = cause == GB_CLOSE_TIMED_OUT ||
-                     e->now > link_silent_since(link) + e->settings.heartbeat_interval_us + ENGINE_S;
+    bool is_silent =
+        cause == GB_CLOSE_TIMED_OUT ||
+        e->now > link_silent_since(link) + e->settings.heartbeat_interval_us + ENGINE_S;
     if (!is_silent) {
         return;
     }
