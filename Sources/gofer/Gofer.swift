@@ -60,7 +60,7 @@ struct Gofer: AsyncParsableCommand {
 
 @main
 enum Main {
-    static func main() async {
+    static func main() {
         #if os(Linux)
             ContainerInit.runIfProcessOne()
         #endif
@@ -71,7 +71,13 @@ enum Main {
             Console.complain(problem.line(isJSON: CommandLineFixes.wantsJSON(given)))
             exit(problem.status.rawValue)
         }
-        await end(with: CommandLineFixes.withDashedTextApart(NodeArguments.normalized(given)))
+        let arguments = CommandLineFixes.withDashedTextApart(NodeArguments.normalized(given))
+        Task.detached { () async -> Void in await end(with: arguments) }
+        // The main thread only handles signals from here on, so nothing in gofer may use the main actor or the main queue.
+        // An async main would do the same after pthread_exit, whose stack unwinding maps 0.6 MB of tables and code.
+        var noSignals = sigset_t()
+        sigemptyset(&noSignals)
+        while true { sigsuspend(&noSignals) }
     }
 
     /// Runs a command line, and ends the process with its exit code.

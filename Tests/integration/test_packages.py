@@ -56,6 +56,17 @@ class ContentTests(Case):
             for pattern in ("GNU_RELRO", "BIND_NOW", r"GNU_STACK.* RW ", "UND __stack_chk_fail", r"UND __v?snprintf_chk"):
                 self.assertTrue(re.search(pattern, text), f"{file.name} lacks {pattern}")
 
+    def test_gofer_is_linked_for_little_resident_memory(self):
+        gofer = self.unpack("gofer") / "bin/gofer"
+        self.assertEqual(output("nm", "--dynamic", "--defined-only", "--just-symbols", gofer).replace("gofer_source_commit\n", ""), "")
+        text = output("readelf", "--wide", "--sections", "--dynamic", gofer)
+        self.assertNotIn("libstdc++", text)
+        # Only a build with a section for each function has .text.unnamed.
+        for section in (".relr.dyn", ".text.unnamed", ".text.libraries", ".rodata.unicode"):
+            self.assertIn(f" {section} ", text)
+        glibc = re.search(r"libc6 \(>= 2\.(\d+)", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
+        self.assertGreaterEqual(int(glibc[1]), 36, "an older glibc cannot load packed relocations")
+
     def test_man_pages_render_without_warnings(self):
         pages = sorted(self.unpack("gofer").glob("share/man/*/*"))
         texts = {}
@@ -151,7 +162,7 @@ class InstallTests(Case):
     def test_tarball_node_joins_without_any_package(self):
         self.debian.run("tar", "-xf", f"/dist/{shipped('gofer-*.tar.gz').name}", "-C", "/opt", "--strip-components=1")
         self.assertEqual(list(self.debian.path.glob("usr/lib/*/libuv*")), [])
-        # Debian always has libstdc++, but another system may not.
+        # Debian always has libgcc_s, but another system may not.
         for name in re.findall(r"(\S+) => /(?!opt/)", self.debian.run("ldd", "/opt/bin/gofer")):
             self.assertRegex(name, r"^lib(c|m|dl|rt|pthread)\.so", "only glibc may come from the system")
         self.debian.run("ln", "-s", "/opt/bin/gofer", "/usr/local/bin/gofer")
