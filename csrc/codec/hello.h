@@ -9,6 +9,8 @@
 /* A HELLO or WELCOME with this feature bit ends with the fields of gb_identity, except a client's.
  */
 #define GB_FEATURE_CLUSTER_ID UINT64_C(0x8)
+/* The node may omit I-HAVE on a link, except between an empty GRAFT and an empty PRUNE. */
+#define GB_FEATURE_QUIET_LINKS UINT64_C(0x40)
 
 typedef struct gb_identity {
     bool is_present; /* set by decoding: the frame has these fields */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine.c: opening an engine, input events, the tick, the flush and the output of effects. */
+#include "codec/hello.h"
 #include "engine/engine.h"
 
 #include <goferbroke/traversal.h>
@@ -27,6 +28,7 @@
 #include "engine/replication/flow.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
+#include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
 #include "engine/replication/tombstones.h"
 #include "engine/replication/tree.h"
@@ -204,7 +206,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     e->has_detector = options->has_detector;
-    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | (e->has_detector ? GB_FEATURE_SKIP : 0);
+    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS |
+                  (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
@@ -279,6 +282,7 @@ void gb_engine_close(gb_engine *e)
     gb_free(e->allocator, e->adoption.verdicts);
     gb_free(e->allocator, e->scratch);
     gb_free(e->allocator, e->tree.grafts);
+    gb_free(e->allocator, e->rings.neighbours);
     gb_free(e->allocator, e->addresses);
     gb_free(e->allocator, e->cluster);
     gb_free(e->allocator, e);
@@ -472,6 +476,10 @@ static void flush_work(gb_engine *e)
         messaging_work(e);
     }
     at = earlier(at, ring_due(e));
+    if (e->now >= e->tree.look_at) {
+        ring_tree_work(e);
+    }
+    at = earlier(at, e->tree.look_at);
     at = earlier(at, e->nat.due_at);
     e->next_due = earlier(at, self_refutation_due(e));
     GB_LIST_EACH(node, &e->table.links)

@@ -161,12 +161,14 @@
 #define know_before_change gb_internal_know_before_change
 #define know_define gb_internal_know_define
 #define know_deinit gb_internal_know_deinit
+#define know_forget_plans gb_internal_know_forget_plans
 #define know_forget_slot gb_internal_know_forget_slot
 #define know_index gb_internal_know_index
 #define know_is_covered gb_internal_know_is_covered
 #define know_life_ends gb_internal_know_life_ends
 #define know_note_outdated gb_internal_know_note_outdated
 #define know_participant gb_internal_know_participant
+#define know_plan gb_internal_know_plan
 #define know_raise gb_internal_know_raise
 #define know_rebind gb_internal_know_rebind
 #define know_redefine gb_internal_know_redefine
@@ -307,7 +309,11 @@
 #define ring_left gb_internal_ring_left
 #define ring_race_end gb_internal_ring_race_end
 #define ring_race_goes_on gb_internal_ring_race_goes_on
+#define ring_tree_note_fault gb_internal_ring_tree_note_fault
+#define ring_tree_plan gb_internal_ring_tree_plan
+#define ring_tree_work gb_internal_ring_tree_work
 #define ring_update gb_internal_ring_update
+#define ring_update_neighbours gb_internal_ring_update_neighbours
 #define route_encode gb_internal_route_encode
 #define route_free gb_internal_route_free
 #define route_search gb_internal_route_search

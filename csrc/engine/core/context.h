@@ -237,11 +237,16 @@ struct gb_engine {
         uint64_t probe_no;
     } probing;
 
-    /* replication/graft.c */
+    /* replication/graft.c, ring_tree.c */
     struct {
         gb_pending_graft *grafts;
         uint32_t graft_count;
         uint32_t graft_capacity;
+        gb_time_us look_at;      /* when ring_tree_work is due */
+        gb_time_us faulty_until; /* a recent fault counts until then */
+        bool is_settled;         /* the members have not changed for RING_SETTLE_TIME */
+        bool is_computed;        /* settled, and trees are computed from the rings */
+        bool is_calm;            /* computed, and quiet links omit I-HAVE */
     } tree;
 
     /* overlay/rings.c, dial.c */
@@ -254,6 +259,10 @@ struct gb_engine {
             ring_after[GB_RING_COUNT]; /* places of our neighbours; where there are others and */
         uint64_t ring_before[GB_RING_COUNT]; /* no mesh */
         gb_time_us dial_check_at;
+        gb_time_us changed_at; /* when the members on the rings last changed */
+        uint16_t *neighbours;  /* see ring_update_neighbours */
+        uint32_t neighbour_slots;
+        bool are_neighbours_valid;
     } rings;
 
     /* traversal/ */
@@ -282,8 +291,7 @@ struct gb_engine {
     struct {
         struct gb_messaging *state; /* NULL until the first call */
         gb_time_us due_at;
-        uint64_t epoch;       /* counts the changes of members and links */
-        bool are_rings_stale; /* the members have changed since the last route */
+        uint64_t epoch; /* counts the changes of members and links */
     } calls;
 
     /* session/stalls.c */
@@ -366,6 +374,12 @@ static inline void engine_look_at_calls(gb_engine *e)
 {
     e->calls.epoch++;
     e->calls.due_at = e->calls.state != NULL ? e->now : e->calls.due_at;
+}
+/* Makes ring_tree_work due no later than `at`, which must be in the future. */
+static inline void engine_look_at_tree(gb_engine *e, gb_time_us at)
+{
+    e->tree.look_at = earlier(e->tree.look_at, at);
+    e->next_due = earlier(e->next_due, at);
 }
 static inline bool engine_is_paper(const gb_engine *e)
 {

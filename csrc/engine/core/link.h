@@ -83,7 +83,7 @@ typedef struct gb_link {
     gb_time_us heard_at;
     gb_time_us activity_at;
     gb_time_us unwanted_since;  /* GB_NO_TIME: wanted */
-    gb_time_us delta_at;        /* last DELTAS sent or received */
+    gb_time_us delta_at;        /* last DELTAS sent or received, or I-HAVE omitted */
     uint32_t asked_probe_count; /* PROBE_FOR_PEER of this peer */
 
     uint32_t requests_open;  /* of a client: without an answer yet */
@@ -151,12 +151,14 @@ typedef struct gb_link {
         uint32_t loose_capacity;
     } names;
 
-    /* replication/tree.c */
+    /* replication/tree.c, ring_tree.c */
     struct {
         uint32_t *i_have_slots; /* whose know has something in told_soon */
         uint32_t i_have_count;
         uint32_t i_have_capacity;
         gb_time_us i_have_at; /* when they are told; where there are any */
+        bool wants_all;       /* the peer has asked for I-HAVE even where the link is quiet */
+        bool asked_for_all;   /* this node has asked the same of the peer */
     } tree;
 
     /* session/heartbeat.c */

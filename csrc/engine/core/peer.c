@@ -100,7 +100,6 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
     event.host = member.host;
     event.port = member.port;
     effect_notify(e, &event);
-    e->calls.are_rings_stale = true;
     engine_look_at_calls(e);
 }
 

@@ -141,6 +141,30 @@ void know_set_lazy(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy)
     }
 }
 
+void know_plan(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy, bool is_quiet)
+{
+    gb_know_page *page = page_at(e, link, slot);
+    if (page == NULL) {
+        return;
+    }
+    uint32_t bit = UINT32_C(1) << slot % ENGINE_KNOW_PAGE;
+    page->planned |= bit;
+    page->quiet = is_quiet ? page->quiet | bit : page->quiet & ~bit;
+    know_set_lazy(e, link, slot, is_lazy);
+}
+
+void know_forget_plans(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        for (uint32_t i = 0; i < link->versions.page_count; i++) {
+            link->versions.pages[i].planned = 0;
+            link->versions.pages[i].quiet = 0;
+        }
+    }
+}
+
 bool know_is_covered(const gb_link *link, const gb_participant *p)
 {
     if (p->changed_no > link->known_no) {
@@ -263,6 +287,8 @@ void know_forget_slot(gb_engine *e, uint32_t slot)
             gb_know_page *page = &link->versions.pages[slot / ENGINE_KNOW_PAGE];
             page->defined &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
             page->turned &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
+            page->planned &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
+            page->quiet &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
         }
     }
 }
@@ -332,7 +358,7 @@ bool know_define(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_t co
            link_encoded(e, link, gb_index_encode(&link->out, entries, entry_count));
 }
 
-static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot)
+static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what)
 {
     if (link->tree.i_have_count == link->tree.i_have_capacity) {
         uint32_t capacity = link->tree.i_have_capacity == 0 ? 16 : link->tree.i_have_capacity * 2;
@@ -346,9 +372,10 @@ static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot)
     }
     if (link->tree.i_have_count == 0) {
         /* Both ends hear the same news: of two, the lesser name tells, and the other has nothing to
-         * say then. */
-        bool is_second =
-            link->peer != NULL && gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
+         * say then. A backup has no reason to wait, because as a rule its peer stays quiet. */
+        bool is_second = !(e->tree.is_calm && what == GB_LANE_BIT(GB_LANE_USER)) &&
+                         link->peer != NULL &&
+                         gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
         link->tree.i_have_at = e->now + (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
         e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
         e->next_due = earlier(e->next_due, e->i_have_at); /* a flush may be what tells it */
@@ -364,7 +391,7 @@ void push_tell_soon(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what)
     if (know == NULL) {
         return;
     }
-    if (know->told_soon == 0 && !i_have_push(e, link, slot)) {
+    if (know->told_soon == 0 && !i_have_push(e, link, slot, what)) {
         link_doom(link, GB_CLOSE_BY_US);
         return;
     }

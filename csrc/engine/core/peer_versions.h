@@ -50,6 +50,8 @@ struct gb_know_page {
     uint32_t defined; /* bit by slot: our index of it is defined for its present life */
     uint32_t turned;  /* bit by slot: lazy (I-HAVE instead of pushes) on an eager link, or eager on
                          a lazy one */
+    uint32_t planned; /* bit by slot: know_plan was called since the members last changed */
+    uint32_t quiet;   /* bit by slot: the computed tree needs neither pushes nor I-HAVE here */
 };
 
 /* Say soon what we hold of a participant (`what`: lanes, by I-HAVE), or that we have its news from
@@ -87,6 +89,22 @@ static inline bool know_is_lazy(const gb_link *link, uint32_t slot)
 void know_set_default_lazy(gb_engine *e, gb_link *link, bool is_lazy);
 /* Without memory the link is doomed. */
 void know_set_lazy(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy);
+/* Sets the link's part in the computed tree of an origin. Without memory the link is doomed. */
+void know_plan(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy, bool is_quiet);
+/* No link is planned or quiet any more. Links stay eager or lazy as they are. */
+void know_forget_plans(gb_engine *e);
+static inline bool know_is_planned(const gb_link *link, uint32_t slot)
+{
+    uint32_t page = slot / ENGINE_KNOW_PAGE;
+    return page < link->versions.page_count &&
+           (link->versions.pages[page].planned >> slot % ENGINE_KNOW_PAGE & 1) != 0;
+}
+static inline bool know_is_quiet(const gb_link *link, uint32_t slot)
+{
+    uint32_t page = slot / ENGINE_KNOW_PAGE;
+    return page < link->versions.page_count &&
+           (link->versions.pages[page].quiet >> slot % ENGINE_KNOW_PAGE & 1) != 0;
+}
 /* Is our index of the slot defined for its present life? */
 static inline bool know_is_defined(const gb_link *link, uint32_t slot)
 {

@@ -42,14 +42,16 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     is_changed = peer_adopt_addresses(e, peer, before, &record) || is_changed;
     bool is_later = record.incarnation > peer->incarnation;
     bool is_other = record.incarnation != peer->incarnation;
-    bool was_detector = (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0;
+    /* These flags decide which members are neighbours, and whether trees are computed. */
+    bool concerns_rings = ((peer->record_flags ^ record.flags) &
+                           (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_TAKES_CALLS)) != 0;
     peer->has_record = true;
     e->join.has_met_member = true;
     peer->instance = record.instance;
     peer->record_flags = record.flags & 7u;
     peer->keeps_no_config = keeps_no_config;
     peer->incarnation = record.incarnation;
-    if (peer->is_announced && was_detector != ((record.flags & GB_NODE_RECORD_HAS_DETECTOR) != 0)) {
+    if (peer->is_announced && concerns_rings) {
         e->rings.is_ring_dirty = true;
     }
     if (is_later) {

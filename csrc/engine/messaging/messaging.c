@@ -43,7 +43,6 @@ void messaging_deinit(gb_engine *e)
     outbound_deinit(e);
     inbound_deinit(e);
     sync_reset(e);
-    gb_free(e->allocator, e->calls.state->neighbours);
     gb_free(e->allocator, e->calls.state);
     e->calls.state = NULL;
 }

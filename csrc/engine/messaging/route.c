@@ -1,67 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/route.h"
 
+#include "engine/overlay/rings.h"
 #include "platform/alloc.h"
-
-#include <stdlib.h>
-
-#define DEGREE ((size_t)2 * GB_RING_COUNT)
-
-typedef struct ring_entry {
-    uint64_t place;
-    uint16_t slot;
-} ring_entry;
-
-static int compare_entries(const void *a, const void *b)
-{
-    const ring_entry *x = a;
-    const ring_entry *y = b;
-    return x->place != y->place ? (x->place < y->place ? -1 : 1) : (int)x->slot - (int)y->slot;
-}
-
-static bool is_on_rings(const gb_engine *e, const gb_peer *peer)
-{
-    return peer != NULL && (peer_is_self(e, peer) || (peer_is_live(peer) && peer->is_announced));
-}
-
-/* The neighbours of every member. They are kept until the membership changes. */
-static bool update_neighbours(gb_engine *e)
-{
-    gb_messaging *m = e->calls.state;
-    uint32_t slots = e->members.peer_count;
-    if (!e->calls.are_rings_stale && m->neighbour_slots == slots) {
-        return true;
-    }
-    gb_free(e->allocator, m->neighbours);
-    m->neighbour_slots = 0;
-    m->neighbours = gb_alloc_array(e->allocator, slots, DEGREE * sizeof *m->neighbours);
-    ring_entry *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
-    if (m->neighbours == NULL || entries == NULL) {
-        gb_free(e->allocator, entries);
-        return false;
-    }
-    memset(m->neighbours, 0xff, slots * DEGREE * sizeof *m->neighbours);
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        uint32_t count = 0;
-        for (uint32_t slot = 0; slot < slots; slot++) {
-            const gb_peer *peer = e->members.peers[slot];
-            if (is_on_rings(e, peer)) {
-                entries[count++] =
-                    (ring_entry){gb_ring_place(peer_name(e, peer), ring), (uint16_t)slot};
-            }
-        }
-        qsort(entries, count, sizeof *entries, compare_entries);
-        for (uint32_t i = 0; i < count; i++) {
-            uint16_t *row = &m->neighbours[entries[i].slot * DEGREE + (size_t)2 * ring];
-            row[0] = entries[(i + 1) % count].slot;
-            row[1] = entries[(i + count - 1) % count].slot;
-        }
-    }
-    gb_free(e->allocator, entries);
-    m->neighbour_slots = slots;
-    e->calls.are_rings_stale = false;
-    return true;
-}
 
 typedef struct search {
     gb_engine *engine;
@@ -75,7 +16,7 @@ static void reach(search *s, uint16_t from, uint16_t to)
 {
     const gb_engine *e = s->engine;
     const gb_peer *peer = peer_at(e, to);
-    if (!is_on_rings(e, peer) || peer_is_self(e, peer) || !peer_takes_calls(peer) ||
+    if (peer == NULL || !ring_has(e, peer) || peer_is_self(e, peer) || !peer_takes_calls(peer) ||
         s->route->places[to].parent != ROUTE_NONE) {
         return;
     }
@@ -106,10 +47,10 @@ static void spread(search *s, bool takes_any_link)
         if (peer_at(e, from)->status != GB_STATUS_ALIVE) {
             continue;
         }
-        size_t degree = e->rings.is_mesh ? e->members.peer_count : DEGREE;
+        size_t degree = e->rings.is_mesh ? e->members.peer_count : RING_DEGREE;
         for (size_t i = 0; i < degree; i++) {
             reach(s, from,
-                  e->rings.is_mesh ? (uint16_t)i : e->calls.state->neighbours[from * DEGREE + i]);
+                  e->rings.is_mesh ? (uint16_t)i : e->rings.neighbours[from * RING_DEGREE + i]);
         }
     }
 }
@@ -119,7 +60,8 @@ bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_c
     uint32_t slots = e->members.peer_count;
     *out = (gb_route){.places = gb_alloc_array(e->allocator, slots, sizeof *out->places),
                       .order = gb_alloc_array(e->allocator, slots, sizeof *out->order)};
-    if (out->places == NULL || out->order == NULL || (!e->rings.is_mesh && !update_neighbours(e))) {
+    if (out->places == NULL || out->order == NULL ||
+        (!e->rings.is_mesh && !ring_update_neighbours(e))) {
         return false;
     }
     for (uint32_t slot = 0; slot < slots; slot++) {

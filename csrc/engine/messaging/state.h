@@ -59,10 +59,6 @@ typedef struct gb_messaging {
     gb_hash_map floors;
     gb_list floor_order;
 
-    /* route.c */
-    uint16_t *neighbours; /* 2 * GB_RING_COUNT for each slot */
-    uint32_t neighbour_slots;
-
     /* sync.c */
     bool is_synced;
     struct gb_sync_goal *goals; /* by slot */

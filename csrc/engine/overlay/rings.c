@@ -7,11 +7,13 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
 #include "platform/list.h"
 #include "state/map.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* Rings along which everybody's news are pushed at first. */
@@ -143,6 +145,70 @@ uint32_t gb_ring_neighbours(const gb_slice *names, uint32_t count, gb_slice targ
     return found;
 }
 
+/* ---- The neighbours of all members
+ * ---------------------------------------------------------------- */
+
+typedef struct ring_entry {
+    uint64_t place;
+    uint16_t slot;
+} ring_entry;
+
+static int compare_entries(const void *a, const void *b)
+{
+    const ring_entry *x = a;
+    const ring_entry *y = b;
+    return x->place != y->place ? (x->place < y->place ? -1 : 1) : (int)x->slot - (int)y->slot;
+}
+
+bool ring_update_neighbours(gb_engine *e)
+{
+    if (e->rings.are_neighbours_valid && !e->rings.is_ring_dirty) {
+        return true;
+    }
+    uint32_t slots = e->members.peer_count;
+    gb_free(e->allocator, e->rings.neighbours);
+    e->rings.are_neighbours_valid = false;
+    uint16_t *table = gb_alloc_array(e->allocator, slots, RING_DEGREE * sizeof *table);
+    e->rings.neighbours = table;
+    ring_entry *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
+    if (table == NULL || entries == NULL) {
+        gb_free(e->allocator, entries);
+        return false;
+    }
+    memset(table, 0xff, slots * RING_DEGREE * sizeof *table);
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        uint32_t count = 0;
+        for (uint32_t slot = 0; slot < slots; slot++) {
+            const gb_peer *peer = e->members.peers[slot];
+            if (peer != NULL && ring_has(e, peer)) {
+                uint64_t place = place_of_hash(peer_participant(e, peer)->name_hash, ring);
+                entries[count++] = (ring_entry){place, (uint16_t)slot};
+            }
+        }
+        qsort(entries, count, sizeof *entries, compare_entries);
+        for (uint32_t i = 0; i < count; i++) {
+            uint16_t *row = &table[entries[i].slot * RING_DEGREE + (size_t)2 * ring];
+            row[0] = entries[(i + 1) % count].slot;
+            row[1] = entries[(i + count - 1) % count].slot;
+        }
+    }
+    gb_free(e->allocator, entries);
+    e->rings.neighbour_slots = slots;
+    e->rings.are_neighbours_valid = true;
+    return true;
+}
+
+/* Nothing is computed here, so that a burst of joins costs the same for each join. */
+static void note_change(gb_engine *e)
+{
+    e->rings.changed_at = e->now;
+    e->rings.are_neighbours_valid = false;
+    e->tree.is_settled = false;
+    e->tree.is_computed = false;
+    e->tree.is_calm = false;
+    engine_look_at_tree(e, e->now + RING_SETTLE_TIME);
+}
+
 /* ---- Our neighbours
  * ------------------------------------------------------------------------------------ */
 
@@ -239,6 +305,7 @@ static void want_judged_by_all(gb_engine *e)
 
 void ring_update(gb_engine *e)
 {
+    note_change(e);
     e->rings.is_ring_dirty = false;
     e->rings.alive_count = 0;
     e->rings.blind_count = 0;
@@ -256,8 +323,7 @@ void ring_update(gb_engine *e)
         }
     }
     /* Hysteresis, so that a cluster at the border does not re-link at each join and leave. */
-    uint32_t mesh_max =
-        e->settings.full_mesh_max + (e->rings.is_mesh ? e->settings.full_mesh_max / 4 : 0);
+    uint32_t mesh_max = e->rings.is_mesh ? ring_mesh_kept_max(e) : e->settings.full_mesh_max;
     e->rings.is_mesh = e->rings.alive_count + 1 <= mesh_max;
     if (e->is_leaving || e->is_stopped) {
         return;
@@ -314,6 +380,7 @@ static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 
 void ring_joined(gb_engine *e, const gb_peer *peer)
 {
+    note_change(e);
     if (!are_plain_rings(e, peer) || is_next_to_us(e, peer)) {
         e->rings.is_ring_dirty = true;
         return;
@@ -324,6 +391,7 @@ void ring_joined(gb_engine *e, const gb_peer *peer)
 
 void ring_left(gb_engine *e, const gb_peer *peer)
 {
+    note_change(e);
     if (!are_plain_rings(e, peer) || is_next_to_us(e, peer) ||
         e->rings.alive_count <= e->settings.full_mesh_max) {
         e->rings.is_ring_dirty = true;

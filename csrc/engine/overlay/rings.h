@@ -7,6 +7,25 @@
 
 #include "engine/core/peer.h"
 
+#define RING_DEGREE ((size_t)2 * GB_RING_COUNT)
+#define RING_NONE UINT16_MAX
+/* After this time without a change of members, the other nodes are assumed to know the same. */
+#define RING_SETTLE_TIME ENGINE_S
+
+/* Whether a member has places on the rings. This node always has. */
+static inline bool ring_has(const gb_engine *e, const gb_peer *peer)
+{
+    return (peer_is_live(peer) && peer->is_announced) || peer_is_self(e, peer);
+}
+/* The number of members up to which an existing full mesh is kept. */
+static inline uint32_t ring_mesh_kept_max(const gb_engine *e)
+{
+    return e->settings.full_mesh_max + e->settings.full_mesh_max / 4;
+}
+/* Brings `rings.neighbours` up to date: RING_DEGREE slots for each of `rings.neighbour_slots`
+ * slots, the successor and the predecessor on each ring, or RING_NONE for a slot that is not on the
+ * rings. The table is kept until the members change. Returns false without memory. */
+bool ring_update_neighbours(gb_engine *e);
 void ring_update(gb_engine *e);
 /* One member more (announced and live), or one less: the rings are told only where that concerns
  * our own places. */

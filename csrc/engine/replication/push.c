@@ -10,6 +10,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer_versions.h"
+#include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
 #include "platform/limits.h"
 #include "platform/list.h"
@@ -41,6 +42,11 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     if (is_known && known >= gb_map_version(p, lane)) {
         return;
     }
+    if (e->tree.is_calm && lane == GB_LANE_USER && is_known && !link->tree.wants_all &&
+        know_is_quiet(link, p->slot) && know_is_lazy(link, p->slot)) {
+        link->delta_at = e->now; /* the hashes may differ for a moment, which needs no exchange */
+        return;
+    }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0; /* whom all wait for */
     if (!is_known || (know_is_lazy(link, p->slot) && !is_newcomer) ||
         (known < gb_map_floor(p, lane) && known > 0) || lacks_much(link, p, lane, known, before)) {
@@ -55,6 +61,9 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
 {
     if (!lane_is_pushed(e, lane)) {
         return;
+    }
+    if (e->tree.is_computed && lane == GB_LANE_USER) {
+        ring_tree_plan(e, p->slot);
     }
     GB_LIST_EACH(node, &e->table.links)
     {

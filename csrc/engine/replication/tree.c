@@ -11,6 +11,7 @@
 #include "engine/replication/graft.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
+#include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
 #include "platform/list.h"
 #include "platform/rng.h"
@@ -78,6 +79,9 @@ void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb
 
 void push_prune(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 {
+    if (cursor->left == 0) {
+        link->tree.wants_all = false;
+    }
     uint32_t index;
     while (gb_prune_next(cursor, &index)) {
         gb_participant *p = know_participant(e, link, index);
@@ -115,6 +119,9 @@ void push_i_have(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 
 void push_graft(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 {
+    if (cursor->left == 0) {
+        link->tree.wants_all = true;
+    }
     gb_digest_entry entry;
     while (gb_graft_next(cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
@@ -215,6 +222,9 @@ static void ask_all(gb_engine *e, const gb_link *lost, const uint32_t *slots, ui
 
 void push_link_lost(gb_engine *e, const gb_link *lost)
 {
+    if (lost->peer->is_wanted) {
+        ring_tree_note_fault(e);
+    }
     /* From the front of `scratch` on: whose news come often; from its end on: the others. */
     uint32_t flowing = 0;
     uint32_t quiet = 0;
@@ -400,6 +410,7 @@ static gb_time_us grafts_due(gb_engine *e)
     }
     if (count > 0) {
         push_send_graft(e, asked, slots, count);
+        ring_tree_note_fault(e);
     }
     e->tree.graft_count = kept;
     return next;

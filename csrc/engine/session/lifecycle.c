@@ -289,6 +289,9 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     if (!is_visit) {
         know_set_lazy(e, link, e->self->slot, false);
     }
+    if (peer->is_wanted) {
+        engine_look_at_tree(e, e->now + ENGINE_MS);
+    }
     engine_look_at_nat(e);
     if (link_is_carrier(link)) {
         reachability_linked(e, link, hello);

@@ -105,17 +105,25 @@ static world_packet packet_pop(world *w)
     return top;
 }
 
+static uint32_t node_capacity(const world_options *options)
+{
+    return options->node_count > WORLD_NODES_MAX ? options->node_count : WORLD_NODES_MAX;
+}
+
 world *world_open(gb_test *t, const world_options *options)
 {
     world *w = gb_alloc_zeroed(t->allocator, sizeof *w);
-    GB_ASSERT(w != NULL && options->node_count <= WORLD_NODES_MAX);
+    GB_ASSERT(w != NULL);
+    w->nodes = gb_alloc_zeroed(t->allocator, node_capacity(options) * sizeof *w->nodes);
+    w->deadlines = gb_alloc_array(t->allocator, node_capacity(options), sizeof *w->deadlines);
+    GB_ASSERT(w->nodes != NULL && w->deadlines != NULL);
     w->test = t;
     w->allocator = t->allocator;
     w->options = *options;
     w->options.latency_us = options->latency_us == 0 ? 200 : options->latency_us;
     w->now = WORLD_S;
     w->rng = t->rng;
-    for (uint32_t i = 0; i < WORLD_NODES_MAX; i++) {
+    for (uint32_t i = 0; i < node_capacity(options); i++) {
         w->nodes[i].world = w;
         w->nodes[i].index = i;
         (void)snprintf(w->nodes[i].host, sizeof w->nodes[i].host, "h%u", i);
@@ -125,7 +133,7 @@ world *world_open(gb_test *t, const world_options *options)
 
 void world_close(world *w)
 {
-    for (uint32_t i = 0; i < WORLD_NODES_MAX; i++) {
+    for (uint32_t i = 0; i < node_capacity(&w->options); i++) {
         gb_engine_close(w->nodes[i].engine);
     }
     for (uint32_t i = 0; i < w->packet_count; i++) {
@@ -133,6 +141,8 @@ void world_close(world *w)
     }
     gb_free(w->allocator, w->packets);
     gb_free(w->allocator, w->connections);
+    gb_free(w->allocator, w->deadlines);
+    gb_free(w->allocator, w->nodes);
     gb_free(w->allocator, w);
 }
 
@@ -191,14 +201,17 @@ static void connection_send(world *w, uint32_t connection, uint32_t to_side, pac
                        .len = len});
 }
 
-static bool find_end(world *w, const world_node *node, uint64_t link, uint32_t *connection,
+static bool find_end(world *w, world_node *node, uint64_t link, uint32_t *connection,
                      uint32_t *side)
 {
-    for (uint32_t i = 0; i < w->connection_count; i++) {
+    uint32_t *recent = &node->recent_connections[link % 32];
+    for (uint32_t n = 0; n < w->connection_count; n++) {
+        uint32_t i = (*recent + n) % w->connection_count;
         for (uint32_t s = 0; s < 2; s++) {
             const world_end *end = &w->connections[i].ends[s];
             if (!w->connections[i].is_dead && end->is_open && end->node == node->index &&
                 end->life == node->life && end->link == link) {
+                *recent = i;
                 *connection = i;
                 *side = s;
                 return true;
@@ -347,6 +360,13 @@ static void node_effect(world_node *node, gb_effect *effect)
     }
 }
 
+static void note_deadline(const world_node *node)
+{
+    bool is_running = node->engine != NULL && !node->is_frozen;
+    node->world->deadlines[node->index] =
+        is_running ? gb_engine_deadline(node->engine) : UINT64_MAX;
+}
+
 static void node_flush(world_node *node)
 {
     if (node->engine == NULL || node->is_frozen) {
@@ -368,6 +388,7 @@ static void node_flush(world_node *node)
         gb_engine_flush(node->engine, node->world->now);
         GB_ASSERT(!gb_engine_effect_next(node->engine, &effect));
     }
+    note_deadline(node);
 }
 
 void world_flush(world *w, uint32_t index)
@@ -493,14 +514,9 @@ static gb_time_us next_deadline(world *w, world_node **who)
 {
     gb_time_us next = UINT64_MAX;
     for (uint32_t i = 0; i < w->options.node_count; i++) {
-        world_node *node = &w->nodes[i];
-        if (node->engine == NULL || node->is_frozen) {
-            continue;
-        }
-        gb_time_us at = gb_engine_deadline(node->engine);
-        if (at < next) {
-            next = at;
-            *who = node;
+        if (w->deadlines[i] < next) {
+            next = w->deadlines[i];
+            *who = &w->nodes[i];
         }
     }
     return next;
@@ -509,6 +525,9 @@ static gb_time_us next_deadline(world *w, world_node **who)
 void world_run(world *w, uint64_t us)
 {
     gb_time_us end = w->now + us;
+    for (uint32_t i = 0; i < w->options.node_count; i++) {
+        note_deadline(&w->nodes[i]);
+    }
     for (;;) {
         world_node *who = NULL;
         gb_time_us tick = next_deadline(w, &who);
@@ -631,6 +650,7 @@ void world_kill(world *w, uint32_t index)
     world_node *node = &w->nodes[index];
     gb_engine_close(node->engine);
     node->engine = NULL;
+    note_deadline(node);
     for (uint32_t i = 0; i < w->connection_count; i++) {
         for (uint32_t s = 0; s < 2; s++) {
             world_end *end = &w->connections[i].ends[s];

@@ -15,6 +15,7 @@
 #include "state/map.h"
 #include "support/gb_test.h"
 
+/* The size of the tests' own arrays. A world may have more nodes. */
 #define WORLD_NODES_MAX 80
 #define WORLD_MS UINT64_C(1000)
 #define WORLD_S UINT64_C(1000000)
@@ -40,11 +41,12 @@ typedef struct world_node {
     bool is_old;          /* takes no calls */
     size_t send_size_max; /* a larger send to or from it blocks that stream for good; 0: none */
     /* For its next start: */
-    uint8_t scope;             /* of its address; 0: GB_SCOPE_LOCAL */
-    uint8_t strict_scope;      /* see gb_engine_set_strict_scope */
-    bool is_join_deferred;     /* gb_engine_join is not called */
-    uint32_t hint_count;       /* the last so many seeds are stored addresses */
-    gb_cluster_ids stored_ids; /* as if from a data directory */
+    uint8_t scope;                   /* of its address; 0: GB_SCOPE_LOCAL */
+    uint8_t strict_scope;            /* see gb_engine_set_strict_scope */
+    bool is_join_deferred;           /* gb_engine_join is not called */
+    uint32_t hint_count;             /* the last so many seeds are stored addresses */
+    gb_cluster_ids stored_ids;       /* as if from a data directory */
+    uint32_t recent_connections[32]; /* by link id modulo 32; saves searching in large worlds */
     uint64_t bytes_received;
     uint32_t events[64]; /* what the host was told, by kind */
     int32_t last_code;
@@ -76,7 +78,8 @@ struct world {
     world_options options;
     gb_time_us now;
     gb_rng rng;
-    world_node nodes[WORLD_NODES_MAX];
+    world_node *nodes;     /* node_count of them, and at least WORLD_NODES_MAX */
+    gb_time_us *deadlines; /* by node, while world_run runs */
     struct world_connection *connections;
     uint32_t connection_count, connection_capacity;
     struct world_packet *packets; /* binary heap by (at, no) */

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ring_tree.h: the push tree that every node computes from the rings, and when a link may omit
+ * I-HAVE (docs/ALGORITHM.md, section 4). */
+#ifndef GB_ENGINE_REPLICATION_RING_TREE_H
+#define GB_ENGINE_REPLICATION_RING_TREE_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+
+/* Makes each link to a neighbour eager, lazy or quiet for the origin in `slot`, unless that was
+ * done since the members last changed. Only while `tree.is_computed`. Without memory the links stay
+ * as they are. */
+void ring_tree_plan(gb_engine *e, uint32_t slot);
+/* A link to a neighbour has closed, or an update had to be requested. */
+void ring_tree_note_fault(gb_engine *e);
+/* Updates the state in `tree`, and asks the peers to begin or stop announcing everything. Due at
+ * `tree.look_at`. */
+void ring_tree_work(gb_engine *e);
+
+#endif
