@@ -141,7 +141,7 @@ private final class FakeNode: ClientBackend {
         self.news.continuation.yield()
     }
 
-    func clientWatch(group: DeltaLabel?, key: DeltaLabel?) -> ClientItems {
+    func clientWatch(group: DeltaLabel?, key: DeltaLabel?, stream: ClientStream?) -> ClientItems {
         self.clientEvents()
     }
 

@@ -79,6 +79,11 @@ class BenchTests(Case):
         for name in ("tcp_median_us", "c_median_us", "swift_median_us", "c_ratio", "swift_ratio"):
             self.assertGreater(found[name], 0, name)
 
+    def test_client(self):
+        found = self.bench("client", "--nodes", "2", "--seconds", "1")
+        for name in ("set_us", "get_us", "pipelined_set_per_s", "pipelined_get_per_s"):
+            self.assertGreater(found[name], 0, name)
+
     def test_query(self):
         found = self.bench("query", "--nodes", "4", "--trials", "5")
         self.assertEqual((found["nodes"], found["trials"]), (4, 5))

@@ -76,6 +76,12 @@ gb_err gb_engine_delete(gb_engine *e, gb_time_us now, gb_lane lane, gb_slice gro
     return err != GB_OK ? err : admit_delete(e, lane, group, key);
 }
 
+bool gb_engine_admits_at_once(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    return !e->is_stopped && !e->is_leaving && admit_is_open(e);
+}
+
 gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value)
 {

@@ -29,6 +29,9 @@ void gb_engine_mark_seeds_stored(gb_engine *engine);
 gb_err gb_engine_set_fact(gb_engine *engine, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value);
 
+/* Whether a user change that is made now gets its version without waiting for flow control. */
+bool gb_engine_admits_at_once(gb_engine *engine, gb_time_us now);
+
 /* See gb_node_dial. Errors: GB_ECLOSED, GB_EFULL. */
 gb_err gb_engine_dial(gb_engine *engine, gb_time_us now, gb_slice name, uint64_t generation,
                       gb_time_us timeout_us);

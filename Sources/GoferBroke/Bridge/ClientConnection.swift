@@ -76,6 +76,17 @@ package final class ClientConnection {
         return self.lastRequestID
     }
 
+    /// Sends several requests in one write. Their ids are consecutive, and the first is returned.
+    package func send(all payloads: [[UInt8]], timeout: Duration) throws(GoferBrokeError) -> UInt32 {
+        let count = UInt32(clamping: payloads.count)
+        let firstID = self.lastRequestID >= .max - count ? 1 : self.lastRequestID + 1
+        self.lastRequestID = firstID - 1 + count
+        let bytes = payloads.reduce(into: [UInt8]()) { $0 += $1 }
+        let err = gb_bridge_send_requests(self.client, firstID, bytes, payloads.map(\.count), payloads.count, timeout.clampedMicroseconds)
+        try GoferBrokeError.check(err, "send requests to \(self.door)")
+        return firstID
+    }
+
     /// Says that no more of a stream is wanted; its last answer still comes.
     package func cancel(_ requestID: UInt32, timeout: Duration) throws(GoferBrokeError) {
         try self.send(type: Int(GB_FRAME_CLIENT_CANCEL), requestID: requestID, payload: Array("{}".utf8), timeout: timeout)

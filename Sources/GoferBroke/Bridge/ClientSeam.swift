@@ -13,6 +13,14 @@ package struct ClientRequest: Sendable {
     package var isReadOnly = false
 }
 
+/// Where the elements of a client's stream go.
+package struct ClientStream: Sendable {
+    /// The client's connection.
+    package let link: UInt64
+    /// The request that opened the stream.
+    package let requestID: UInt32
+}
+
 /// What happens at a client door.
 package enum ClientInput: Sendable {
     /// A client asks.

@@ -160,9 +160,7 @@ extension NodeEvent {
             guard let call = CallEvent(event, name: name) else { return nil }
             self = .call(call)
         case GB_EVENT_CLIENT_REQUEST:
-            var request = ClientRequest(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
-            request.isReadOnly = event.flags & GB_CLIENT_IS_READ_ONLY != 0
-            self = .client(.request(request))
+            self = .client(.request(ClientRequest(event)))
         case GB_EVENT_CLIENT_CANCEL:
             self = .client(.cancel(link: event.link, requestID: event.request_id))
         case GB_EVENT_CLIENT_CLOSED:

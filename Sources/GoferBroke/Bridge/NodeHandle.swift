@@ -122,12 +122,14 @@ final class NodeHandle: @unchecked Sendable {
     /// Where its events are handled. Holds the handle from ``activate(_:)`` until the pump has stopped.
     private let events: EventThread
     private let uses = Atomic<UInt64>(0)
+    private let pumping = Atomic(false)
     private let state = Mutex(State())
 
     private struct State {
         var isFinishing = false
         var isFinished = false
         var isLeaveDelivered = false
+        var hook: LoopHook?
         /// Of closing: what could not be kept.
         var failure: GoferBrokeError?
         var completions: [@Sendable (GoferBrokeError?) -> Void] = []
@@ -220,8 +222,21 @@ final class NodeHandle: @unchecked Sendable {
         )
     }
 
+    /// Offers `server` the events that it can serve on the loop's thread. Called at most once. It is held until the node is closed.
+    func serveOnLoop(_ server: any LoopServing) {
+        _ = self.withCore { node in
+            let hook = LoopHook(server, node: node)
+            self.state.withLock { $0.hook = hook }
+        }
+    }
+
+    /// Whether an event may have left the core's queue without being handled yet.
+    var isPumping: Bool { self.pumping.load(ordering: .sequentiallyConsistent) }
+
     /// Whether more may wait.
     private func pump(into sink: any NodeEventSink) -> Bool {
+        self.pumping.store(true, ordering: .sequentiallyConsistent)
+        defer { self.pumping.store(false, ordering: .sequentiallyConsistent) }
         for _ in 0..<Self.eventsPerTurn {
             var event: UnsafePointer<gb_event>?
             guard gb_node_event_next(self.node, &event) == GB_OK, let event else { return false }
@@ -303,6 +318,7 @@ final class NodeHandle: @unchecked Sendable {
         let err = gb_node_close_with_info(self.node, &info)
         let failure = GoferBrokeError.storage(err, info, operation: "close node \(self.name)")
         let completions = self.state.withLock { state in
+            state.hook = nil
             state.isFinished = true
             state.failure = failure
             defer { state.completions = [] }

@@ -12,17 +12,7 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientValue(node: String?, group: DeltaLabel, key: DeltaLabel) throws(ClientFailure) -> DeltaAnswer {
-        let owner = node ?? self.name
-        // Facts of machines stand in a lane of their own, with a group that applications can't use; whoever did all the same, in
-        // a journal of an earlier version say, hides no fact.
-        let lanes: [DeltaLane] = group == SystemFacts.group ? [.system, .user] : [.user, .system]
-        for lane in lanes {
-            if let delta = self.delta(group: group, key: key, from: owner, lane: lane) {
-                return DeltaAnswer(delta, owner: self.member(named: owner))
-            }
-        }
-        guard self.member(named: owner) != nil else { throw GossipNode.unknown(owner) }
-        throw ClientFailure(.notFound, "\(owner.clientQuoted) has no key \(key.clientQuoted) in group \(group.clientQuoted)")
+        try self.handle.clientValue(node: node, group: group, key: key)
     }
 
     package func clientSet(
@@ -46,18 +36,8 @@ extension GossipNode: ClientBackend {
             throw ClientFailure(error)
         }
         let versioned = await self.ownDelta(group: group, key: key, news: news.mailbox) { $0.type == type && $0.bytes == bytes }
-        if let versioned { return DeltaAnswer(versioned) }
         return DeltaAnswer(
-            Delta(
-                participant: self.name,
-                generation: self.generation,
-                group: group,
-                key: key,
-                version: 0,
-                type: type,
-                bytes: bytes,
-                timeToLive: timeToLive
-            )
+            versioned ?? self.handle.unversionedDelta(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
         )
     }
 
@@ -182,8 +162,8 @@ extension GossipNode: ClientBackend {
         await self.leave()
     }
 
-    package func clientWatch(group: DeltaLabel?, key: DeltaLabel?) -> ClientItems {
-        let watcher = Watcher(ChangeFilter(group: group, key: key), of: self)
+    package func clientWatch(group: DeltaLabel?, key: DeltaLabel?, stream: ClientStream?) -> ClientItems {
+        let watcher = Watcher(ChangeFilter(group: group, key: key), of: self, stream: stream)
         return { await watcher.next().map { ClientItem($0) } }
     }
 
@@ -200,6 +180,36 @@ extension GossipNode: ClientBackend {
             case nil: return nil
             }
         }
+    }
+}
+
+extension NodeHandle {
+    func clientValue(node: String?, group: DeltaLabel, key: DeltaLabel) throws(ClientFailure) -> DeltaAnswer {
+        let owner = node ?? self.name
+        // Facts of machines stand in a lane of their own, with a group that applications can't use; whoever did all the same, in
+        // a journal of an earlier version say, hides no fact.
+        let lanes: [DeltaLane] = group == SystemFacts.group ? [.system, .user] : [.user, .system]
+        for lane in lanes {
+            if let delta = self.delta(lane: lane, group: group, key: key, from: owner) {
+                return DeltaAnswer(delta, owner: self.member(named: owner))
+            }
+        }
+        guard self.member(named: owner) != nil else { throw GossipNode.unknown(owner) }
+        throw ClientFailure(.notFound, "\(owner.clientQuoted) has no key \(key.clientQuoted) in group \(group.clientQuoted)")
+    }
+
+    /// An own value that was set, and whose version is not known.
+    func unversionedDelta(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8], timeToLive: Duration?) -> Delta {
+        Delta(
+            participant: self.name,
+            generation: self.generation,
+            group: group,
+            key: key,
+            version: 0,
+            type: type,
+            bytes: bytes,
+            timeToLive: timeToLive
+        )
     }
 }
 

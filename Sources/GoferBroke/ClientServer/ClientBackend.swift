@@ -36,7 +36,8 @@ package protocol ClientBackend: AnyObject, Sendable {
     /// Leaves the cluster.
     func clientLeave() async
     /// Changes of values. While nobody asks for the next, what waits is bounded, and a loss is told.
-    func clientWatch(group: DeltaLabel?, key: DeltaLabel?) -> ClientItems
+    /// While the next one is awaited, the node may send elements to `stream` itself.
+    func clientWatch(group: DeltaLabel?, key: DeltaLabel?, stream: ClientStream?) -> ClientItems
     /// The same for what happens in the cluster.
     func clientEvents() -> ClientItems
     /// The current values, sorted. The stream ends after the last one.

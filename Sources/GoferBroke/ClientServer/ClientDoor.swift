@@ -49,6 +49,8 @@ package final class ClientDoor: Sendable {
         var clients: [UInt64: Client] = [:]
         /// By link. Not part of `Client`, which is removed before its last answer is sent.
         var unreadBytes: [UInt64: Int] = [:]
+        /// By link: the requests and cancellations that were handed to the door.
+        var inputCounts: [UInt64: UInt64] = [:]
     }
 
     private let state = Mutex(State())
@@ -75,6 +77,22 @@ package final class ClientDoor: Sendable {
         }
     }
 
+    /// Whether a request can be answered outside the door without overtaking another. Never waits.
+    ///
+    /// - Parameter queuedCount: How many earlier requests and cancellations of this client were sent on their way to the door.
+    func isNext(_ request: ClientRequest, queuedCount: UInt64) -> Bool {
+        queuedCount == 0
+            || self.state.withLockIfAvailable { state in
+                state.inputCounts[request.link] == queuedCount
+                    && state.clients[request.link].map { !$0.isServed && !$0.has(request.requestID) } ?? true
+            } == true
+    }
+
+    /// Sends the last answer to a request that was served outside the door, once the connection has room.
+    func sendLater(_ payload: [UInt8], for request: ClientRequest) {
+        Task { [asker = Asker(request)] in await self.finish(asker, payload: payload) }
+    }
+
     // MARK: Taking requests
 
     private enum Decision {
@@ -85,6 +103,7 @@ package final class ClientDoor: Sendable {
 
     private func take(_ request: ClientRequest) {
         let decision = self.state.withLock { state -> Decision in
+            state.inputCounts[request.link, default: 0] += 1
             var client = state.clients[request.link] ?? Client()
             guard !client.has(request.requestID) else {
                 return .refused(ClientFailure(.badRequest, "the request id \(request.requestID) is in use on this connection"))
@@ -115,6 +134,7 @@ package final class ClientDoor: Sendable {
 
     private func cancel(link: UInt64, requestID: UInt32) {
         let dropped = self.state.withLock { state -> Asker? in
+            state.inputCounts[link, default: 0] += 1
             guard var client = state.clients[link] else { return nil }
             client.streams[requestID]?.cancel()
             if client.current?.requestID == requestID { client.current?.task.cancel() }
@@ -129,7 +149,10 @@ package final class ClientDoor: Sendable {
     }
 
     private func close(_ link: UInt64) {
-        let client = self.state.withLock { $0.clients.removeValue(forKey: link) }
+        let client = self.state.withLock { state in
+            state.inputCounts[link] = nil
+            return state.clients.removeValue(forKey: link)
+        }
         client?.current?.task.cancel()
         client?.streams.values.forEach { $0.cancel() }
     }
@@ -195,7 +218,7 @@ package final class ClientDoor: Sendable {
         try message.checkAccess(isReadOnly: isReadOnly)
         // No connection has this id.
         let link: UInt64 = 0
-        if message.verb.isStream { return try ClientJSON.encode(EndAnswer(try await self.sendItems(message, link: link, send: send))) }
+        if message.verb.isStream { return try ClientJSON.encode(EndAnswer(try await self.sendItems(message, to: nil, send: send))) }
         guard message.isCall else { return try await self.payload(of: message, link: link, from: backend) }
         return try ClientJSON.encode(try await ClientDoor.prepareCall(message, on: backend)())
     }
@@ -396,7 +419,8 @@ package final class ClientDoor: Sendable {
 
     private func stream(_ message: ClientRequestMessage, for asker: Asker) async {
         do throws(ClientFailure) {
-            let isComplete = try await self.sendItems(message, link: asker.link) { item throws(ClientFailure) in
+            let stream = ClientStream(link: asker.link, requestID: asker.requestID)
+            let isComplete = try await self.sendItems(message, to: stream) { item throws(ClientFailure) in
                 await self.deliver(asker, payload: try item.payload(), isLast: false)
             }
             self.free(asker)
@@ -407,17 +431,18 @@ package final class ClientDoor: Sendable {
         }
     }
 
-    /// Returns whether a finite stream has sent all of its elements.
-    private func sendItems(_ message: ClientRequestMessage, link: UInt64, send: ClientSend) async throws(ClientFailure) -> Bool {
+    /// Returns whether a finite stream has sent all of its elements. `stream` is nil without a connection of the core.
+    private func sendItems(_ message: ClientRequestMessage, to stream: ClientStream?, send: ClientSend) async throws(ClientFailure) -> Bool
+    {
         guard let messaging = self.state.withLock({ $0.backend })?.clientMessaging else { return false }
         switch message.verb {
         case .query: return try await messaging.query(message, send: send)
         case .survey: return try await messaging.survey(message, send: send)
         case .trace: return try await messaging.trace(message, send: send)
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
-        case .serve: try await self.services.serve(message.name ?? "", link: link, on: messaging, send: send)
+        case .serve: try await self.services.serve(message.name ?? "", link: stream?.link ?? 0, on: messaging, send: send)
         default:
-            guard let items = try self.items(for: message) else { return false }
+            guard let items = try self.items(for: message, stream: stream) else { return false }
             while !Task.isCancelled, let item = try await items() {
                 guard try await send(item) else { return false }
             }
@@ -426,10 +451,10 @@ package final class ClientDoor: Sendable {
     }
 
     /// Returns nil if the node is gone.
-    private func items(for message: ClientRequestMessage) throws(ClientFailure) -> ClientItems? {
+    private func items(for message: ClientRequestMessage, stream: ClientStream?) throws(ClientFailure) -> ClientItems? {
         guard let backend = self.state.withLock({ $0.backend }) else { return nil }
         switch message.verb {
-        case .watch: return backend.clientWatch(group: message.group?.label, key: message.key?.label)
+        case .watch: return backend.clientWatch(group: message.group?.label, key: message.key?.label, stream: stream)
         case .list: return backend.clientList(owner: message.node, group: message.group?.label, key: message.key?.label)
         case .monitor: return try backend.clientLog(level: message.level)
         default: return backend.clientEvents()

@@ -11,6 +11,8 @@
 package enum ClientJSON {
     /// The JSON of a message, keys sorted.
     package static func encode(_ message: some Encodable) throws(ClientFailure) -> [UInt8] {
+        if let answer = message as? DeltaAnswer, answer.receipt == nil { return answer.json() }
+        if let answer = message as? KeyAnswer, answer.receipt == nil { return answer.json() }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {

@@ -7,6 +7,15 @@
 extension ClientRequestMessage {
     /// Decodes a request. No integer in it is rounded.
     package init(payload: [UInt8]) throws(ClientFailure) {
+        if let request = SimpleRequest(payload: payload) {
+            self = Self(request)
+        } else {
+            self = try Self(anyPayload: payload)
+        }
+    }
+
+    /// As ``init(payload:)``, always through JSONDecoder.
+    init(anyPayload payload: [UInt8]) throws(ClientFailure) {
         self = try ClientJSON.decode(from: payload)
         let hasCount = self.wait != nil || self.call != nil
         guard self.value?.isNumber == true || self.ttlMilliseconds != nil || self.timeoutMilliseconds != nil || hasCount else { return }

@@ -58,7 +58,7 @@ package enum ClientValue: Codable, Sendable, Hashable {
     package init(text bytes: [UInt8]) {
         // A control character becomes up to six bytes, a quote or backslash two.
         let size = bytes.reduce(bytes.count) { $0 + ($1 < 0x20 ? 5 : ($1 == 0x22 || $1 == 0x5c ? 1 : 0)) }
-        if size <= ClientValue.stringSizeMax, let text = String(validating: bytes, as: UTF8.self) {
+        if size <= ClientValue.stringSizeMax, let text = bytes.withUnsafeBufferPointer({ String(validUTF8: $0) }) {
             self = .text(text)
         } else {
             self = .base64(bytes)
@@ -200,5 +200,16 @@ extension ClientValue {
         let shortest = "\(value)".prefix { $0 != "e" }.filter(\.isNumber)
         let digits = "\(whole.magnitude)"
         return digits.hasPrefix(shortest) && digits.dropFirst(shortest.count).allSatisfy { $0 == "0" } ? value : nil
+    }
+}
+
+extension String {
+    /// Nil unless the bytes are UTF-8. ASCII skips `init(validating:as:)`, whose generic code costs more than the rest of a request.
+    init?(validUTF8 bytes: UnsafeBufferPointer<UInt8>) {
+        guard bytes.reduce(0, |) < 0x80 else {
+            self.init(validating: bytes, as: UTF8.self)
+            return
+        }
+        self.init(decoding: bytes, as: UTF8.self)
     }
 }

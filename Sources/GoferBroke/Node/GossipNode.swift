@@ -170,6 +170,9 @@ public final class GossipNode: Service {
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
         handle.activate(self)
+        if options.clientSocketPath != nil || handle.clientPort != nil {
+            handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.inForce))
+        }
         self.serveInspections()
         for handler in configuration.handlers {
             self.add(handler)

@@ -49,6 +49,9 @@ final class Hub: Sendable {
         let forget: @Sendable (String) -> Void
         let lag: @Sendable () -> Void
         let finish: @Sendable () -> Void
+        /// As `offer`, for the loop's thread; nil if the consumer has no such way. It returns false instead of waiting. The same change
+        /// may be offered again afterwards.
+        var offerWithoutWaiting: (@Sendable (DeltaNews) -> Bool)?
     }
 
     private struct State {
@@ -222,6 +225,15 @@ final class Hub: Sendable {
         // On the queue, which is free: who waits for it waits for this.
         self.queue.sync { self.carryOut(.news(news), consumers) }
         self.tellRest()
+    }
+
+    /// Tells a change on the loop's thread. Returns false if it has to be told with ``tell(_:)``, after what is under way.
+    func tellWithoutWaiting(_ news: DeltaNews) -> Bool {
+        let consumers = self.state.withLock { $0.changes }.filter { $0.filter.matches(lane: news.lane, group: news.group, key: news.key) }
+        guard consumers.count <= Self.consumersAtOnceMax, consumers.allSatisfy({ $0.offerWithoutWaiting != nil }),
+            !self.backlog.withLock({ $0.isBeingTold })
+        else { return false }
+        return consumers.allSatisfy { $0.offerWithoutWaiting?(news) == true }
     }
 
     /// Offers each consumer what `read` finds for its filter. Who was told of it before is not told again.

@@ -47,4 +47,11 @@ package final class Mutex<Value>: @unchecked Sendable {
         defer { pthread_mutex_unlock(self.lock) }
         return try body(&self.value.pointee)
     }
+
+    /// As ``withLock(_:)``, but returns nil at once if the lock is held.
+    package func withLockIfAvailable<Result: Sendable>(_ body: (inout sending Value) -> Result) -> Result? {
+        guard pthread_mutex_trylock(self.lock) == 0 else { return nil }
+        defer { pthread_mutex_unlock(self.lock) }
+        return body(&self.value.pointee)
+    }
 }

@@ -63,18 +63,19 @@ public struct DeltaValueType: Sendable, Hashable, CustomStringConvertible {
     /// The 13 types, in the order of their numbers.
     public static let all: [DeltaValueType] = (0..<13).map { DeltaValueType(rawValue: $0) }
 
+    private static let names = [
+        "string", "bytes", "int", "int8", "int64", "int16", "int32", "uint8", "uint16", "uint32", "uint64", "float64", "bool",
+    ]
+
     /// The name of the type: `string`, `bytes`, `int`, …
     public var description: String {
-        let names = [
-            "string", "bytes", "int", "int8", "int64", "int16", "int32", "uint8", "uint16", "uint32", "uint64", "float64", "bool",
-        ]
-        return Int(self.rawValue) < names.count ? names[Int(self.rawValue)] : "type-\(self.rawValue)"
+        Int(self.rawValue) < Self.names.count ? Self.names[Int(self.rawValue)] : "type-\(self.rawValue)"
     }
 
     /// The type with that name; nil if there is none.
     public init?(name: String) {
-        guard let type = DeltaValueType.all.first(where: { $0.description == name }) else { return nil }
-        self = type
+        guard let index = Self.names.firstIndex(of: name) else { return nil }
+        self.init(rawValue: UInt8(index))
     }
 }
 

@@ -23,8 +23,8 @@ struct BenchCommand: AsyncParsableCommand {
             """,
         subcommands: [
             BenchCodec.self, BenchPropagation.self, BenchIdle.self, BenchSync.self, BenchThroughput.self, BenchDetect.self,
-            BenchAPI.self, BenchOverload.self, BenchRequest.self, BenchQuery.self, BenchAll.self, BenchChild.self, BenchJoiner.self,
-            BenchHearer.self, BenchWriter.self, BenchResponder.self, BenchWait.self,
+            BenchAPI.self, BenchOverload.self, BenchRequest.self, BenchQuery.self, BenchClient.self, BenchAll.self, BenchChild.self,
+            BenchJoiner.self, BenchHearer.self, BenchWriter.self, BenchResponder.self, BenchWait.self,
         ]
     )
 
@@ -97,13 +97,13 @@ struct BenchAll: AsyncParsableCommand {
         abstract: "Runs every benchmark with its defaults. This takes about four minutes."
     )
 
-    @Flag(name: .long, help: "Use mutual TLS, and skip codec, api and request, which have no such option.") var tls = false
+    @Flag(name: .long, help: "Use mutual TLS, and skip codec, api, request and client, which have no such option.") var tls = false
     @Flag(name: .long, help: "Print one JSON object for each benchmark.") var json = false
 
     func run() async throws {
         var failed: [String] = []
-        for name in ["codec", "propagation", "idle", "sync", "throughput", "detect", "api", "overload", "request", "query"] {
-            if self.tls, name == "codec" || name == "api" || name == "request" { continue }
+        for name in ["codec", "propagation", "idle", "sync", "throughput", "detect", "api", "overload", "request", "query", "client"] {
+            if self.tls, ["codec", "api", "request", "client"].contains(name) { continue }
             // A process each: idle leaves threads in a network of their own, and memory that one has used is no growth of the next.
             let process = try BenchProcess(["bench", name] + (self.tls ? ["--tls"] : []) + (self.json ? ["--json"] : []), isShown: true)
             // It has said itself why it failed.

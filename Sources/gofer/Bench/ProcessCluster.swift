@@ -82,7 +82,8 @@ final class ProcessCluster {
     /// Where the first node listens.
     private var seed: String?
 
-    private func session(_ place: Int) async throws -> NodeSession {
+    /// A new connection to a node.
+    func session(_ place: Int) async throws -> NodeSession {
         let end = ContinuousClock.now.advanced(by: Self.joinPatience)
         while true {
             do {

@@ -61,6 +61,9 @@ struct SetCommand: ParsableCommand {
 
             Put -- before a value that looks like an option, or read it with --file.
 
+            With --batch, each line of standard input or of --file is one JSON object with the fields group, key and value, and \
+            optionally type, ttl_ms, ordered and sync. A line that fails is reported and skipped, and the exit status is then 1.
+
             Examples:
 
               gofer set limits max_connections 1000 --type int
@@ -71,13 +74,15 @@ struct SetCommand: ParsableCommand {
               gofer set jobs last 42 --sync
               gofer set flags maintenance on --wait all --timeout 5s
               gofer set index current v42 --ordered
+              echo '{"group":"limits","key":"max","type":"int","value":5}' | gofer set --batch
             """
     )
 
-    @Argument(help: "The key group.") var group: String
-    @Argument(help: "The key.") var key: String
+    @Argument(help: "The key group.") var group: String?
+    @Argument(help: "The key.") var key: String?
     @Argument(help: "The value.") var value: String?
-    @Option(name: .long, help: "Read a string or bytes value from this file. Use - for standard input.", completion: .file())
+    @Flag(name: .long, help: "Set many values, one for each line of JSON.") var batch = false
+    @Option(name: .long, help: "Read a string or bytes value, or the batch, from this file. Use - for standard input.", completion: .file())
     var file: String?
     @Option(name: .long, help: "The value's type.", completion: .list(DeltaValueType.all.map(\.description)))
     var type: String?
@@ -95,6 +100,7 @@ struct SetCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
+        guard !self.batch else { return try self.runBatch() }
         let message = try self.message()
         try self.change.apply(message, through: self.client) { (answer: DeltaAnswer) in
             DeltaText.done("set", answer.node, answer.group, answer.key)
@@ -107,6 +113,9 @@ struct SetCommand: ParsableCommand {
 
     /// What is asked, checked as far as it can be here.
     func message() throws(CommandFailure) -> ClientRequestMessage {
+        guard let group, let key else {
+            throw .usage("\(self.group == nil ? "the group" : "the key") is missing; give GROUP KEY VALUE, or --batch")
+        }
         let (type, value) = try self.typedValue()
         var milliseconds: UInt64?
         if let ttl {
@@ -117,8 +126,8 @@ struct SetCommand: ParsableCommand {
         }
         var message = ClientRequestMessage(
             .set,
-            group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
-            key: try ValueInput.label(self.key, isHex: self.labels.hexKeys, "key"),
+            group: try ValueInput.label(group, isHex: self.labels.hexKeys, "group"),
+            key: try ValueInput.label(key, isHex: self.labels.hexKeys, "key"),
             type: type,
             value: value,
             ttlMilliseconds: milliseconds
@@ -129,6 +138,21 @@ struct SetCommand: ParsableCommand {
 }
 
 extension SetCommand {
+    private func runBatch() throws(CommandFailure) {
+        guard self.group == nil else {
+            throw .usage("--batch takes no GROUP, KEY or VALUE; it reads standard input, or the file of --file")
+        }
+        guard self.change.wait == nil else { throw .usage("--wait cannot be combined with --batch") }
+        guard self.type == nil, self.ttl == nil, !self.hex, !self.ordered, !self.change.sync, !self.labels.hexKeys else {
+            throw .usage(
+                "with --batch, give the fields type, ttl_ms, ordered and sync in each line instead of options, and bytes as base64"
+            )
+        }
+        let input = try LineReader(file: self.file ?? "-")
+        var batch = SetBatch(session: try self.client.session(defaultTimeout: .seconds(30)), isJSON: self.client.json)
+        try batch.run(input)
+    }
+
     /// The value of the command line, or of the file.
     private func typedValue() throws(CommandFailure) -> (type: DeltaValueType, value: ClientValue) {
         switch (self.value, self.file) {

@@ -44,6 +44,32 @@ struct NodeSession {
         }
     }
 
+    /// Sends encoded requests at once, and returns their answers in the same order. An answer may be a refusal.
+    func askAll(_ requests: [[UInt8]]) throws(CommandFailure) -> [[UInt8]] {
+        let firstID: UInt32
+        do {
+            firstID = try self.connection.send(all: requests, timeout: self.timeout)
+        } catch {
+            throw NodeSession.lost(error)
+        }
+        var answers = [[UInt8]?](repeating: nil, count: requests.count)
+        var missing = requests.count
+        while missing > 0 {
+            let frame = try self.receiveInTime()
+            let index = Int(frame.requestID) - Int(firstID)
+            guard frame.isLast, answers.indices.contains(index), answers[index] == nil else { continue }
+            answers[index] = frame.payload
+            missing -= 1
+        }
+        return answers.compactMap { $0 }
+    }
+
+    /// The failure that an answer reports, if any. Other answers are not decoded.
+    static func refusal(in answer: [UInt8]) -> ClientFailure? {
+        guard answer.starts(with: #"{"error""#.utf8) else { return nil }
+        return (try? ClientJSON.decode(Refusal.self, from: answer))?.failure ?? ClientFailure(.badAnswer, "cannot read the node's refusal")
+    }
+
     /// Passes each element of a finite stream to `body`. It throws unless the node reports that the stream is complete.
     func readAll(_ message: ClientRequestMessage, _ body: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
         let requestID = try self.send(message)

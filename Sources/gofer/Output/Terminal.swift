@@ -148,21 +148,29 @@ enum Console {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16_384)
         while bytes.count <= limit {
-            #if canImport(Glibc)
-                let count = Glibc.read(STDIN_FILENO, &chunk, min(chunk.count, limit + 1 - bytes.count))
-            #elseif canImport(Musl)
-                let count = Musl.read(STDIN_FILENO, &chunk, min(chunk.count, limit + 1 - bytes.count))
-            #else
-                let count = Darwin.read(STDIN_FILENO, &chunk, min(chunk.count, limit + 1 - bytes.count))
-            #endif
+            let count = try self.read(from: STDIN_FILENO, named: "standard input", into: &chunk, limit: limit + 1 - bytes.count)
             if count == 0 { break }
-            if count > 0 {
-                bytes += chunk[..<count]
-            } else if !self.waitAfterError(of: STDIN_FILENO, for: POLLIN) {
-                throw CommandFailure(.failed, .failed, "cannot read standard input: \(String(cString: strerror(errno)))")
-            }
+            bytes += chunk[..<count]
         }
         return bytes
+    }
+
+    /// Waits for input, and puts up to `limit` bytes at the start of `chunk`. Returns their number, which is 0 at the end.
+    static func read(from descriptor: Int32, named name: String, into chunk: inout [UInt8], limit: Int = .max) throws(CommandFailure) -> Int
+    {
+        while true {
+            #if canImport(Glibc)
+                let count = Glibc.read(descriptor, &chunk, min(chunk.count, limit))
+            #elseif canImport(Musl)
+                let count = Musl.read(descriptor, &chunk, min(chunk.count, limit))
+            #else
+                let count = Darwin.read(descriptor, &chunk, min(chunk.count, limit))
+            #endif
+            if count >= 0 { return count }
+            guard self.waitAfterError(of: descriptor, for: POLLIN) else {
+                throw CommandFailure(.failed, .failed, "cannot read \(name): \(String(cString: strerror(errno)))")
+            }
+        }
     }
 
     /// Whether what failed is to be tried again. Somebody who shares a stream may have made it so that it does not wait.

@@ -109,6 +109,14 @@ static bool goes_at_once(gb_engine *e)
     return gb_map_waiting_count(e->map) == 0 && (!e->flow.is_on || tokens_take(e));
 }
 
+bool admit_is_open(gb_engine *e)
+{
+    if (e->flow.is_on) {
+        tokens_refill(e);
+    }
+    return gb_map_waiting_count(e->map) == 0 && (!e->flow.is_on || e->flow.tokens >= FLOW_ONE);
+}
+
 /* Count a change that went through, or began to wait. */
 static gb_err count_change(gb_engine *e, gb_err err, bool was_at_once, uint32_t waiting_before)
 {

@@ -14,6 +14,8 @@ gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
 /* Own changes that the host asks for: at once, or when tau allows. Errors: as gb_engine_set. */
 gb_err admit_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                  gb_slice value, uint32_t ttl_ms);
+/* Whether the next change would not have to wait. */
+bool admit_is_open(gb_engine *e);
 gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
 /* Admit what waits, as far as tau allows. Returns when to look again. */
 gb_time_us admit_due(gb_engine *e);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client.c: a blocking connection to a node's client port or socket. */
 #include <goferbroke/node.h>
+#include <goferbroke_bridge.h>
 
 #include "codec/hello.h"
 #include "platform/alloc.h"
@@ -237,6 +238,29 @@ gb_err gb_client_send(gb_client *client, uint8_t frame_type, uint32_t request_id
     gb_err err = gb_client_frame_encode(&client->out, frame_type, request_id, payload);
     if (err != GB_OK) {
         return err;
+    }
+    return client_write(client, gb_slice_make(client->out.base, client->out.len),
+                        gb_deadline_after(timeout_us));
+}
+
+gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,
+                               const size_t *sizes, size_t count, uint64_t timeout_us)
+{
+    if (client->broken != GB_OK) {
+        return GB_ECLOSED;
+    }
+    gb_out_clear(&client->out);
+    for (size_t i = 0; i < count; i++) {
+        if (sizes[i] > GB_FRAME_PAYLOAD_MAX) {
+            return GB_ETOOBIG;
+        }
+        gb_err err =
+            gb_client_frame_encode(&client->out, GB_FRAME_CLIENT_REQUEST, first_id + (uint32_t)i,
+                                   gb_slice_make(payloads, sizes[i]));
+        if (err != GB_OK) {
+            return err;
+        }
+        payloads += sizes[i];
     }
     return client_write(client, gb_slice_make(client->out.base, client->out.len),
                         gb_deadline_after(timeout_us));

@@ -236,6 +236,11 @@ static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
     }
 }
 
+static bool is_about_state(uint32_t kind)
+{
+    return kind == GB_EVENT_DELTA || kind == GB_EVENT_MEMBER || kind == GB_EVENT_LAGGED;
+}
+
 static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
 {
     queue->is_urgent = queue->is_urgent || !can_wait(queued->event.kind);
@@ -248,6 +253,9 @@ static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
     } else {
         atomic_fetch_add(&queue->count, 1);
         atomic_fetch_add(&queue->size, queued->size);
+    }
+    if (is_about_state(queued->event.kind)) {
+        atomic_fetch_add(&queue->state_count, 1);
     }
 }
 
@@ -273,6 +281,11 @@ static bool queue_is_over(const gb_event_queue *queue, size_t factor)
 bool gb_event_queue_is_crowded(const gb_event_queue *queue)
 {
     return queue_is_over(queue, 2);
+}
+
+bool gb_event_queue_is_caught_up(const gb_event_queue *queue)
+{
+    return atomic_load(&queue->state_count) == 0 && queue->uncounted == 0;
 }
 
 /* A GB_EVENT_LAGGED to be pushed; NULL: no memory. */
@@ -433,6 +446,9 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     } else {
         atomic_fetch_sub(&queue->count, 1);
         atomic_fetch_sub(&queue->size, queued->size);
+    }
+    if (is_about_state(queued->event.kind)) {
+        atomic_fetch_sub(&queue->state_count, 1);
     }
     if (queued->event.kind == GB_EVENT_LAGGED) {
         /* One that the engine told carries a count of its own; ours carry 0. */

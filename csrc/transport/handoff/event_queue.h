@@ -53,6 +53,7 @@ typedef struct gb_event_queue {
     _Atomic(gb_queued_event *) published; /* newest first */
     _Atomic uint32_t count;
     _Atomic size_t size;
+    _Atomic uint32_t state_count; /* of `count`, those that report values or members */
     /* Calls are not in `count` and `size`, so that they cannot displace a detector's events. */
     gb_call_backlog incoming; /* calls of others */
     gb_call_backlog outcomes; /* of own calls; GB_CALLS_MAX and the members bound their count */
@@ -86,6 +87,8 @@ void gb_event_queue_publish(gb_event_queue *queue);
 void gb_event_queue_settle(gb_event_queue *queue, bool was_behind, uint64_t time_us);
 /* Producer: so many events wait that clients should not be given more to ask. */
 bool gb_event_queue_is_crowded(const gb_event_queue *queue);
+/* Producer: the consumer has taken every event about values and members, and none was dropped. */
+bool gb_event_queue_is_caught_up(const gb_event_queue *queue);
 
 /* Consumer. Errors: GB_EAGAIN. */
 gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out);

@@ -15,17 +15,14 @@ static gb_client_slot *client_slot(gb_node *node, uint64_t link)
     return NULL;
 }
 
-bool gb_node_learn_client(gb_node *node, uint64_t link)
+gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link)
 {
-    if (client_slot(node, link) != NULL) {
-        return true;
+    gb_client_slot *slot = client_slot(node, link);
+    if (slot == NULL && (slot = client_slot(node, 0)) != NULL) {
+        slot->queued_event_count = 0;
+        atomic_store(&slot->link, link);
     }
-    gb_client_slot *slot = client_slot(node, 0);
-    if (slot == NULL) {
-        return false;
-    }
-    atomic_store(&slot->link, link);
-    return true;
+    return slot;
 }
 
 void gb_node_forget_client(gb_node *node, uint64_t link)
@@ -36,14 +33,28 @@ void gb_node_forget_client(gb_node *node, uint64_t link)
     }
 }
 
+/* While the socket is full, stream items stay in the backlog. The link would queue megabytes. */
+static bool must_wait(const gb_conn *conn, uint8_t frame_type)
+{
+    return frame_type == GB_FRAME_CLIENT_ITEM && conn != NULL && conn->state == GB_CONN_OPEN &&
+           conn->is_in_flight;
+}
+
+bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
+                            gb_slice payload)
+{
+    const gb_client_slot *slot = client_slot(node, link);
+    return slot != NULL && atomic_load(&slot->queued) == 0 &&
+           !must_wait(gb_conn_find(&node->net, link), frame_type) &&
+           gb_engine_client_send(node->engine, gb_now(), link, frame_type, request_id, payload) ==
+               GB_OK;
+}
+
 /* Takes the answer; false: the link is full, and it stays. */
 static bool client_send(gb_node *node, gb_command *command, gb_time_us now)
 {
     gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
-    /* While the socket is full, stream items stay in the backlog. The link would queue megabytes.
-     */
-    if (command->as.send.frame_type == GB_FRAME_CLIENT_ITEM && conn != NULL &&
-        conn->state == GB_CONN_OPEN && conn->is_in_flight) {
+    if (must_wait(conn, command->as.send.frame_type)) {
         return false;
     }
     gb_err err =

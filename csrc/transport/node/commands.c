@@ -265,6 +265,10 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
     if (payload.len > GB_FRAME_PAYLOAD_MAX) {
         return GB_ETOOBIG;
     }
+    if (pthread_equal(pthread_self(), node->loop->thread) &&
+        gb_node_answer_at_once(node, link, frame_type, request_id, payload)) {
+        return GB_OK;
+    }
     gb_command *command = gb_command_make(node, GB_COMMAND_CLIENT_SEND, payload.len);
     if (command == NULL) {
         return GB_ENOMEM;
@@ -320,10 +324,31 @@ static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_sl
     return key.len > GB_KEY_SIZE_MAX ? GB_EKEY_SIZE : GB_OK;
 }
 
-static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_ordered)
+static gb_err own_check_value(const gb_node *node, gb_lane lane, const gb_delta *delta)
 {
-    gb_record *record;
-    gb_err err = gb_record_open(node->allocator, delta, &record);
+    if (lane == GB_LANE_USER && gb_slice_equal(delta->group, gb_slice_from_str(GB_GROUP_SYSTEM))) {
+        return GB_EGROUP;
+    }
+    if (delta->value.len > atomic_load(&node->value_size_max)) {
+        return GB_EVALUE_SIZE;
+    }
+    if (delta->ttl_ms > UINT32_MAX) {
+        return GB_EINVAL; /* 49 days: what outlives them has no need of a TTL */
+    }
+    return delta->type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(delta->type, delta->value);
+}
+
+static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
+                      bool is_ordered)
+{
+    gb_err err = own_check(node, lane, delta->group, delta->key);
+    if (err == GB_OK && !is_deletion) {
+        err = own_check_value(node, lane, delta);
+    }
+    gb_record *record = NULL;
+    if (err == GB_OK) {
+        err = gb_record_open(node->allocator, delta, &record);
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -336,35 +361,29 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
         gb_record_release(node->allocator, record);
-        return err;
     }
-    gb_loop_post(node->loop, &node->task);
-    return GB_OK;
+    return err;
+}
+
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
+{
+    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, false);
+}
+
+static gb_err wake_loop(gb_node *node, gb_err err)
+{
+    if (err == GB_OK) {
+        gb_loop_post(node->loop, &node->task);
+    }
+    return err;
 }
 
 static gb_err own_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                       gb_slice value, uint64_t ttl_ms, bool is_ordered)
 {
-    gb_err err = own_check(node, lane, group, key);
-    if (err != GB_OK) {
-        return err;
-    }
-    if (lane == GB_LANE_USER && gb_slice_equal(group, gb_slice_from_str(GB_GROUP_SYSTEM))) {
-        return GB_EGROUP;
-    }
-    if (value.len > atomic_load(&node->value_size_max)) {
-        return GB_EVALUE_SIZE;
-    }
-    if (ttl_ms > UINT32_MAX) {
-        return GB_EINVAL; /* 49 days: what outlives them has no need of a TTL */
-    }
-    err = type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(type, value);
-    if (err != GB_OK) {
-        return err;
-    }
     const gb_delta delta = {
         .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
-    return own_put(node, lane, &delta, is_ordered);
+    return wake_loop(node, own_put(node, lane, &delta, false, is_ordered));
 }
 
 gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
@@ -381,12 +400,8 @@ gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t 
 
 gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
 {
-    gb_err err = own_check(node, lane, group, key);
-    if (err != GB_OK) {
-        return err;
-    }
     const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    return own_put(node, lane, &delta, false);
+    return wake_loop(node, own_put(node, lane, &delta, true, false));
 }
 
 gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value)

@@ -7,7 +7,9 @@
  *   calls.c       requests, queries, user events and receipts
  *   diagnostics.c  traces, lane versions and token checks
  *   read.c        what threads of the host read
- *   turn.c        the loop's side: commands, own changes, flushing the engine
+ *   turn.c        the loop's side: commands, flushing the engine
+ *   own_changes.c  the loop's side of the host's changes
+ *   hook.c        serving clients on the loop
  *   client_answers.c  connected clients, and the answers that wait for them
  *   conn_owner.c  passes connection events to the engine
  *   admission.c   limits on incoming connections
@@ -21,6 +23,8 @@
  *   node.c        helpers that the files above share */
 #ifndef GB_TRANSPORT_NODE_NODE_H
 #define GB_TRANSPORT_NODE_NODE_H
+
+#include <goferbroke_bridge.h>
 
 #include "transport/handoff/epoch.h"
 #include "transport/net/interfaces.h"
@@ -122,8 +126,17 @@ typedef struct gb_client_slot {
     _Atomic uint64_t link; /* 0: free */
     _Atomic size_t queued; /* bytes posted and not yet taken by the engine */
     /* the loop's thread alone */
-    gb_command_list waiting; /* answers since its link was full */
+    gb_command_list waiting;     /* answers since its link was full */
+    uint64_t queued_event_count; /* its requests and cancellations that went to the host's queue */
 } gb_client_slot;
+
+typedef struct gb_node_hook {
+    _Atomic(gb_bridge_hook *) serve;
+    void *user; /* written before `serve` */
+    /* the loop's thread, in the current flush */
+    uint32_t delta_count;
+    bool has_served;
+} gb_node_hook;
 
 /* Calls of gb_node_sync are numbered from 1. One round of writing serves all calls up to a number.
  */
@@ -224,6 +237,7 @@ struct gb_node {
     gb_sync_state sync;
     gb_node_calls calls;
     gb_node_security security;
+    gb_node_hook hook;
 
     /* ---- under loop->mutex ---- */
     bool is_attached;
@@ -269,10 +283,16 @@ void gb_node_process(gb_loop_task *task);
 void gb_node_flush(gb_loop_task *task);
 /* An event of the engine's: queued for the host, and what it means here done. */
 void gb_node_notify(gb_node *node, const gb_event *event);
-/* Own keys in the map, for the limit that gb_node_set checks. */
-void gb_node_count_keys(gb_node *node);
 /* Replace the published picture of the members. */
 void gb_node_publish_members(gb_node *node, gb_time_us now);
+
+/* own_changes.c. Own keys in the map, for the limit that gb_node_set checks. */
+void gb_node_count_keys(gb_node *node);
+/* Returns true if changes remain that can be applied right away. */
+bool gb_node_apply_pending(gb_node *node, gb_time_us now);
+
+/* hook.c. Loop thread. Returns true if the hook has served the event. */
+bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_count);
 
 /* commands.c. A zeroed command with room for `bytes_size` bytes; NULL: no memory. */
 gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size);
@@ -285,14 +305,20 @@ gb_err gb_command_post(gb_node *node, gb_command *command);
 gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value);
 /* Runs `work` on the loop, and returns its result. Further errors: as gb_command_await. */
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
+/* Checks a user change and leaves it for the loop, without waking that. A change of type
+ * GB_VALUE_TOMBSTONE deletes. Errors: as gb_node_set and gb_node_delete. */
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change);
 
 /* client_answers.c. Loop thread. Gives a client a slot, so that any thread can answer it. Returns
- * false if none is free. */
-bool gb_node_learn_client(gb_node *node, uint64_t link);
+ * NULL if none is free. */
+gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link);
 void gb_node_forget_client(gb_node *node, uint64_t link);
 /* Takes `command`. It is sent after the answers that wait for the same client. */
 void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now);
 void gb_node_retry_answers(gb_node *node, gb_time_us now);
+/* Inside the hook. Sends an answer without a command. Returns false if it has to wait its turn. */
+bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
+                            gb_slice payload);
 
 /* calls.c. Loop thread. Only the first takes its command. */
 void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);

@@ -10,7 +10,6 @@
 #include "transport/net/dialer.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -20,14 +19,12 @@
 #define FLUSH_AGAIN_SIZE (16 * GB_KIB)
 #define STATS_PAUSE_US 250000
 #define STATS_AGE_MAX_US 500000
-#define RETRY_PAUSE_US 10000
 #define RECLAIM_PAUSE_US 5000
 #define SOCKET_PAUSE_US UINT64_C(5000000)
 #define SOCKET_REOPEN_US 100000
 
 static void node_on_timer(gb_timer *timer, gb_time_us now);
 static void node_begin_close(gb_node *node);
-static bool node_apply_pending(gb_node *node, gb_time_us now);
 
 /* ---- Commands -----------------------------------------------------------------------------------
  */
@@ -125,7 +122,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_LEAVE:
         /* What was taken is told and kept; from now on nothing is taken. */
         gb_pending_close(&node->pending);
-        while (node_apply_pending(node, now)) {
+        while (gb_node_apply_pending(node, now)) {
         }
         gb_engine_leave(node->engine, now);
         break;
@@ -194,83 +191,6 @@ static bool node_run_commands(gb_node *node, gb_time_us now)
         run_command(node, command, now);
     }
     return false;
-}
-
-/* ---- Own changes
- * --------------------------------------------------------------------------------- */
-
-static void change_failed(gb_node *node, const gb_record *record, gb_err err)
-{
-    char text[GB_ERROR_TEXT_MAX + 1];
-    gb_slice group = gb_record_group(record);
-    gb_slice key = gb_record_key(record);
-    (void)snprintf(text, sizeof text, "%s %.*s %.*s: %s",
-                   gb_record_is_tombstone(record) ? "delete" : "set",
-                   (int)(group.len > 60 ? 60 : group.len), (const char *)group.base,
-                   (int)(key.len > 100 ? 100 : key.len), (const char *)key.base, gb_strerror(err));
-    gb_node_notify_limit(node, err, text);
-}
-
-/* Errors: GB_EAGAIN (later), else it is settled. */
-static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_time_us now)
-{
-    const gb_record *record = change->record;
-    gb_slice group = gb_record_group(record);
-    gb_slice key = gb_record_key(record);
-    bool is_stored = node->store != NULL && change->lane == GB_LANE_USER;
-    gb_err err;
-    if (gb_record_is_tombstone(record)) {
-        err = gb_engine_delete(node->engine, now, change->lane, group, key);
-    } else if (change->is_ordered) {
-        err = gb_engine_set_ordered(node->engine, now, group, key, record->type,
-                                    gb_record_value(record), gb_record_ttl_ms(record));
-    } else {
-        err = gb_engine_set(node->engine, now, change->lane, group, key, record->type,
-                            gb_record_value(record), gb_record_ttl_ms(record));
-    }
-    if (err == GB_EAGAIN || err == GB_EFULL) {
-        return GB_EAGAIN;
-    }
-    if (is_stored && err != GB_OK && err != GB_ENOTFOUND) {
-        node->sync.dropped = err;
-        node->sync.ever_dropped = err != GB_ECLOSED ? err : node->sync.ever_dropped;
-    }
-    if (err == GB_OK && is_stored) {
-        gb_store_changed(node->store, record);
-    } else if (err != GB_OK && err != GB_ECLOSED && err != GB_ENOTFOUND) {
-        /* It was checked before; what can still come is memory, or a key too many by a hair. */
-        change_failed(node, record, err);
-    }
-    return GB_OK;
-}
-
-void gb_node_count_keys(gb_node *node)
-{
-    gb_pending_count_keys(&node->pending, gb_map_own_key_count(node->map),
-                          gb_map_own_config_key_count(node->map));
-}
-
-/* true: there is more, and nothing but the budget of this turn stands against it. */
-static bool node_apply_pending(gb_node *node, gb_time_us now)
-{
-    node->retry_at = UINT64_MAX;
-    size_t size = 0;
-    for (uint32_t i = 0; i < GB_SETS_PER_TURN_MAX && size < GB_SETS_SIZE_PER_TURN_MAX; i++) {
-        bool is_busy = false;
-        const gb_pending_change *change = gb_pending_next(&node->pending, &is_busy);
-        if (change == NULL) {
-            return is_busy;
-        }
-        size += change->record->value_size;
-        if (apply_change(node, change, now) != GB_OK) {
-            node->retry_at = now + RETRY_PAUSE_US;
-            return false;
-        }
-        /* Before the change is put away: a key counts here or there, never in neither. */
-        gb_node_count_keys(node);
-        gb_pending_applied(&node->pending);
-    }
-    return true;
 }
 
 /* ---- What was posted
@@ -363,7 +283,7 @@ void gb_node_process(gb_loop_task *task)
     }
     gb_node_apply_security(node);
     bool has_more = node_run_commands(node, now);
-    has_more = node_apply_pending(node, now) || has_more;
+    has_more = gb_node_apply_pending(node, now) || has_more;
     gb_node_mark_dirty(node);
     if (has_more) {
         gb_loop_post(node->loop, &node->task);
@@ -412,8 +332,17 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
 {
     if (event->kind == GB_EVENT_CLIENT_CLOSED) {
         gb_node_forget_client(node, event->link);
-    } else if (event->kind == GB_EVENT_CLIENT_REQUEST && !gb_node_learn_client(node, event->link)) {
-        *close_link = event->link;
+    } else if (event->kind == GB_EVENT_CLIENT_REQUEST || event->kind == GB_EVENT_CLIENT_CANCEL) {
+        gb_client_slot *client = gb_node_learn_client(node, event->link);
+        if (client == NULL) {
+            *close_link = event->link;
+            return;
+        }
+        if (gb_node_offer_event(node, event, client->queued_event_count)) {
+            return;
+        }
+        client->queued_event_count++;
+    } else if (event->kind == GB_EVENT_DELTA && gb_node_offer_event(node, event, 0)) {
         return;
     }
     if (!gb_event_queue_stage(&node->events, event)) {
@@ -483,6 +412,21 @@ static void node_effect(gb_node *node, gb_effect *effect)
         gb_node_traversal_effect(node, effect);
         break;
     }
+}
+
+/* What the hook answers or writes leaves in the same turn. The repetition ends because no
+ * request arrives meanwhile, and the hook serves a bounded number of changes. */
+static void node_flush_engine(gb_node *node, gb_time_us now)
+{
+    node->hook.delta_count = 0;
+    do {
+        node->hook.has_served = false;
+        gb_engine_flush(node->engine, now);
+        gb_effect effect;
+        while (gb_engine_effect_next(node->engine, &effect)) {
+            node_effect(node, &effect);
+        }
+    } while (node->hook.has_served);
 }
 
 /* Returns true where so much has left that the engine may have more to say. */
@@ -568,11 +512,7 @@ void gb_node_flush(gb_loop_task *task)
     gb_node_start_receipts(node, now);
     for (int round = 0; round < FLUSH_ROUNDS_MAX; round++) {
         gb_node_retry_answers(node, now);
-        gb_engine_flush(node->engine, now);
-        gb_effect effect;
-        while (gb_engine_effect_next(node->engine, &effect)) {
-            node_effect(node, &effect);
-        }
+        node_flush_engine(node, now);
         bool has_acted = node->detector != NULL && gb_node_run_detector(node, now);
         if (!node_write(node) && !has_acted) {
             break;
@@ -604,7 +544,7 @@ static void node_on_timer(gb_timer *timer, gb_time_us now)
     if (now >= gb_engine_deadline(node->engine)) {
         gb_engine_tick(node->engine, now);
     }
-    if (now >= node->retry_at && node_apply_pending(node, now)) {
+    if (now >= node->retry_at && gb_node_apply_pending(node, now)) {
         gb_loop_post(node->loop, &node->task);
     }
     if (node->store != NULL && now >= node->addresses_at) {
@@ -626,7 +566,7 @@ static void node_begin_close(gb_node *node)
 {
     if (node->store != NULL) {
         /* What was accepted is kept, although nobody is told any more. */
-        while (node_apply_pending(node, gb_now())) {
+        while (gb_node_apply_pending(node, gb_now())) {
         }
         gb_node_store_addresses(node, gb_now());
         gb_store_stop(node->store);

@@ -91,6 +91,10 @@ struct WatchTable: Sendable {
         }
     }
 
+    func hasPending(_ id: UInt64) -> Bool {
+        self.cursors.contains { $0.id == id && !$0.pending.isEmpty }
+    }
+
     mutating func take(_ id: UInt64, read: Read) throws(GoferBrokeError) -> Step {
         guard let index = self.cursors.firstIndex(where: { $0.id == id }), let slot = self.cursors[index].nextSlot() else {
             return .caughtUp

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// Connects the core's hook to the code that serves clients on the loop's thread.
+
+internal import CGoferBroke
+
+/// Serves events on the loop's thread. No method may wait, or call the application's handlers, logger, metrics or tracer.
+protocol LoopServing: DeltaWatcher, Sendable {
+    /// Returns whether the request was answered. `queuedCount` inputs of this client went through the event queue before it.
+    func serve(_ request: ClientRequest, queuedCount: UInt64) -> Bool
+    /// Whether changes are worth offering.
+    var wantsChanges: Bool { get }
+    /// Returns whether every consumer of the change has it.
+    func serve(_ news: DeltaNews) -> Bool
+}
+
+/// What the core's hook points to. It must outlive the node.
+final class LoopHook: Sendable {
+    private let server: any LoopServing
+
+    init(_ server: any LoopServing, node: OpaquePointer) {
+        self.server = server
+        gb_bridge_set_hook(
+            node,
+            { user, event, queuedCount in
+                guard let user, let event else { return false }
+                return Unmanaged<LoopHook>.fromOpaque(user).takeUnretainedValue().serve(event.pointee, queuedCount: queuedCount)
+            },
+            Unmanaged.passUnretained(self).toOpaque()
+        )
+    }
+
+    private func serve(_ event: gb_event, queuedCount: UInt64) -> Bool {
+        guard Int(event.kind) == GB_EVENT_DELTA else { return self.server.serve(ClientRequest(event), queuedCount: queuedCount) }
+        guard self.server.wantsChanges, let news = DeltaNews(event, participant: event.name.text, watcher: self.server) else {
+            return false
+        }
+        return self.server.serve(news)
+    }
+}
+
+extension ClientRequest {
+    init(_ event: gb_event) {
+        self.init(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
+        self.isReadOnly = event.flags & GB_CLIENT_IS_READ_ONLY != 0
+    }
+}
+
+extension NodeHandle {
+    /// Sets an own user value, or deletes it if `value` is nil. Only for ``LoopServing``.
+    ///
+    /// - Returns: The version, as `gb_bridge_write` reports it. Nil if the change is refused or would have to wait; nothing has changed
+    ///   then.
+    func writeOnLoop(group: DeltaLabel, key: DeltaLabel, value: (type: DeltaValueType, bytes: [UInt8], timeToLive: UInt64)?) -> UInt64? {
+        var change = gb_delta()
+        change.type = value?.type.rawValue ?? UInt8(GB_VALUE_TOMBSTONE)
+        change.ttl_ms = value?.timeToLive ?? 0
+        let err = self.withCore { node in
+            group.bytes.withUnsafeBufferPointer { group in
+                key.bytes.withUnsafeBufferPointer { key in
+                    (value?.bytes ?? []).withUnsafeBufferPointer { bytes in
+                        (change.group, change.key, change.value) = (gb_slice(group), gb_slice(key), gb_slice(bytes))
+                        return gb_bridge_write(node, &change)
+                    }
+                }
+            }
+        }
+        return err == GB_OK ? change.version : nil
+    }
+
+    /// The size of a user value in bytes, without copying the value. It is 0 if there is none.
+    func valueSize(group: DeltaLabel, key: DeltaLabel, from participant: String) -> Int {
+        var participant = participant
+        let size: Int? = self.withCore { node in
+            var record: OpaquePointer?
+            let err = participant.withUTF8 { name in
+                group.bytes.withUnsafeBufferPointer { group in
+                    key.bytes.withUnsafeBufferPointer { key in
+                        gb_node_get(node, gb_slice(name), DeltaLane.user.rawValue, gb_slice(group), gb_slice(key), &record, nil)
+                    }
+                }
+            }
+            guard err == GB_OK, let record else { return 0 }
+            defer { gb_node_record_release(node, record) }
+            var view = gb_delta()
+            gb_record_view(record, &view)
+            return view.value.len
+        }
+        return size ?? 0
+    }
+
+    /// One member as the core lists it, without tags or suspicion. Nil if it is unknown or the node is closed.
+    func member(named name: String) -> Member? {
+        struct Search {
+            let name: [UInt8]
+            var found: Member?
+        }
+        var search = Search(name: Array(name.utf8))
+        withUnsafeMutablePointer(to: &search) { search in
+            _ = self.withCore { node in
+                gb_node_members(
+                    node,
+                    { user, member in
+                        guard let search = user?.assumingMemoryBound(to: Search.self), let member = member?.pointee else { return false }
+                        guard UnsafeBufferPointer(start: member.name.base, count: member.name.len).elementsEqual(search.pointee.name) else {
+                            return true
+                        }
+                        search.pointee.found = Member(member)
+                        return false
+                    },
+                    search
+                )
+            }
+        }
+        return search.found
+    }
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// Serves get, set, delete and the changes of watch on the loop's thread, without a hand-off.
+//
+// Whatever is not simple is declined unchanged and takes the event queue to ClientDoor, which also words the errors.
+// docs/decisions/0022-client-fast-path.md has the reasons.
+
+/// It does not hold the `GossipNode`: releasing the last reference would run the application's deinitializers on the loop.
+final class ClientFastPath: LoopServing {
+    /// Larger values would keep the loop from the node's links for too long.
+    private static let valueSizeMax = 4_096
+
+    private let handle: NodeHandle
+    private let door: ClientDoor
+    private let hub: Hub
+    private let inForce: Mutex<SettingsInForce>
+
+    init(handle: NodeHandle, door: ClientDoor, hub: Hub, inForce: Mutex<SettingsInForce>) {
+        self.handle = handle
+        self.door = door
+        self.hub = hub
+        self.inForce = inForce
+    }
+
+    // MARK: Requests
+
+    func serve(_ request: ClientRequest, queuedCount: UInt64) -> Bool {
+        guard self.door.isNext(request, queuedCount: queuedCount), let message = SimpleRequest(payload: request.payload),
+            let payload = self.answer(message, isReadOnly: request.isReadOnly)
+        else { return false }
+        do {
+            try self.handle.sendToClient(link: request.link, requestID: request.requestID, payload: payload, isLast: true)
+        } catch {
+            if error.code == .queueFull { self.door.sendLater(payload, for: request) }
+        }
+        return true
+    }
+
+    private func answer(_ message: SimpleRequest, isReadOnly: Bool) -> [UInt8]? {
+        guard let group = message.group, let key = message.key else { return nil }
+        switch message.verb {
+        case .get: return self.get(node: message.node, group: group, key: key)
+        case .set where !isReadOnly: return self.set(message, group: group, key: key)
+        case .delete where !isReadOnly:
+            guard self.handle.writeOnLoop(group: group, key: key, value: nil) != nil else { return nil }
+            return KeyAnswer(node: self.handle.name, group: group, key: key, generation: self.handle.generation).json()
+        default: return nil
+        }
+    }
+
+    private func get(node: String?, group: DeltaLabel, key: DeltaLabel) -> [UInt8]? {
+        guard self.handle.valueSize(group: group, key: key, from: node ?? self.handle.name) <= Self.valueSizeMax else { return nil }
+        do {
+            return try self.handle.clientValue(node: node, group: group, key: key).json()
+        } catch {
+            return try? ClientJSON.encode(error)
+        }
+    }
+
+    private func set(_ message: SimpleRequest, group: DeltaLabel, key: DeltaLabel) -> [UInt8]? {
+        let limits = self.inForce.withLock { $0.limits }
+        let time = message.ttlMilliseconds.map { Duration.milliseconds($0) }
+        let type = message.type ?? .string
+        guard let bytes = try? message.value?.bytes(of: type),
+            let timeToLive = try? limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time),
+            let version = self.handle.writeOnLoop(group: group, key: key, value: (type, bytes, timeToLive))
+        else { return nil }
+        var delta = self.handle.unversionedDelta(group: group, key: key, type: type, bytes: bytes, timeToLive: time)
+        delta.version = version
+        return DeltaAnswer(delta).json()
+    }
+
+    // MARK: Changes
+
+    /// The core has checked that its queue holds no earlier change. One that has left the queue is with the pump, or later in the hub.
+    var wantsChanges: Bool { self.hub.watchFeeds.hasWatchers && !self.handle.isPumping }
+
+    func isWatched(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel) -> Bool {
+        self.hub.isWatched(lane: lane, group: group, key: key)
+    }
+
+    func serve(_ news: DeltaNews) -> Bool {
+        // NodeLogic must see values that expire, to report that after their owner has gone.
+        news.delta?.timeToLive == nil && self.hub.tellWithoutWaiting(news)
+    }
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+// Writes the answers about values without JSONEncoder, in the same bytes.
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+extension DeltaAnswer {
+    /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
+    func json(event: String? = nil) -> [UInt8] {
+        var writer = ValueAnswerWriter(event: event)
+        writer.add("generation", .unsigned(self.generation))
+        writer.add("group", self.group)
+        writer.add("key", self.key)
+        writer.add("node", .text(self.node))
+        writer.add("owner_status", self.ownerStatus.map(ClientValue.text))
+        writer.add("ttl_ms", self.ttlMilliseconds.map(ClientValue.signed))
+        writer.add("type", .text(self.type))
+        writer.add("value", self.value)
+        writer.add("version", .unsigned(self.version))
+        return writer.finish()
+    }
+}
+
+extension KeyAnswer {
+    /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
+    func json(event: String? = nil) -> [UInt8] {
+        var writer = ValueAnswerWriter(event: event)
+        writer.add("generation", self.generation.map(ClientValue.unsigned))
+        writer.add("group", self.group)
+        writer.add("key", self.key)
+        writer.add("node", .text(self.node))
+        return writer.finish()
+    }
+}
+
+extension DeltaChange {
+    /// The element of `watch` for this change.
+    var watchJSON: [UInt8] {
+        self.delta.map { DeltaAnswer($0).json(event: "set") }
+            ?? KeyAnswer(node: self.participant, group: self.group, key: self.key, generation: self.generation).json(event: "deleted")
+    }
+}
+
+/// It has its own buffer, because an answer is made of some forty pieces and appending each to an array would dominate.
+private struct ValueAnswerWriter: ~Copyable {
+    private var buffer = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 256)
+    private var count = 0
+
+    init(event: String?) {
+        self.add("event", event.map(ClientValue.text))
+    }
+
+    deinit {
+        self.buffer.deallocate()
+    }
+
+    mutating func finish() -> [UInt8] {
+        self.append("}")
+        return Array(UnsafeBufferPointer(rebasing: self.buffer[..<self.count]))
+    }
+
+    mutating func add(_ name: StaticString, _ label: ClientLabel) {
+        self.add(name, ClientValue(text: label.label.bytes))
+    }
+
+    /// Leaves the field out if `value` is nil.
+    mutating func add(_ name: StaticString, _ value: ClientValue?) {
+        guard let value else { return }
+        self.append(self.count == 0 ? "{\"" : ",\"")
+        self.append(name)
+        self.append("\":")
+        switch value {
+        case .text(var text): text.withUTF8 { self.append(quoting: $0) }
+        case .signed(let number):
+            if number < 0 { self.append("-") }
+            self.append(digitsOf: number.magnitude)
+        case .unsigned(let number): self.append(digitsOf: number)
+        case .bool(let isTrue): self.append(isTrue ? "true" : "false")
+        case .number(let number):
+            var text = number.description
+            if text.hasSuffix(".0") { text.removeLast(2) }
+            text.withUTF8 { self.append(bytes: $0) }
+        case .base64(let bytes):
+            self.append("{\"base64\":\"")
+            Data(bytes).base64EncodedData().withUnsafeBytes { self.append(bytes: $0.assumingMemoryBound(to: UInt8.self)) }
+            self.append("\"}")
+        }
+    }
+
+    private mutating func append(quoting text: UnsafeBufferPointer<UInt8>) {
+        self.append("\"")
+        var start = 0
+        for (index, byte) in text.enumerated() where byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
+            self.append(bytes: UnsafeBufferPointer(rebasing: text[start..<index]))
+            start = index + 1
+            switch byte {
+            case 0x08: self.append("\\b")
+            case 0x09: self.append("\\t")
+            case 0x0a: self.append("\\n")
+            case 0x0c: self.append("\\f")
+            case 0x0d: self.append("\\r")
+            case ..<0x20:
+                self.append(byte < 0x10 ? "\\u000" : "\\u001")
+                self.append(byte: byte & 0xf < 10 ? UInt8(ascii: "0") + byte & 0xf : UInt8(ascii: "a") + byte & 0xf - 10)
+            default:
+                self.append("\\")
+                self.append(byte: byte)
+            }
+        }
+        self.append(bytes: UnsafeBufferPointer(rebasing: text[start...]))
+        self.append("\"")
+    }
+
+    private mutating func append(digitsOf number: UInt64) {
+        if number >= 10 { self.append(digitsOf: number / 10) }
+        self.append(byte: UInt8(ascii: "0") + UInt8(number % 10))
+    }
+
+    private mutating func append(_ text: StaticString) {
+        self.append(bytes: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    private mutating func append(byte: UInt8) {
+        self.reserve(1)
+        self.buffer[self.count] = byte
+        self.count += 1
+    }
+
+    private mutating func append(bytes: UnsafeBufferPointer<UInt8>) {
+        self.reserve(bytes.count)
+        guard let source = bytes.baseAddress, let base = self.buffer.baseAddress else { return }
+        (base + self.count).initialize(from: source, count: bytes.count)
+        self.count += bytes.count
+    }
+
+    private mutating func reserve(_ extra: Int) {
+        guard self.count + extra > self.buffer.count else { return }
+        let larger = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 2 * self.count + extra)
+        _ = larger.initialize(fromContentsOf: self.buffer[..<self.count])
+        self.buffer.deallocate()
+        self.buffer = larger
+    }
+}

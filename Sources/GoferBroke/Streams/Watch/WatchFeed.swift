@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+// Feeds one watch table from the hub and the core, and wakes its watchers.
+
+/// Keeps one ``WatchTable`` in step with the core.
+final class WatchFeed: Sendable {
+    /// What is needed to send to a watcher's client without its task.
+    private struct Shortcut {
+        let id: UInt64
+        let stream: ClientStream
+        /// Whether the task has sent everything that it took, and waits for its bell.
+        var isWaiting = false
+        /// A change that was taken from the table and did not fit the connection. The task sends it next.
+        var unsent: DeltaChange?
+    }
+
+    /// With more watchers than this, their tasks do the sending.
+    private static let forwardCountMax = 16
+
+    private struct State {
+        var table: WatchTable
+        var bells: [UInt64: Mailbox<Bell>] = [:]
+        var shortcuts: [Shortcut] = []
+        var lastID: UInt64 = 0
+        var isFinished = false
+    }
+
+    let filter: ChangeFilter
+    private let handle: NodeHandle
+    /// The core is read under this lock, so that a read and an event are applied in the order in which they happened.
+    private let state: Mutex<State>
+    private let scanRequests = Mailbox(Bell())
+
+    init(_ filter: ChangeFilter, handle: NodeHandle) {
+        self.filter = filter
+        self.handle = handle
+        self.state = Mutex(State(table: WatchTable(lane: filter.lane)))
+    }
+
+    func add(_ bell: Mailbox<Bell>, stream: ClientStream?) -> UInt64 {
+        self.state.withLock { state in
+            state.lastID += 1
+            state.bells[state.lastID] = bell
+            if let stream { state.shortcuts.append(Shortcut(id: state.lastID, stream: stream)) }
+            state.table.addCursor(state.lastID)
+            if state.isFinished { bell.finish() }
+            return state.lastID
+        }
+    }
+
+    func remove(_ id: UInt64) {
+        self.state.withLock { state in
+            state.bells[id] = nil
+            state.shortcuts.removeAll { $0.id == id }
+            state.table.removeCursor(id)
+        }
+    }
+
+    /// Returns nil if the node is closed.
+    func take(_ id: UInt64) -> WatchTable.Step? {
+        let (step, bells) = self.state.withLock { state -> (WatchTable.Step?, [UInt64: Mailbox<Bell>]) in
+            let index = state.shortcuts.firstIndex { $0.id == id }
+            if let index, let change = state.shortcuts[index].unsent.take() { return (.change(change), [:]) }
+            var hasRead = false
+            let step = try? state.table.take(id) { key throws(GoferBrokeError) in
+                hasRead = true
+                return try self.read(key)
+            }
+            if let index {
+                state.shortcuts[index].isWaiting = if case .caughtUp? = step { true } else { false }
+            }
+            return (step, hasRead ? state.bells : [:])
+        }
+        // The read may have found a change whose event is still on its way. The table ignores that event, so wake the others now.
+        Self.ring(bells)
+        return step
+    }
+
+    func stopWaiting(_ id: UInt64) {
+        self.state.withLock { state in
+            if let index = state.shortcuts.firstIndex(where: { $0.id == id }) { state.shortcuts[index].isWaiting = false }
+        }
+    }
+
+    /// Applies a change on the loop's thread, and sends it to each watcher that has caught up. The others are woken.
+    ///
+    /// - Returns: False if the change was not applied, because the table is in use or has too many watchers.
+    func forward(_ news: DeltaNews) -> Bool {
+        let bells = self.state.withLockIfAvailable { state -> [UInt64: Mailbox<Bell>]? in
+            guard state.bells.count <= Self.forwardCountMax else { return nil }
+            // Earlier changes go first, and their values may be large.
+            for index in state.shortcuts.indices where state.table.hasPending(state.shortcuts[index].id) {
+                state.shortcuts[index].isWaiting = false
+            }
+            state.table.apply(news)
+            for index in state.shortcuts.indices where state.shortcuts[index].isWaiting {
+                let shortcut = state.shortcuts[index]
+                guard case .change(let change)? = try? state.table.take(shortcut.id, read: self.read) else { continue }
+                do {
+                    let (link, requestID) = (shortcut.stream.link, shortcut.stream.requestID)
+                    try self.handle.sendToClient(link: link, requestID: requestID, payload: change.watchJSON, isLast: false)
+                } catch {
+                    state.shortcuts[index] = Shortcut(id: shortcut.id, stream: shortcut.stream, unsent: change)
+                }
+            }
+            guard state.shortcuts.count(where: \.isWaiting) < state.bells.count else { return [:] }
+            var behind = state.bells
+            for shortcut in state.shortcuts where shortcut.isWaiting {
+                behind[shortcut.id] = nil
+            }
+            return behind
+        }
+        guard let bells = bells ?? nil else { return false }
+        Self.ring(bells)
+        return true
+    }
+
+    func update(_ body: (inout WatchTable) -> Void) {
+        let bells = self.state.withLock { state in
+            body(&state.table)
+            return state.bells
+        }
+        Self.ring(bells)
+    }
+
+    func finish() {
+        self.scanRequests.finish()
+        let bells = self.state.withLock { state in
+            state.isFinished = true
+            return state.bells
+        }
+        for bell in bells.values {
+            bell.finish()
+        }
+    }
+
+    private static func ring(_ bells: [UInt64: Mailbox<Bell>]) {
+        for bell in bells.values {
+            bell.update { $0.ring() }
+        }
+    }
+
+    private func read(_ key: OwnedKey) throws(GoferBrokeError) -> Delta? {
+        let delta = self.handle.delta(lane: self.filter.lane, group: key.group, key: key.key, from: key.owner)
+        guard delta != nil || self.handle.isOpen else { throw .closed("watch") }
+        return delta
+    }
+
+    // MARK: Scanning
+
+    /// Asks for a comparison of the table with the core: at the start, and after values changed without an event.
+    func requestScan() {
+        self.scanRequests.update { $0.ring() }
+    }
+
+    func scanOnRequest(_ node: WeakNode) async {
+        while await self.scanRequests.next() != nil {
+            await node.node?.waitForPicture()
+            do throws(GoferBrokeError) {
+                self.refreshKnownKeys()
+                for member in self.handle.members() {
+                    // The node polls for expired values of a departed owner only if it knows that somebody has seen one.
+                    if let lease = try self.refreshKeys(of: member.name) { node.node?.logic.withLock { $0.noteListed([lease]) } }
+                }
+            } catch {
+                // Giving up would leave the watchers without some keys. After `closed` the requests are finished.
+                try? await Task.sleep(for: .seconds(1))
+                self.requestScan()
+            }
+        }
+    }
+
+    private func refreshKnownKeys() {
+        for slot in self.state.withLock({ $0.table.keys.slots }) {
+            let key = self.state.withLock { $0.table.keys[slot].state == .set ? $0.table.keys.key(at: slot) : nil }
+            if let key { self.refresh(key) }
+        }
+    }
+
+    /// Returns one of the owner's values that has a time to live, if there is any.
+    private func refreshKeys(of owner: String) throws(GoferBrokeError) -> Delta? {
+        var lease: Delta?
+        func visit(_ group: DeltaLabel, _ key: DeltaLabel) {
+            if let delta = self.refresh(OwnedKey(owner: owner, group: group, key: key)), delta.timeToLive != nil { lease = delta }
+        }
+        if let group = self.filter.group, let key = self.filter.key {
+            visit(group, key)
+        } else {
+            try self.handle.forEachKey(of: owner, lane: self.filter.lane, group: self.filter.group) {
+                visit(DeltaLabel(bytes: Array($0.group)), DeltaLabel(bytes: Array($0.key)))
+            }
+        }
+        return lease
+    }
+
+    @discardableResult
+    private func refresh(_ key: OwnedKey) -> Delta? {
+        var found: Delta?
+        self.update { table in
+            found = try? self.read(key)
+            // A closed node finds nothing, which is no deletion.
+            if found != nil || self.handle.isOpen { table.reconcile(key, with: found) }
+        }
+        return found
+    }
+}

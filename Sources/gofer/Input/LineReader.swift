@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads a file or standard input line by line, in bounded memory.
+
+internal import GoferBroke
+internal import SystemPackage
+
+/// Reads UTF-8 lines as they arrive. A byte order mark is dropped, and the last line needs no line break.
+final class LineReader {
+    struct Line {
+        /// From 1.
+        var number: Int
+        /// Without the line feed; nil if there are more than ``LineReader/lineSizeMax`` bytes.
+        var bytes: [UInt8]?
+    }
+
+    /// A line this long still fits a frame of the client protocol.
+    static let lineSizeMax = (8 << 20) - 64
+
+    private let descriptor: FileDescriptor
+    private let name: String
+    private var chunk = [UInt8](repeating: 0, count: 65_536)
+    private var current = Line(number: 1, bytes: [])
+    private var hasEnded = false
+
+    /// `-` is standard input.
+    init(file: String) throws(CommandFailure) {
+        self.name = file == "-" ? "standard input" : file.quoted
+        do {
+            self.descriptor = file == "-" ? .standardInput : try FileDescriptor.open(FilePath(file), .readOnly)
+        } catch {
+            throw CommandFailure(.failed, .failed, "cannot read \(file.quoted): \(error)")
+        }
+    }
+
+    deinit {
+        if self.descriptor != .standardInput { try? self.descriptor.close() }
+    }
+
+    /// Waits for input, and returns the lines that it completes, which may be none. Returns nil after the end.
+    func nextLines() throws(CommandFailure) -> [Line]? {
+        guard !self.hasEnded else { return nil }
+        let count = try Console.read(from: self.descriptor.rawValue, named: self.name, into: &self.chunk)
+        self.hasEnded = count == 0
+        var lines: [Line] = []
+        var rest = self.chunk[..<count]
+        while let end = rest.firstIndex(of: 0x0a) {
+            lines.append(try self.complete(with: rest[..<end]))
+            rest = rest[(end + 1)...]
+        }
+        guard self.hasEnded else {
+            self.append(rest)
+            return lines
+        }
+        return self.current.bytes == [] ? nil : [try self.complete(with: [])]
+    }
+
+    private func append(_ bytes: ArraySlice<UInt8>) {
+        self.current.bytes?.append(contentsOf: bytes)
+        if self.current.bytes?.count ?? 0 > Self.lineSizeMax { self.current.bytes = nil }
+    }
+
+    private func complete(with bytes: ArraySlice<UInt8>) throws(CommandFailure) -> Line {
+        self.append(bytes)
+        var line = self.current
+        self.current = Line(number: line.number + 1, bytes: [])
+        guard line.number == 1, let first = line.bytes else { return line }
+        guard !first.starts(with: [0xff, 0xfe]), !first.starts(with: [0xfe, 0xff]) else {
+            throw CommandFailure(.failed, .badRequest, "\(self.name) is UTF-16; save it as UTF-8")
+        }
+        if first.starts(with: [0xef, 0xbb, 0xbf]) { line.bytes?.removeFirst(3) }
+        return line
+    }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// The reader and the writer of the hot verbs agree with Foundation's JSON coder.
+
+import GoferBrokeMembership
+import Testing
+
+@testable import GoferBroke
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+@Suite("JSON of the hot verbs")
+struct SimpleJSONTests {
+    private static let requests = [
+        #"{"verb":"set","group":"g","key":"","value":"plain é"}"#,
+        #" { "value" : "a\"\\\/\b\f\n\r\t\u0000\u00e9\uD83D\ude00" , "key":"k" ,"group":"g", "verb":"set" } "#,
+        #"{"verb":"set","group":{"base64":"/w=="},"key":{ "base64" : "" },"type":"bytes","value":{"base64":"AP8="},"ttl_ms":4294967295}"#,
+        #"{"verb":"set","group":"g","key":"k","type":"int","value":-9223372036854775808}"#,
+        #"{"verb":"set","group":"g","key":"k","type":"uint8","value":0,"ttl_ms":1}"#,
+        #"{"verb":"set","group":"g","key":"k","type":"float64","value":-0.0}"#,
+        #"{"verb":"set","group":"g","key":"k","type":"float64","value":900719925474099.25}"#,
+        #"{"verb":"set","group":"g","key":"k","type":"float64","value":9007199254740991}"#,
+        #"{"verb":"set","group":"g","key":"k","type":"bool","value":false}"#,
+        #"{"verb":"get","node":"n","group":"g","key":"k"}"#,
+        #"{"verb":"delete","group":"g","key":"k"}"#,
+        #"{"verb":"watch","group":"g"}"#,
+        #"{"verb":"watch"}"#,
+    ]
+
+    /// Returns whether the simple reader accepts the request.
+    private func compare(_ payload: [UInt8]) throws -> Bool {
+        guard var simple = SimpleRequest(payload: payload).map({ ClientRequestMessage($0) }) else { return false }
+        let shown = Comment(rawValue: String(decoding: payload, as: UTF8.self))
+        var general = try #require(try? ClientRequestMessage(anyPayload: payload), shown)
+        // 1.0 and 1 are different cases, so values are compared by the bytes that they would store.
+        if let type = try? general.valueType() {
+            #expect((try? simple.value?.bytes(of: type)) == (try? general.value?.bytes(of: type)), shown)
+        }
+        (simple.value, general.value) = (nil, nil)
+        #expect(simple == general, shown)
+        return true
+    }
+
+    @Test(arguments: requests) func commonRequestsAreRead(request: String) throws {
+        #expect(try self.compare(Array(request.utf8)))
+    }
+
+    @Test func damagedRequestsAreDeclinedOrMeanTheSame() throws {
+        var random = DetectorRandom(seed: 34)
+        let alphabet = Array(#"{}[]":,\ -+.019eEudDt="#.utf8) + [0, 0x0a, 0x7f, 0x80, 0xc3, 0xff]
+        var acceptedCount = 0
+        for round in 0..<20_000 {
+            var payload = Array(Self.requests[round % Self.requests.count].utf8)
+            for _ in 0...Int.random(in: 0...1, using: &random) {
+                let start = Int.random(in: payload.indices, using: &random)
+                let bytes = alphabet.randomElement(using: &random).map { [$0] } ?? []
+                let removed = start..<start + Int.random(in: 0...1, using: &random)
+                payload.replaceSubrange(removed, with: Int.random(in: 0..<3, using: &random) == 0 ? [] : bytes)
+            }
+            if try self.compare(payload) { acceptedCount += 1 }
+        }
+        #expect(acceptedCount > 1_000)
+    }
+
+    @Test func answersHaveTheBytesOfJSONEncoder() throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        var random = DetectorRandom(seed: 34)
+        func bytes(_ count: Int, below limit: UInt8) -> [UInt8] { (0..<count).map { _ in UInt8.random(in: 0...limit, using: &random) } }
+        let floats = [0, -0.0, 1, -2.5, 1e15, 1e16, 1e-7, 1e300, .nan, -.infinity, Double.leastNonzeroMagnitude].map { $0.deltaBytes() }
+        for round in 0..<3_000 {
+            let type = round < floats.count ? .float64 : DeltaValueType(rawValue: UInt8(round % 14))
+            let size = [0, 1, 2, 4, 8, 8, 20][Int.random(in: 0..<7, using: &random)]
+            let delta = Delta(
+                participant: "n/\"é\u{2028}😀",
+                generation: random.next(),
+                group: DeltaLabel(bytes: bytes(3, below: 0x7f)),
+                key: DeltaLabel(bytes: bytes(round % 3, below: 0xff)),
+                version: UInt64(round),
+                type: type,
+                bytes: round < floats.count ? floats[round] : bytes(size, below: [1, 0x7f, 0xff][round % 3]),
+                timeToLive: round % 5 == 0 ? .seconds(round) : nil
+            )
+            var answer = DeltaAnswer(delta)
+            answer.ownerStatus = round % 4 == 0 ? "dead" : nil
+            try #require(String(decoding: answer.json(), as: UTF8.self) == String(decoding: try encoder.encode(answer), as: UTF8.self))
+            let deleted = KeyAnswer(node: delta.participant, group: delta.group, key: delta.key, generation: round % 2 == 0 ? 7 : nil)
+            try #require(deleted.json() == Array(try encoder.encode(deleted)))
+            try #require(answer.json(event: "set") == (try ClientJSON.encode(event: "set", answer)))
+        }
+    }
+}

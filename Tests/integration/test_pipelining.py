@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Pipelined requests, which a node serves on two paths, and `gofer set --batch`."""
+
+import json
+import random
+import subprocess
+
+from client import ITEM, REQUEST, RESPONSE, Client, StreamClient, frame
+from support import GOFER, Case, wait_until
+
+# Above the sizes that a node serves on its event loop.
+LARGE = 9_000
+
+
+def pipeline(client, messages):
+    """Sends the requests in one write. Returns their answers, which must come in order."""
+    first = client.last_id + 1
+    client.last_id += len(messages)
+    client.socket.sendall(b"".join(frame(REQUEST, first + i, json.dumps(message).encode()) for i, message in enumerate(messages)))
+    frames = [client.receive() for _ in messages]
+    if [found[:2] for found in frames] != [(RESPONSE, first + i) for i in range(len(messages))]:
+        raise AssertionError(f"the answers are out of order: {[found[:2] for found in frames]}")
+    return [json.loads(payload) for _, _, payload in frames]
+
+
+class PipelineTests(Case):
+    def connect(self, node, kind=Client):
+        client = kind(node.socket)
+        self.addCleanup(client.close)
+        return client
+
+    def test_requests_and_watches_stay_in_order_across_both_paths(self):
+        writer, reader = self.place.cluster(2)
+        client = self.connect(writer)
+        watchers = [self.connect(node) for node in (writer, reader, reader)]
+        for watcher, fields in zip(watchers, ({"group": "g"}, {"group": "g"}, {})):
+            watcher.send({"verb": "watch", **fields})
+        choose = random.Random(34)
+        model = {}
+        for round_number in range(150):
+            messages, expected = [], []
+            for index in range(choose.choice([1, 1, 3, 64])):
+                key = {"group": "g", "key": f"k{choose.randrange(5)}"}
+                verb = choose.choice(["set", "set", "get", "delete"])
+                if verb == "set":
+                    model[key["key"]] = f"{round_number}.{index}" + "x" * (LARGE if choose.random() < 0.02 else 0)
+                    rare = choose.choices([{}, {"ttl_ms": 3_600_000}, {"ordered": True}], [30, 2, 1])[0]
+                    key.update(value=model[key["key"]], **rare)
+                messages.append({"verb": verb, **key})
+                expected.append(model.get(key["key"], "not_found"))
+                if verb == "delete" and model.pop(key["key"], None):
+                    expected[-1] = None
+            answers = pipeline(client, messages)
+            self.assertEqual([a["error"]["code"] if "error" in a else a.get("value") for a in answers], expected)
+        model["end"] = client.ask(verb="set", group="g", key="end", value="")["value"]
+
+        for watcher in watchers:
+            seen, versions = {}, {}
+            while seen != model:
+                kind, _, payload = watcher.receive()
+                item = json.loads(payload)
+                self.assertEqual(kind, ITEM, item)
+                if item["event"] == "deleted":
+                    seen.pop(item["key"], None)
+                    continue
+                self.assertGreater(item["version"], versions.get(item["key"], 0))
+                seen[item["key"]], versions[item["key"]] = item["value"], item["version"]
+
+    def test_a_watcher_that_keeps_up_gets_each_change_once_and_nothing_after_its_end(self):
+        writer, reader = self.place.cluster(2)
+        client, watcher = self.connect(writer), self.connect(reader, StreamClient)
+        stream = watcher.send({"verb": "watch", "group": "g"})
+        for number in range(200):
+            answer = client.ask(verb="set", group="g", key="k", type="int", value=number)
+            self.assertEqual(watcher.item(stream), {"event": "set", **answer})
+            if number % 3 == 0:
+                answer = client.ask(verb="delete", group="g", key="k")
+                self.assertEqual(watcher.item(stream), {"event": "deleted", **answer})
+        watcher.cancel(stream)
+        self.assertEqual(watcher.answer(stream), {"reason": "cancelled"})
+        self.assertTrue(client.ask(verb="set", group="g", key="k", value="last", wait="all")["receipt"]["complete"])
+        self.assertEqual(watcher.ask(verb="get", node="n1", group="g", key="k")["value"], "last")
+        self.assertFalse(watcher.kept[stream])
+
+    def test_a_watcher_that_stops_reading_ends_with_the_newest_values(self):
+        node = self.place.found("n1")
+        client, watcher = self.connect(node), self.connect(node)
+        watcher.send({"verb": "watch", "group": "g"})
+        # 2 MB in values that are small enough for the event loop, which is more than the socket and the backlog hold.
+        for number in range(700):
+            client.ask(verb="set", group="g", key=f"k{number % 350}", value=f"{number:3000}")
+        newest = {f"k{number % 350}": f"{number:3000}" for number in range(700)}
+        seen = {}
+        while seen != newest:
+            item = json.loads(watcher.receive()[2])
+            seen[item["key"]] = item["value"]
+
+
+class BatchTests(Case):
+    def test_every_line_is_set_in_order(self):
+        first, second = self.place.cluster(2)
+        lines = [json.dumps({"group": "g", "key": f"k{n % 700}", "type": "uint64", "value": 2**64 - 1 - n}) for n in range(1400)]
+        lines += ["", '  {"group":"g","key":{"base64":"/w=="},"value":"é\\n","ttl_ms":60000,"ordered":true}']
+        path = self.place.folder / "values.jsonl"
+        path.write_bytes("\r\n".join(lines).encode("utf-8-sig"))
+        answer = first.ask("set", "--batch", "--file", path)
+        self.assertEqual((answer.code, answer.output), (0, "set 1401 values on n1\n"), answer)
+        wait_until(lambda: second.ask("get", "n1", "67", "ff", "--hex-keys").code == 0, "n2 has the last value")
+        values = [json.loads(line)["value"] for line in second.ask("list", "g", "--json").output.splitlines()]
+        self.assertCountEqual(values, [2**64 - 1 - n for n in range(700, 1400)] + ["é\n"])
+
+    def test_failed_lines_are_named_and_the_others_are_set(self):
+        node = self.place.found("n1")
+        lines = [
+            '{"group":"g","key":"a","value":"1"}',
+            '{"group":"system","key":"b","value":"2"}',
+            "g b 2",
+            '{"group":"g","key":"b","value":2}',
+            '{"group":"g","key":"b","valeu":"2"}',
+            '{"group":"g","key":"b","value":"' + "x" * (9 << 20) + '"}',
+            '{"group":"g","key":"c","value":"3"}',
+        ]
+        answer = node.ask("set", "--batch", data="\n".join(lines).encode())
+        self.assertEqual(answer.code, 1, answer)
+        causes = ["line 2: .*reserved", "line 3: .*JSON object", "line 4: .*needs a type", "line 5: .*valeu", "line 6: .*longer than"]
+        self.assertRegex(answer.error, ".*\ngofer: ".join([*causes, "set 2 values on n1; 5 lines failed"]))
+        self.assertEqual([json.loads(line)["key"] for line in node.ask("list", "g", "--json").output.splitlines()], ["a", "c"])
+        self.assert_exit(node.ask("set", "--batch", data=lines[0].encode("utf-16")), 1, "UTF-16")
+        self.assert_exit(node.ask("set", "--batch", "g", "k"), 64, "--batch")
+        self.assert_exit(node.ask("set", "--batch", "--ttl", "1s"), 64, "ttl_ms")
+        self.assert_exit(node.ask("set", "g"), 64, "key is missing")
+
+    def test_a_line_is_set_while_the_input_stays_open(self):
+        node = self.place.found("n1")
+        batch = self.place.run([GOFER, "set", "--batch", "--json", "--node", node.socket], stdin=subprocess.PIPE)
+        batch.say('{"group":"g","key":"k","value":"now"}')
+        batch.expect('"value":"now"')
+        batch.popen.stdin.close()
+        self.assertEqual(batch.end(), 0)

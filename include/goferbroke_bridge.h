@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* goferbroke_bridge.h: functions for the Swift library. They are not installed, not exported from
+ * the shared library, and may change in any release. */
+#ifndef GB_BRIDGE_H
+#define GB_BRIDGE_H
+
+#include <goferbroke/node.h>
+
+/* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns
+ * true if it did; the event is then not queued. It must not wait or run application code.
+ *
+ * It is offered:
+ * - a small GB_EVENT_CLIENT_REQUEST. `queued_count` is the number of that client's requests and
+ *   cancellations that were queued so far, so that the hook can tell if it would overtake one;
+ * - a GB_EVENT_DELTA of a small user value, while the queue has nothing that it could overtake.
+ *
+ * The event is lent until the hook returns or calls gb_bridge_write. */
+typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_count);
+
+/* Call once, from any thread. `user` must stay valid until the node is closed. */
+void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
+
+/* Only inside the hook. Sets an own user value, or deletes it if its type is GB_VALUE_TOMBSTONE,
+ * and applies that before it returns. It fills in the version: 0 for a deletion, and for a value
+ * that another thread has already replaced. Errors: GB_EAGAIN (earlier changes or flow control
+ * would delay it), and as gb_node_set and gb_node_delete. After an error nothing has changed. */
+gb_err gb_bridge_write(gb_node *node, gb_delta *change);
+
+/* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
+ * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */
+gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,
+                               const size_t *sizes, size_t count, uint64_t timeout_us);
+
+#endif
