@@ -95,6 +95,17 @@ class PipelineTests(Case):
             item = json.loads(watcher.receive()[2])
             seen[item["key"]] = item["value"]
 
+    def test_a_client_that_reads_late_gets_its_answers_in_order(self):
+        client = self.connect(self.place.found("n1"))
+        # Each answer has 24 KiB of JSON, so they overflow the connection's queues.
+        client.ask(verb="set", group="g", key="k", value="\x01" * 4096)
+        get = b'{"verb":"get","group":"g","key":"k"}'
+        client.socket.sendall(b"".join(frame(REQUEST, number, get) for number in range(2, 1002)))
+        answers = [client.receive() for _ in range(1000)]
+        served = [number for _, number, payload in answers if b'"busy"' not in payload]
+        self.assertGreater(len(served), 64)
+        self.assertTrue(served == sorted(served))
+
 
 class BatchTests(Case):
     def test_every_line_is_set_in_order(self):
@@ -129,6 +140,42 @@ class BatchTests(Case):
         self.assert_exit(node.ask("set", "--batch", "g", "k"), 64, "--batch")
         self.assert_exit(node.ask("set", "--batch", "--ttl", "1s"), 64, "ttl_ms")
         self.assert_exit(node.ask("set", "g"), 64, "key is missing")
+
+    def test_mistakes_name_their_cause_and_change_nothing(self):
+        node = self.place.found("n1")
+        causes = {
+            b'{"verb":"delete","group":"g","key":"k","value":"x"}': "only sets",
+            b'{"event":"deleted","group":"g","key":"k"}': "only sets",
+            b'{"group":"g","key":"k","value":"x","value":"y"}': "twice",
+            b'{"group":"g","key":"k","value":"x","wait":"all"}': 'unknown field "wait"',
+            b'{"group":"g","key":"k","value":"C:\\Users"}': "backslash",
+            b'{"group":"g","key":"k","value":"a\tb"}': "control character",
+            b'{"group":"g","key":"k","value":"Zo\xeb"}': "not UTF-8",
+            b'{"group":"g","key":"k","value":"x"},': "byte 36: .*end of the line",
+            b'{"group":"g","key":"k","value":"abc","type":"bytes"}': "base64",
+            b'{"group":"g","key":"k","value":1 2,"type":"int"}': "not valid JSON",
+            b'{"group":"g","key":"k","value":null}': '"value" must be|a value must be',
+            b'{"group":"g","key":"k"}': 'needs the field "value"',
+            b'[{"group":"g","key":"k","value":"x"}]': "splits an array",
+            b"{": "jq -c",
+        }
+        answer = node.ask("set", "--batch", data=b"\n".join(causes))
+        *errors, summary = answer.error.splitlines()
+        for error, cause in zip(errors, causes.values(), strict=True):
+            self.assertRegex(error, cause)
+        self.assertIn("set 0 values", summary)
+
+    def test_the_output_of_list_can_be_set_on_another_node(self):
+        source, target = self.place.found("n1"), self.place.found("n2")
+        lines = [
+            '{"verb":"set","group":"g","key":"a","type":"integer","value": -5 ,"ttl_ms":null}',
+            '{"group":"g","key":"b\\"},","type":"bytes","value":{ "base64":"AP8=" },"ttl_ms":3600000}',
+        ]
+        self.assertEqual(source.ask("set", "--batch", data="\n".join(lines).encode()).code, 0)
+        self.assertEqual(target.ask("set", "--batch", data=source.ask("list", "g", "--json").output.encode()).code, 0)
+        found = [json.loads(line) for line in target.ask("list", "g", "--json").output.splitlines()]
+        expected = [("a", "int", -5, False), ('b"},', "bytes", {"base64": "AP8="}, True)]
+        self.assertEqual([(item["key"], item["type"], item["value"], "ttl_ms" in item) for item in found], expected)
 
     def test_a_line_is_set_while_the_input_stays_open(self):
         node = self.place.found("n1")

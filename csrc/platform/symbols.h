@@ -153,9 +153,9 @@
 #define join_is_refused_everywhere gb_internal_join_is_refused_everywhere
 #define join_leave_check gb_internal_join_leave_check
 #define join_leave_ping gb_internal_join_leave_ping
-#define join_seed_answered gb_internal_join_seed_answered
 #define join_seed_closed gb_internal_join_seed_closed
 #define join_seed_met gb_internal_join_seed_met
+#define join_seed_met_self gb_internal_join_seed_met_self
 #define join_somebody_departed gb_internal_join_somebody_departed
 #define know_agreed gb_internal_know_agreed
 #define know_at gb_internal_know_at

@@ -36,6 +36,7 @@ struct BenchClient: AsyncParsableCommand {
         for set in sets { try Self.ask([set], in: session) }
 
         var report = BenchReport(bench: "client", title: "one client, \(self.nodes) \(self.nodes == 1 ? "node" : "nodes")")
+        report.add("nodes", Double(self.nodes))
         report.add("set_us", 1e6 / (try self.rate(of: sets, depth: 1, in: session)), beside: "mean round trip")
         report.add("get_us", 1e6 / (try self.rate(of: gets, depth: 1, in: session)), beside: "mean round trip")
         report.add("pipelined_set_per_s", try self.rate(of: sets, depth: ClientDoor.requestCountMax, in: session))

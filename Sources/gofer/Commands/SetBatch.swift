@@ -35,8 +35,9 @@ struct SetBatch {
     }
 
     private mutating func add(_ line: LineReader.Line) throws(CommandFailure) {
-        do {
-            guard let payload = try Self.request(for: line.bytes) else { return }
+        do throws(ClientFailure) {
+            guard let bytes = line.bytes else { throw ClientFailure(.valueSize, "the line is longer than \(LineReader.lineSizeMax) bytes") }
+            guard let payload = try BatchLine.request(for: bytes) else { return }
             self.window.append((line.number, payload))
             self.windowSize += payload.count
         } catch {
@@ -47,28 +48,6 @@ struct SetBatch {
         if self.window.count == ClientDoor.requestCountMax || self.windowSize >= Self.windowSizeMax { try self.send() }
     }
 
-    /// The request for a line, or nil if it is blank. The text is passed on as it is, so that no number is rounded.
-    static func request(for line: [UInt8]?) throws(ClientFailure) -> [UInt8]? {
-        guard let line else { throw ClientFailure(.valueSize, "the line is longer than \(LineReader.lineSizeMax) bytes") }
-        let text = line.drop { $0 == 0x20 || $0 == 0x09 || $0 == 0x0d }
-        guard !text.isEmpty else { return nil }
-        guard text.first == UInt8(ascii: "{") else {
-            throw ClientFailure(.badRequest, #"a line must be one JSON object, such as {"group":"g","key":"k","value":"v"}"#)
-        }
-        let payload = Array(#"{"verb":"set","#.utf8) + text.dropFirst()
-        let message = try ClientRequestMessage(payload: payload)
-        guard message.verb == .set, message.wait == nil else {
-            throw ClientFailure(.badRequest, "a line takes the fields group, key, value, type, ttl_ms, ordered and sync")
-        }
-        switch message.value {
-        case .signed, .unsigned, .number, .bool:
-            guard message.type == nil else { break }
-            throw ClientFailure(.wrongType, #"a value that is not a string needs a type, such as "type":"int", "float64" or "bool""#)
-        default: break
-        }
-        return payload
-    }
-
     private mutating func send() throws(CommandFailure) {
         guard let first = self.window.first else { return }
         let answers: [[UInt8]]
@@ -77,11 +56,14 @@ struct SetBatch {
         } catch {
             var failure = error
             failure.failure.message += "; line \(first.line) and those after it may not be set"
+            failure.failure.message += ", and a node that crashed has also lost the earlier values that were not on disk yet"
             throw failure
         }
         var output = ""
         for (request, answer) in zip(self.window, answers) {
             if let failure = NodeSession.refusal(in: answer) {
+                // Every line would fail in the same way.
+                if failure.code == .forbidden { throw CommandFailure(failure) }
                 self.report(failure, line: request.line)
                 continue
             }

@@ -36,7 +36,8 @@ enum ValueInput {
     /// Nodes know only the canonical names, so these never reach the client protocol.
     private static let typeAliases: [String: DeltaValueType] = ["float": .float64, "double": .float64, "integer": .int, "boolean": .bool]
 
-    private static func type(_ name: String) throws(CommandFailure) -> DeltaValueType {
+    /// The type with this name or alias.
+    static func type(_ name: String) throws(CommandFailure) -> DeltaValueType {
         guard let type = DeltaValueType(name: name) ?? self.typeAliases[name.lowercased()] else {
             let list = DeltaValueType.all.map(\.description).joined(separator: ", ")
             throw .usage("unknown type \(name.quoted); use one of \(list)")

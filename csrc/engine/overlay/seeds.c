@@ -27,6 +27,8 @@
 #define ENGINE_SWEEP_PAUSE (10 * ENGINE_MS)
 /* A new node greets at most this many of the members behind one name. */
 #define ENGINE_SWEEP_ANSWERS_MAX 16u
+/* An address that is not ours is taken for ourselves after so many such answers. */
+#define ENGINE_SELF_ANSWERS 4u
 
 static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 {
@@ -247,10 +249,25 @@ static void report_answer(gb_engine *e, uint32_t index, gb_slice name)
     effect_notify(e, &event);
 }
 
-void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
+static void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
 {
     sweep_end(e, &e->join.seeds[index]);
     report_answer(e, index, name);
+}
+
+void join_seed_met_self(gb_engine *e, uint32_t index)
+{
+    gb_seed *seed = &e->join.seeds[index];
+    if (seed->sweep != NULL && seed->sweep->answer_count > 0) {
+        return; /* the name has led to a member, and the pass goes on when this link closes */
+    }
+    /* One address may stand for many nodes, and lead us to ourselves by chance. */
+    seed->self_answers++;
+    bool is_self = seed->is_own || seed->self_answers >= ENGINE_SELF_ANSWERS;
+    /* From then on it is tried now and then, and the pauses grow from the shortest. */
+    seed->failures = is_self && !seed->is_self ? 0 : seed->failures;
+    seed->is_self = is_self;
+    join_seed_answered(e, index, engine_name(e));
 }
 
 void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer)

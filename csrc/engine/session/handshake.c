@@ -32,9 +32,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* An address that is not ours is taken for ourselves after so many such answers. */
-#define ENGINE_SELF_ANSWERS 4u
-
 #define FOREIGN_CLUSTER_TEXT "the address now belongs to another unnamed cluster"
 #define GENERATION_LEAP_TEXT                                                                       \
     "the generation is more than 2^44 above the known generations; check the system clock"
@@ -644,14 +641,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
     switch (notice.code) {
     case GB_EREJECTED_SELF:
         if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
-            gb_seed *seed = &e->join.seeds[link->dial.seed_index];
-            /* One address may stand for many nodes, and lead us to ourselves by chance. */
-            seed->self_answers++;
-            bool is_self = seed->is_own || seed->self_answers >= ENGINE_SELF_ANSWERS;
-            /* From then on it is tried now and then, and the pauses grow from the shortest. */
-            seed->failures = is_self && !seed->is_self ? 0 : seed->failures;
-            seed->is_self = is_self;
-            join_seed_answered(e, link->dial.seed_index, engine_name(e));
+            join_seed_met_self(e, link->dial.seed_index);
         }
         return;
     case GB_EREJECTED_GENERATION:

@@ -338,7 +338,9 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
             *close_link = event->link;
             return;
         }
-        if (gb_node_offer_event(node, event, client->queued_event_count)) {
+        /* The host's path keeps the answers of a slow reader in order, and limits its requests. */
+        bool has_room = atomic_load(&client->queued) < GB_CLIENT_BACKLOG_MAX / 2;
+        if (has_room && gb_node_offer_event(node, event, client->queued_event_count)) {
             return;
         }
         client->queued_event_count++;

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns a line of gofer set --batch into a request.
+//
+// The text of each field is passed on as it is, so that no number is rounded. JSONDecoder cannot do that, and it hides duplicate fields.
+
+internal import GoferBroke
+
+/// One line of a batch.
+struct BatchLine {
+    private static let fields = ["group", "key", "value", "type", "ttl_ms", "ordered", "sync"]
+    /// What `gofer list --json` and `gofer watch --json` print beside those.
+    private static let ignoredFields = ["node", "version", "generation", "owner_status"]
+
+    private let bytes: [UInt8]
+    private var index = 0
+
+    /// The `set` request for a line, or nil if the line is blank. The node checks the values.
+    static func request(for bytes: [UInt8]) throws(ClientFailure) -> [UInt8]? {
+        var line = BatchLine(bytes: bytes)
+        guard line.peek() != nil else { return nil }
+        let given = try line.object()
+        var request = Array(#"{"verb":"set""#.utf8)
+        for (name, text) in given {
+            guard let text = try self.checked(text, of: name) else { continue }
+            request += ",\"\(name)\":".utf8
+            request += text
+        }
+        let first = given.first { $0.name == "value" }?.text.first.map(Unicode.Scalar.init)
+        let type = given.first { $0.name == "type" && $0.text.first == UInt8(ascii: "\"") }?.text
+        if type == nil, let first, "-0123456789tf".unicodeScalars.contains(first) {
+            throw ClientFailure(.wrongType, #"a value that is not a string needs a type, such as "type":"int", "float64" or "bool""#)
+        }
+        if first == "\"", type?.elementsEqual(#""bytes""#.utf8) == true {
+            throw ClientFailure(.wrongType, #"write a value of type bytes as {"base64":"…"}"#)
+        }
+        return request + [UInt8(ascii: "}")]
+    }
+
+    private init(bytes: [UInt8]) {
+        self.bytes = bytes
+    }
+
+    /// The text to send for a field, or nil to leave it out.
+    private static func checked(_ text: ArraySlice<UInt8>, of name: String) throws(ClientFailure) -> ArraySlice<UInt8>? {
+        switch name {
+        case "group", "key", "value": return text
+        case "verb", "event":
+            guard text.elementsEqual(#""set""#.utf8) || (name == "event" && text.elementsEqual(#""value""#.utf8)) else {
+                throw ClientFailure(.badRequest, "a batch only sets values, but the line's \(name) is not \"set\"")
+            }
+            return nil
+        case "type" where text.count > 2 && text.first == UInt8(ascii: "\""):
+            let type = try? ValueInput.type(String(decoding: text.dropFirst().dropLast(), as: UTF8.self))
+            return type.map { ArraySlice("\"\($0)\"".utf8) } ?? text
+        // jq writes null for a missing field.
+        case _ where self.fields.contains(name): return text.elementsEqual("null".utf8) ? nil : text
+        case _ where self.ignoredFields.contains(name): return nil
+        default: throw ClientFailure(.badRequest, "unknown field \(name.quoted); a line takes \(self.fields.joined(separator: ", "))")
+        }
+    }
+
+    // MARK: Syntax
+
+    private mutating func object() throws(ClientFailure) -> [(name: String, text: ArraySlice<UInt8>)] {
+        guard self.bytes.contains(where: { $0 >= 0x80 }) == false || String(validating: self.bytes, as: UTF8.self) != nil else {
+            throw ClientFailure(.badRequest, "the line is not UTF-8")
+        }
+        guard self.skip("{") else {
+            let advice = self.peek() == "[" ? "jq -c '.[]' splits an array" : #"an example is {"group":"g","key":"k","value":"v"}"#
+            throw ClientFailure(.badRequest, "a line must be one JSON object; \(advice)")
+        }
+        var given: [(name: String, text: ArraySlice<UInt8>)] = []
+        repeat {
+            guard self.peek() == "\"" else { throw self.expected("a field name in double quotes") }
+            let name = String(decoding: try self.string().dropFirst().dropLast(), as: UTF8.self)
+            guard !given.contains(where: { $0.name == name }) else { throw ClientFailure(.badRequest, "\(name.quoted) is given twice") }
+            guard self.skip(":") else { throw self.expected("a colon") }
+            given.append((name, try self.value()))
+            // An unknown field ends the line at once, which bounds the search for duplicates.
+            _ = try Self.checked(given[given.count - 1].text, of: name)
+        } while self.skip(",")
+        guard self.skip("}") else { throw self.expected("a comma or }") }
+        guard self.peek() == nil else { throw self.expected("the end of the line; each object needs a line of its own") }
+        return given
+    }
+
+    /// Finds the end of a value. Only its strings are checked.
+    private mutating func value() throws(ClientFailure) -> ArraySlice<UInt8> {
+        _ = self.peek()
+        let start = self.index
+        var (end, depth) = (start, 0)
+        while let next = self.peek(), depth > 0 || (next != "," && next != "}") {
+            if next == "\"" {
+                _ = try self.string()
+            } else {
+                depth += next == "{" || next == "[" ? 1 : (next == "}" || next == "]" ? -1 : 0)
+                self.index += 1
+            }
+            end = self.index
+            if depth < 0 || (depth == 0 && (next == "\"" || next == "}" || next == "]")) { break }
+        }
+        guard end > start else { throw self.expected("a value") }
+        return self.bytes[start..<end]
+    }
+
+    /// Reads a string with its quotes.
+    private mutating func string() throws(ClientFailure) -> ArraySlice<UInt8> {
+        let start = self.index
+        var isEscaped = false
+        self.index += 1
+        while self.index < self.bytes.count {
+            let byte = self.bytes[self.index]
+            guard byte >= 0x20 else { throw self.expected(#"an escape such as \t instead of a control character"#) }
+            guard !isEscaped || #""\/bfnrtu"#.utf8.contains(byte) else { throw self.expected(#"an escape; write a backslash as \\"#) }
+            self.index += 1
+            if !isEscaped, byte == UInt8(ascii: "\"") { return self.bytes[start..<self.index] }
+            isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+        }
+        throw self.expected("a closing quote")
+    }
+
+    /// Skips white space, and returns the next byte.
+    private mutating func peek() -> Unicode.Scalar? {
+        while self.index < self.bytes.count {
+            let next = Unicode.Scalar(self.bytes[self.index])
+            guard next == " " || next == "\t" || next == "\r" else { return next }
+            self.index += 1
+        }
+        return nil
+    }
+
+    private mutating func skip(_ wanted: Unicode.Scalar) -> Bool {
+        guard self.peek() == wanted else { return false }
+        self.index += 1
+        return true
+    }
+
+    private func expected(_ what: String) -> ClientFailure {
+        guard self.index < self.bytes.count else {
+            return ClientFailure(.badRequest, "expected \(what), but the line ends; jq -c puts each object on one line")
+        }
+        return ClientFailure(.badRequest, "byte \(self.index + 1): expected \(what)")
+    }
+}
