@@ -219,6 +219,9 @@
 #define outbound_stop gb_internal_outbound_stop
 #define outbound_work gb_internal_outbound_work
 #define own_accusation gb_internal_own_accusation
+#define pace_grant gb_internal_pace_grant
+#define pace_is_calm gb_internal_pace_is_calm
+#define pace_offer gb_internal_pace_offer
 #define paper_begin gb_internal_paper_begin
 #define paper_digest gb_internal_paper_digest
 #define paper_round gb_internal_paper_round
