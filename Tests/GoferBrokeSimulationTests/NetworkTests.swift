@@ -225,7 +225,13 @@ import Testing
 
     /// Swarm 910700: what waited in the host's own queue was sent again every 200 ms, until there was no room for anything else.
     @Test func whatHasNotLeftIsNotSentAgain() throws {
-        var options = SimulationOptions(seed: 33)
+        // The engine itself repeats up to a tenth after GRAFTs, and how much varies with the seed.
+        let times = try [33, 34, 35].map(self.timeOfABroadcastOverANarrowUplink).sorted()
+        #expect((29_000_000...32_000_000).contains(times[1]), "200,000 bytes to 15 others: \(times) us")
+    }
+
+    private func timeOfABroadcastOverANarrowUplink(seed: UInt64) throws -> UInt64 {
+        var options = SimulationOptions(seed: seed)
         options.hasConfiguration = false
         options.bandwidth = 100_000
         let narrow = Simulation(options)
@@ -235,6 +241,7 @@ import Testing
         try #require(narrow.run(within: .seconds(30)) { narrow.isConverged(16) })
         narrow.changePaths { $0.setLossEverywhere(1e-9) }
         let begin = narrow.now
+        let sentBefore = try #require(narrow.places[0].engine).statistics.bytesSent
         for key in 0..<10 {
             try narrow.set(narrow.places[0], group: "g", key: DeltaLabel("k\(key)"), bytes: [UInt8](repeating: 7, count: 20_000))
         }
@@ -245,7 +252,9 @@ import Testing
         )
         // Some have it from others, while the first still sends: its own uplink is what is measured.
         try #require(narrow.run(within: .seconds(10)) { narrow.places[0].uplinkFreeAt / 1_000 <= narrow.now })
-        #expect((29_000_000...32_000_000).contains(narrow.now - begin), "200,000 bytes to 15 others: \(narrow.now - begin) us")
+        let sent = try #require(narrow.places[0].engine).statistics.bytesSent - sentBefore
+        #expect(narrow.now - begin <= sent * 10 + 200_000, "the uplink carries only the \(sent) bytes that the engine sent")
+        return narrow.now - begin
     }
 
     @Test func whoMovesTakesNobodysAddress() throws {

@@ -33,7 +33,7 @@ class PipelineTests(Case):
         writer, reader = self.place.cluster(2)
         client = self.connect(writer)
         watchers = [self.connect(node) for node in (writer, reader, reader)]
-        for watcher, fields in zip(watchers, ({"group": "g"}, {"group": "g"}, {})):
+        for watcher, fields in zip(watchers, ({"group": "g"}, {"group": "g"}, {}), strict=True):
             watcher.send({"verb": "watch", **fields})
         choose = random.Random(34)
         model = {}
