@@ -17,6 +17,8 @@
 
 /* A peer that asks for heartbeats in time again, so often, is left to do so alone. */
 #define ENGINE_ASKED_IN_TIME 3u
+/* A heartbeat moves by at most this fraction of its interval. */
+#define ENGINE_HEARTBEAT_STEPS 40u
 
 static void compare_hashes(gb_engine *e, gb_link *link)
 {
@@ -34,6 +36,18 @@ static void compare_hashes(gb_engine *e, gb_link *link)
     if (is_quiet || link->heartbeat.mismatch_count >= 2) {
         gossip_want(e, link);
     }
+}
+
+/* Heartbeats move towards the detector's ticks in small steps. The ticks shift whenever the
+ * detector changes its pace. A jump of up to half a tick would widen the deviation that the peer's
+ * detector learns, and so delay detection. */
+static gb_time_us next_heartbeat(const gb_engine *e)
+{
+    uint64_t interval = e->settings.heartbeat_interval_us;
+    uint64_t step = interval / ENGINE_HEARTBEAT_STEPS;
+    gb_time_us regular = e->now + interval;
+    gb_time_us at_tick = engine_after(e, interval, interval);
+    return at_tick < regular - step ? regular - step : earlier(at_tick, regular + step);
 }
 
 /* The node with the lesser name sends the heartbeats of a link. */
@@ -59,7 +73,7 @@ static bool note_asked(gb_engine *e, gb_link *link)
         link->heartbeat.heartbeat_at = e->now + 2 * interval;
     } else if (link->heartbeat.skips > 0) {
         /* The peer wants every heartbeat again. */
-        link->heartbeat.heartbeat_at = engine_after(e, interval, interval);
+        link->heartbeat.heartbeat_at = next_heartbeat(e);
     }
     link->heartbeat.skips = 0;
     link->heartbeat.expected_at = e->now + interval;
@@ -189,7 +203,7 @@ void send_heartbeat(gb_engine *e, gb_link *link)
         link->heartbeat.heartbeat_sent = e->now;
     }
     uint64_t interval = e->settings.heartbeat_interval_us;
-    link->heartbeat.heartbeat_at = engine_after(e, interval, interval);
+    link->heartbeat.heartbeat_at = next_heartbeat(e);
     link->heartbeat.expected_at = link->heartbeat.heartbeat_at + offered * interval;
     link->heartbeat.offered = offered;
     link->heartbeat.skips = 0;
