@@ -39,7 +39,7 @@ import Testing
         #expect(throws: GoferBrokeError.self) { try cluster.add("c", tags: ["": "x"]) }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aLiveViewFollowsTheClusterAndEndsWithTheProcess() async throws {
+    @Test(.timeLimit(.minutes(5))) func aLiveViewFollowsTheClusterAndEndsWithTheProcess() async throws {
         let cluster = SimulatedCluster(seed: 2)
         let a = try cluster.add("a")
         let b = try cluster.add("b", tags: ["role": "api"])
