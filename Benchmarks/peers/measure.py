@@ -30,7 +30,7 @@ class Plan:
     updates: tuple[int, float | None] = (100, 16)
     kills: tuple[int, float | None] = (3, 10)
     joins: tuple[int, float | None] = (5, 10)
-    freezes: tuple[int, float | None] = (3, 18)
+    freezes: tuple[int, float | None] = (5, 32)
     cuts: tuple[int, float | None] = (3, 50)
     writes: int = 3
 
@@ -145,7 +145,8 @@ def lose_nodes(cluster: Cluster, found: list[float], number: int, limits: tuple[
     """Sends the signal to one node after another. A majority always remains."""
     for _ in trials(min(limits[0], (len(cluster.nodes) - 1) // 2), limits[1]):
         found.append(detection(cluster, cluster.running()[-1], number))
-        cluster.listen(1)
+        # A fixed pause would always hit the same moment of the traffic that follows a death.
+        cluster.listen(random.uniform(1, 5) if number == signal.SIGSTOP else 1)
 
 
 def measure_idle(cluster, samples, seconds):

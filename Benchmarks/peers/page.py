@@ -62,6 +62,7 @@ encodes an update before the clock starts, and only searches the received bytes.
   takes refused connections as proof once a majority of the observers see them. Zenoh withdraws a peer's liveliness token
   as soon as the connection closes. The other products give the node time to answer.
 - **A frozen process is dead to all others**: the same from SIGSTOP. The connections stay open, but nothing answers.
+  The next node is frozen after a random pause of 1 to 5 s.
 - **Sent by an idle node**: loopback traffic with all headers over {idle} s. The measurement starts {settle} s after all
   clusters are complete, before any client connects.
 - **CPU of an idle node**: the share of one core, for all threads, over the same period.
