@@ -49,7 +49,7 @@ package final class ClientDoor: Sendable {
         var clients: [UInt64: Client] = [:]
         /// By link. Not part of `Client`, which is removed before its last answer is sent.
         var unreadBytes: [UInt64: Int] = [:]
-        /// By link: the requests and cancellations that were handed to the door.
+        /// By link: the requests and cancellations that `handle` has received.
         var inputCounts: [UInt64: UInt64] = [:]
     }
 
@@ -77,9 +77,9 @@ package final class ClientDoor: Sendable {
         }
     }
 
-    /// Whether a request can be answered outside the door without overtaking another. Never waits.
+    /// Whether a request can be answered on the fast path without overtaking another. Never waits.
     ///
-    /// - Parameter queuedCount: How many earlier requests and cancellations of this client were sent on their way to the door.
+    /// - Parameter queuedCount: How many earlier requests and cancellations of this client went into the event queue.
     func isNext(_ request: ClientRequest, queuedCount: UInt64) -> Bool {
         queuedCount == 0
             || self.state.withLockIfAvailable { state in
@@ -88,7 +88,7 @@ package final class ClientDoor: Sendable {
             } == true
     }
 
-    /// Sends the last answer to a request that was served outside the door, once the connection has room.
+    /// Sends the last answer to a request that the fast path served, once the connection has room.
     func sendLater(_ payload: [UInt8], for request: ClientRequest) {
         Task { [asker = Asker(request)] in await self.finish(asker, payload: payload) }
     }
