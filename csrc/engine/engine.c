@@ -21,6 +21,7 @@
 #include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
 #include "engine/messaging/messaging.h"
+#include "engine/messaging/sync.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/seeds.h"
@@ -259,6 +260,7 @@ void gb_engine_close(gb_engine *e)
         return;
     }
     traversal_deinit(e);
+    sync_reset(e);
     if (e->calls.state != NULL) {
         messaging_deinit(e);
     }
@@ -471,6 +473,9 @@ static void flush_work(gb_engine *e)
     at = earlier(at, join_due(e));
     if (e->now >= e->nat.due_at) {
         traversal_work(e);
+    }
+    if (!e->sync.is_synced) {
+        (void)sync_check(e);
     }
     if (e->calls.state != NULL) {
         messaging_work(e);

@@ -294,6 +294,14 @@ struct gb_engine {
         uint64_t epoch; /* counts the changes of members and links */
     } calls;
 
+    /* messaging/sync.c */
+    struct {
+        bool is_synced;
+        struct gb_sync_goal *goals; /* by slot */
+        uint32_t goal_count;
+        uint32_t goals_met; /* all slots below it */
+    } sync;
+
     /* session/stalls.c */
     gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];
 

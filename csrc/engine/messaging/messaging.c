@@ -42,7 +42,6 @@ void messaging_deinit(gb_engine *e)
     }
     outbound_deinit(e);
     inbound_deinit(e);
-    sync_reset(e);
     gb_free(e->allocator, e->calls.state);
     e->calls.state = NULL;
 }
@@ -104,9 +103,6 @@ void messaging_feed(gb_engine *e, gb_link *link)
 void messaging_link_lost(gb_engine *e, gb_link *link)
 {
     channel_clear(e, link);
-    if (link->messages.has_sync_goals) {
-        sync_reset(e);
-    }
     inbound_link_lost(e, link);
     outbound_link_lost(e, link);
 }

@@ -58,12 +58,6 @@ typedef struct gb_messaging {
     size_t kept_bytes;
     gb_hash_map floors;
     gb_list floor_order;
-
-    /* sync.c */
-    bool is_synced;
-    struct gb_sync_goal *goals; /* by slot */
-    uint32_t goal_count;
-    uint32_t goals_met; /* all slots below it */
 } gb_messaging;
 
 static inline void messaging_wake_at(gb_engine *e, gb_time_us at)

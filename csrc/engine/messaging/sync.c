@@ -13,11 +13,10 @@ typedef struct gb_sync_goal {
 
 void sync_reset(gb_engine *e)
 {
-    gb_messaging *m = e->calls.state;
-    gb_free(e->allocator, m->goals);
-    m->goals = NULL;
-    m->goal_count = 0;
-    m->goals_met = 0;
+    gb_free(e->allocator, e->sync.goals);
+    e->sync.goals = NULL;
+    e->sync.goal_count = 0;
+    e->sync.goals_met = 0;
     GB_LIST_EACH(node, &e->table.links)
     {
         link_of(node)->messages.has_sync_goals = false;
@@ -26,20 +25,19 @@ void sync_reset(gb_engine *e)
 
 static bool add_goals(gb_engine *e, gb_link *link)
 {
-    gb_messaging *m = e->calls.state;
     uint32_t count = e->members.peer_count;
-    if (count > m->goal_count) {
-        gb_sync_goal *goals = gb_realloc_array(e->allocator, m->goals, count, sizeof *goals);
+    if (count > e->sync.goal_count) {
+        gb_sync_goal *goals = gb_realloc_array(e->allocator, e->sync.goals, count, sizeof *goals);
         if (goals == NULL) {
             return false;
         }
-        memset(goals + m->goal_count, 0, (count - m->goal_count) * sizeof *goals);
-        m->goals = goals;
-        m->goal_count = count;
+        memset(goals + e->sync.goal_count, 0, (count - e->sync.goal_count) * sizeof *goals);
+        e->sync.goals = goals;
+        e->sync.goal_count = count;
     }
     for (uint32_t slot = 0; slot < count; slot++) {
         const gb_participant *p = gb_map_at(e->map, slot);
-        gb_sync_goal *goal = &m->goals[slot];
+        gb_sync_goal *goal = &e->sync.goals[slot];
         if (p == NULL || p->is_self) {
             continue;
         }
@@ -50,7 +48,7 @@ static bool add_goals(gb_engine *e, gb_link *link)
             goal->version[lane] = version > goal->version[lane] ? version : goal->version[lane];
         }
     }
-    m->goals_met = 0;
+    e->sync.goals_met = 0;
     link->messages.has_sync_goals = true;
     return true;
 }
@@ -74,7 +72,7 @@ static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lan
 
 static bool is_met(const gb_engine *e, uint32_t slot)
 {
-    const gb_sync_goal *goal = &e->calls.state->goals[slot];
+    const gb_sync_goal *goal = &e->sync.goals[slot];
     const gb_participant *p = gb_map_at(e->map, slot);
     for (int lane = 0; p != NULL && p->generation == goal->generation && lane < GB_LANE_COUNT;
          lane++) {
@@ -99,12 +97,9 @@ static bool awaits_neighbour(const gb_engine *e)
     return e->rings.is_ring_dirty;
 }
 
-bool sync_check(gb_engine *e)
+/* Whether this node holds everything that the linked members held when their links opened. */
+static bool has_met_goals(gb_engine *e)
 {
-    gb_messaging *m = e->calls.state;
-    if (m->is_synced || !e->join.is_joined) {
-        return m->is_synced;
-    }
     bool is_waiting = false;
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -115,14 +110,72 @@ bool sync_check(gb_engine *e)
             is_waiting = !(is_known && add_goals(e, link)) || is_waiting;
         }
     }
-    while (m->goals_met < m->goal_count && is_met(e, m->goals_met)) {
-        m->goals_met++;
+    while (e->sync.goals_met < e->sync.goal_count && is_met(e, e->sync.goals_met)) {
+        e->sync.goals_met++;
     }
-    bool has_source = m->goals != NULL || !e->join.has_met_member;
-    m->is_synced =
-        !is_waiting && has_source && m->goals_met == m->goal_count && !awaits_neighbour(e);
-    if (m->is_synced) {
+    /* The last member of a cluster has nobody to catch up with. */
+    bool has_source = e->sync.goals != NULL || e->rings.alive_count == 0;
+    return !is_waiting && has_source && e->sync.goals_met == e->sync.goal_count;
+}
+
+static bool is_record_offered(const gb_engine *e, const gb_peer *peer)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        const gb_participant *p = peer_participant(e, peer);
+        uint64_t stated;
+        if (link_is_member(link) &&
+            (link->peer == peer || (know_version(link, p, GB_LANE_MEMBERSHIP, &stated) &&
+                                    stated > gb_map_version(p, GB_LANE_MEMBERSHIP)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The goals do not cover a member that joined or restarted after they were fixed. A record that no
+ * linked member has is not awaited, because its owner may have crashed before it sent one. */
+static bool awaits_tags(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || !peer->is_announced || !peer_is_live(peer) || peer_is_self(e, peer)) {
+            continue;
+        }
+        if (pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0 ||
+            (!peer->has_record && is_record_offered(e, peer))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The cheapest conditions come first, since each flush asks until the node is synced. */
+static bool has_caught_up(gb_engine *e)
+{
+    if (!e->join.is_joined || !has_met_goals(e)) {
+        return false;
+    }
+    if (awaits_neighbour(e) || awaits_tags(e)) {
+        return false;
+    }
+    return true;
+}
+
+bool sync_check(gb_engine *e)
+{
+    if (e->sync.is_synced) {
+        return true;
+    }
+    if (!has_caught_up(e)) {
+        return false;
+    }
+    /* A node that has always been alone may be a restarted seed. When its cluster finds it, it has
+     * to catch up like any other new member. */
+    if (e->join.has_met_member) {
+        e->sync.is_synced = true;
         sync_reset(e);
     }
-    return m->is_synced;
+    return true;
 }

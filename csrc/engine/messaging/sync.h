@@ -6,7 +6,8 @@
 
 #include "engine/messaging/state.h"
 
-/* Once true, always true. */
+/* Each flush calls it until e->sync.is_synced is set. Once it is true for a node that has met
+ * another member, it stays true. */
 bool sync_check(gb_engine *e);
 /* Forgets what the links' peers held, because one of the links has closed. */
 void sync_reset(gb_engine *e);

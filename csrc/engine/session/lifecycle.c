@@ -14,6 +14,7 @@
 #include "engine/membership/probe.h"
 #include "engine/membership/verdicts.h"
 #include "engine/messaging/messaging.h"
+#include "engine/messaging/sync.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/seeds.h"
 #include "engine/replication/digest_out.h"
@@ -197,6 +198,9 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
     }
     if (e->calls.state != NULL) {
         messaging_link_lost(e, link);
+    }
+    if (link->messages.has_sync_goals) {
+        sync_reset(e);
     }
     probe_link_lost(e, link->id);
     flow_link_lost(e, link);
