@@ -87,6 +87,8 @@ final class Simulation {
     var onRawArrival: ((Int32, Int) -> Void)?
     /// Called with each command of a node's logic that is for the application.
     var onCommand: ((NodePlace, NodeCommand) -> Void)?
+    /// Called after each turn of a node, when all its events have been handled.
+    var onTurn: ((NodePlace, EngineHandle) -> Void)?
     /// Shown all bytes of each stream: as an engine sends them, and as the other one gets them. Lent for the call.
     var onSend: ((StreamName, UnsafeRawBufferPointer) -> Void)?
     var onRead: ((StreamName, UnsafeRawBufferPointer) -> Void)?
@@ -339,6 +341,7 @@ final class Simulation {
         }
         guard let engine = place.engine else { return }
         self.check(place, engine)
+        self.onTurn?(place, engine)
         self.planTick(place)
     }
 

@@ -20,6 +20,8 @@ public struct FaultOutcome: Sendable {
     public var traversal: TraversalCounts?
     /// What the calls did. Nil if the scenario makes none.
     public var calls: CallCounts?
+    /// How often each operation ran, and how often the premises of its checks held.
+    package var operations: [String: Int] = [:]
 }
 
 extension FaultScenario {
@@ -43,16 +45,19 @@ extension FaultScenario {
             place.mayRelay = !self.nat.withoutRelay.contains(number)
             place.isBehindNAT = self.behindNAT.contains(number)
         }
-        for place in simulation.places {
+        let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
+        for place in simulation.places where clusterOperator == nil {
             let pause = simulation.roll { $0.time(in: .zero ... .seconds(1)) }
             simulation.schedule(after: place.slot == 0 ? .zero : pause) { $0.start(place, self.start(of: place, in: $0)) }
         }
         var valueNumber: UInt64 = 0
         for step in self.steps {
-            simulation.schedule(after: step.time) { simulation in
+            simulation.schedule(after: step.time) { [weak clusterOperator] simulation in
                 valueNumber += 1
                 simulation.tell { "*** \(step.fault)" }
-                if case .start(let node, let keepsData, let isMoved) = step.fault {
+                if let clusterOperator {
+                    clusterOperator.apply(step.fault, valueNumber: valueNumber)
+                } else if case .start(let node, let keepsData, let isMoved) = step.fault {
                     let place = simulation.places[node]
                     simulation.start(place, self.start(of: place, in: simulation, keepsData: keepsData, isMoved: isMoved))
                 } else {
@@ -69,7 +74,7 @@ extension FaultScenario {
         simulation.forgetMembers(every: self.forgetInterval, for: self.calmAt)
         let workload = self.calls.interval > .zero ? CallWorkload(simulation, profile: self.calls) : nil
         workload?.addLoad(for: self)
-        simulation.run(for: self.calmAt)
+        if let clusterOperator { clusterOperator.run() } else { simulation.run(for: self.calmAt) }
         workload?.isCalm = true
         var calm: Duration?
         if simulation.violations.isEmpty {
@@ -84,6 +89,7 @@ extension FaultScenario {
                     simulation.checkTraversal()
                 }
                 workload?.checkCalm()
+                clusterOperator?.application.checkCalm()
                 if self.isPushOn, !self.isPaperMode {
                     simulation.checkPushes()
                 }
@@ -111,7 +117,8 @@ extension FaultScenario {
             nodeSeconds: simulation.seconds * Double(self.nodes),
             fingerprint: simulation.fingerprint,
             traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil,
-            calls: workload?.counts
+            calls: workload?.counts,
+            operations: clusterOperator?.application.counts ?? [:]
         )
     }
 
@@ -127,7 +134,7 @@ extension FaultScenario {
         )
     }
 
-    private func makeSimulation() -> Simulation {
+    func makeSimulation() -> Simulation {
         var options = SimulationOptions(seed: self.seed)
         options.delay = PathDelay(latency: self.latency, jitter: self.jitter)
         options.cluster.tombstoneGrace = self.tombstoneGrace
@@ -140,6 +147,7 @@ extension FaultScenario {
         options.usesTraversal = self.nat.usesTraversal
         options.cluster.isFastCrashDetectionOn = self.isFastCrashDetectionOn
         if self.isUnnamed { options.cluster.name = ClusterConfiguration().name }
+        if !self.operations.isEmpty { ConfigurationLedger.writeFile(&options.cluster) }
         return Simulation(options)
     }
 }
@@ -228,6 +236,11 @@ extension Simulation {
     /// Nothing befalls anybody any more; who is down stays down.
     func beginCalm() {
         self.tell { "*** calm" }
+        self.endFaults()
+        self.helpStrangers()
+    }
+
+    func endFaults() {
         self.changePaths { $0.heal() }
         for place in self.places {
             if place.turnCost > 0 {
@@ -239,7 +252,6 @@ extension Simulation {
                 self.planWork(place)
             }
         }
-        self.helpStrangers()
     }
 
     /// Whoever has no way to a member that runs and can be dialled gets that member for a seed: nothing else would bring them together,

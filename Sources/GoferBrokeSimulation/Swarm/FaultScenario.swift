@@ -56,6 +56,7 @@ public struct FaultScenario: Sendable, Hashable {
     var withBuiltInDetector: [Int] = []
     var nat = NATLayout()
     var calls = CallProfile()
+    var operations = OperationPlan()
 
     /// A cluster that nothing befalls.
     public init(seed: UInt64, nodes: Int) {
@@ -83,7 +84,7 @@ extension FaultScenario: CustomStringConvertible {
         }
         if self.isUnnamed { lines.append("cluster unnamed") }
         if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
-        lines += self.nat.settingLines + self.calls.settingLines
+        lines += self.nat.settingLines + self.calls.settingLines + self.operations.settingLines
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -116,6 +117,9 @@ extension FaultScenario: CustomStringConvertible {
         }
         guard isWhole else { throw FaultScenarioError(line: 0, text: "its last line, the time of the calm, is missing") }
         guard (1...1_000).contains(self.nodes) else { throw FaultScenarioError(line: 0, text: "nodes must be 1 to 1000") }
+        guard self.operations.isEmpty || self.calls.interval == .zero else {
+            throw FaultScenarioError(line: 0, text: "a scenario cannot have both operations and calls")
+        }
         guard self.nodesNamed.allSatisfy({ (0..<self.nodes).contains($0) }) else {
             throw FaultScenarioError(line: 0, text: "a node is named that is not among the \(self.nodes)")
         }
@@ -188,13 +192,13 @@ extension FaultScenario: CustomStringConvertible {
                 self.withBuiltInDetector.append(node)
             } while !words.isAtEnd
             return true
-        default: return self.calls.take(setting: setting, &words)
+        default: return self.operations.take(setting: setting, &words) ?? self.calls.take(setting: setting, &words)
         }
     }
 
     private var nodesNamed: [Int] {
         let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.withBuiltInDetector + self.nat.nodesNamed
-        return inSettings + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
+        return inSettings + self.operations.nodesNamed + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
     }
 }
 

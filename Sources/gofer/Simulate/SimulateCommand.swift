@@ -179,6 +179,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --seeds 17..17 --trace
               gofer simulate swarm --nat --seeds 1..300
               gofer simulate swarm --calls --seeds 1..300
+              gofer simulate swarm --operations --seeds 1..300
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
@@ -189,12 +190,23 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Continue after a seed has failed.") var keepGoing = false
     @Flag(name: .long, help: "Use clusters of 4 to 16 nodes, most of them behind NAT routers.") var nat = false
     @Flag(name: .long, help: "Also make and check requests, queries, user events, receipts and ordered writes.") var calls = false
-    @Option(name: .long, help: ArgumentHelp("The nodes' failure detectors: swift, built-in (the C library's) or mixed.", valueName: "kind"))
-    var detectors = DetectorMix.swift.rawValue
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "The nodes' failure detectors: swift, built-in (the C library's) or mixed. The default is swift; with --operations it varies.",
+            valueName: "kind"
+        )
+    )
+    var detectors: String?
+    @Flag(name: .long, help: "Also restart, replace and scale the cluster, and check what applications observe.") var operations = false
 
     func run() throws {
-        guard let detectors = DetectorMix(rawValue: self.detectors) else {
-            throw CommandFailure.usage("--detectors must be swift, built-in or mixed, not \(self.detectors.quoted)")
+        let detectors = self.detectors.flatMap(DetectorMix.init)
+        if let text = self.detectors, detectors == nil {
+            throw CommandFailure.usage("--detectors must be swift, built-in or mixed, not \(text.quoted)")
+        }
+        guard !(self.operations && (self.nat || self.calls)) else {
+            throw CommandFailure.usage("--operations cannot be combined with --nat or --calls")
         }
         guard !(self.nat && self.calls) else {
             throw CommandFailure.usage("--calls cannot be combined with --nat; a fifth of its clusters are already behind NAT routers")
@@ -205,12 +217,12 @@ struct SimulateSwarm: ParsableCommand {
         let clock = ContinuousClock()
         let begin = clock.now
         for seed in range {
-            let faults: FaultScenario =
-                self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
-            let scenario = faults.using(detectors)
+            let faults = self.scenario(seed: seed)
+            let scenario = detectors.map(faults.using) ?? faults
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
-            let mix = detectors == .swift ? "" : " (--detectors \(detectors.rawValue))"
-            LastWords.prepare("seed \(seed) of the swarm\(self.calls ? " with --calls" : self.nat ? " with --nat" : "")\(mix)")
+            let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
+            let kind = self.operations ? " with --operations" : self.calls ? " with --calls" : self.nat ? " with --nat" : ""
+            LastWords.prepare("seed \(seed) of the swarm\(kind)\(mix)")
             let hasFailed = swarm.add(seed, scenario, scenario.run(trace: trace))
             if hasFailed, !self.json {
                 // At once: the others may take hours.
@@ -224,6 +236,11 @@ struct SimulateSwarm: ParsableCommand {
         swarm.wall = begin.duration(to: clock.now)
         try Console.write(self.json ? swarm.json + "\n" : swarm.summary())
         try swarm.failIfBroken()
+    }
+
+    private func scenario(seed: UInt64) -> FaultScenario {
+        if self.operations { return .randomWithOperations(seed: seed) }
+        return self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
     }
 
     private func range() throws -> ClosedRange<UInt64> {
@@ -247,12 +264,13 @@ struct SimulateReplay: ParsableCommand {
     )
 
     @Argument(help: "The file. Use - for standard input.") var file: String
+    @Flag(name: .long, help: "First remove the faults and operations that the failure does not need.") var shrink = false
     @Flag(name: .long, help: "Print JSON.") var json = false
     @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
 
     func run() throws {
         let text = try self.text()
-        let scenario: FaultScenario
+        var scenario: FaultScenario
         do throws(FaultScenarioError) {
             scenario = try FaultScenario(text)
         } catch {
@@ -260,6 +278,7 @@ struct SimulateReplay: ParsableCommand {
         }
         let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
         LastWords.prepare(self.file.shown())
+        if self.shrink { scenario = scenario.shrunk() }
         var swarm = SwarmReport("replay", first: scenario.seed, last: scenario.seed)
         let clock = ContinuousClock()
         let begin = clock.now

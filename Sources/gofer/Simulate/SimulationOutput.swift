@@ -85,6 +85,7 @@ struct SwarmReport {
     private var traversal: TraversalCounts?
     /// Nil until a scenario has made calls.
     private var calls: CallCounts?
+    private var operations: [String: Int] = [:]
 
     init(_ name: String, first: UInt64, last: UInt64) {
         self.name = name
@@ -111,6 +112,7 @@ struct SwarmReport {
             counts.add(self.calls ?? CallCounts())
             self.calls = counts
         }
+        self.operations.merge(outcome.operations, uniquingKeysWith: +)
         if let calm = outcome.calm {
             self.calms.append(Double(calm / .milliseconds(1)) / 1_000)
         }
@@ -153,6 +155,9 @@ struct SwarmReport {
         }
         for (name, count) in self.calls?.outcomes ?? [] {
             fields.append(("outcome_\(name)", .number(Double(count))))
+        }
+        for (name, count) in self.operations.sorted(by: { $0.key < $1.key }) {
+            fields.append((name, .number(Double(count))))
         }
         let metrics = JSONText.object(fields)
         return JSONText.object([

@@ -1,0 +1,251 @@
+// SPDX-License-Identifier: Apache-2.0
+// Starts and stops the nodes of a scenario with operations, as a deployment tool does.
+
+internal import GoferBroke
+internal import GoferBrokeMembership
+
+/// It runs the simulation while it waits, so the scenario's faults happen in between. Every wait has a limit, after which it goes on.
+final class ClusterOperator {
+    let application: Application
+    private let simulation: Simulation
+    private let scenario: FaultScenario
+    private var random: SimulationRandom
+    /// The nodes that should run, oldest first.
+    private var fleet: [NodePlace] = []
+    private var publishedSeeds: [Endpoint] = []
+    private var isWriting = true
+
+    /// Call it after the places were added, and before any node starts.
+    init(_ simulation: Simulation, scenario: FaultScenario) {
+        let isNarrow = scenario.bandwidth < FaultScenario(seed: 0, nodes: 0).bandwidth
+        let faults = FaultLog(isHarsh: isNarrow || scenario.isPaperMode || scenario.forgetInterval > .zero)
+        self.application = Application(simulation, checks: scenario.operations.checks, faults: faults)
+        self.simulation = simulation
+        self.scenario = scenario
+        self.random = SimulationRandom(seed: scenario.seed ^ 0x0de9_107e_0de9_107e)
+    }
+
+    /// Runs until both the operations and the faults are over.
+    func run() {
+        let calmAt = self.simulation.now + self.scenario.calmAt.positiveMicros
+        self.simulation.schedule(at: calmAt) { [application = self.application] simulation in
+            simulation.endFaults()
+            application.faults.noteEndOfFaults(now: simulation.now)
+        }
+        self.found()
+        self.writeLater()
+        for operation in self.scenario.operations.operations where self.simulation.violations.isEmpty {
+            self.wait(operation.pause)
+            self.perform(operation)
+        }
+        if self.simulation.violations.isEmpty { self.simulation.run(until: calmAt) }
+        self.isWriting = false
+    }
+
+    /// The founders do not ask whether they are synced, because a node must also be synced if it is first asked much later.
+    func found() {
+        self.fleet = Array(self.simulation.places.prefix(self.scenario.operations.founders))
+        self.publishedSeeds = self.seeds.map(\.endpoint)
+        self.spread(self.fleet, over: .milliseconds(500)) { self.launch($0, seeds: $0.slot == 0 ? [] : self.seeds) }
+        _ = self.simulation.run(within: .seconds(5), step: .milliseconds(50)) { self.simulation.isAgreed() }
+    }
+
+    /// A fault starts only nodes that should run.
+    func apply(_ fault: Fault, valueNumber: UInt64) {
+        self.application.faults.note(fault, now: self.simulation.now)
+        guard case .start(let node, let keepsData, let isMoved) = fault else {
+            return self.simulation.apply(fault, valueNumber: valueNumber)
+        }
+        let place = self.simulation.places[node]
+        if self.isInFleet(place) { self.start(place, keepsData: keepsData, isMoved: isMoved) }
+    }
+
+    // MARK: Operations
+
+    func perform(_ operation: ClusterOperation) {
+        guard self.simulation.violations.isEmpty else { return }
+        self.simulation.tell { "*** \(operation.kind.rawValue) \(operation.nodes)" }
+        self.application.count("operation_" + operation.kind.rawValue.split(separator: "-").joined(separator: "_"))
+        let named = operation.nodes.map { self.simulation.places[$0] }
+        let members = named.filter(self.isInFleet)
+        let newcomers = named.filter { $0.life == 0 }
+        switch operation.kind {
+        case .roll, .failedRestart:
+            for place in members where self.simulation.violations.isEmpty {
+                self.restart(place, operation)
+            }
+        case .replace:
+            for place in newcomers where self.simulation.violations.isEmpty {
+                self.add([place], over: .zero)
+                self.wait(operation.time)
+                self.remove(Array(self.fleet.prefix(1)), over: .zero)
+            }
+        case .scaleUp: self.add(newcomers, over: operation.time)
+        case .scaleDown:
+            self.remove(members, over: operation.time)
+            let staying = self.fleet.compactMap(self.application.process)
+            for process in staying where !process.isSynced {
+                self.application.askForSync(process)
+            }
+            self.waitForSync(of: self.fleet)
+        case .restart: self.restartTogether(members, operation)
+        case .configure:
+            for process in members.compactMap(self.application.process) {
+                self.application.configure(through: process)
+            }
+        }
+        self.publishSeeds()
+    }
+
+    private func restart(_ place: NodePlace, _ operation: ClusterOperation) {
+        self.stop([place], over: .zero)
+        if operation.kind == .failedRestart {
+            self.start(place, keepsData: operation.keepsData, isMoved: operation.isMoved)
+            self.wait(operation.time)
+            self.simulation.kill(place)
+            self.wait(self.random.time(in: .zero ... .seconds(8)))
+        } else {
+            self.wait(operation.time)
+        }
+        self.start(place, keepsData: operation.keepsData, isMoved: operation.isMoved)
+        self.waitForSync(of: [place])
+    }
+
+    private func restartTogether(_ places: [NodePlace], _ operation: ClusterOperation) {
+        let begin = self.simulation.now
+        self.stop(places, over: .milliseconds(5))
+        self.wait(operation.time)
+        self.spread(self.random.sample(places.count, of: places), over: .milliseconds(200)) { place in
+            self.start(place, seeds: self.seeds, keepsData: operation.keepsData, isMoved: operation.isMoved)
+        }
+        // Members learn the seeds' new addresses from service discovery.
+        self.publishSeeds()
+        self.application.waitUntilFound(places.compactMap(self.application.process), since: begin)
+        self.waitForSync(of: places)
+    }
+
+    private func add(_ places: [NodePlace], over time: Duration) {
+        self.spread(places, over: time) { place in
+            guard !self.isInFleet(place) else { return }
+            self.start(place, keepsData: false, isMoved: false)
+            self.fleet.append(place)
+        }
+        self.waitForSync(of: places)
+    }
+
+    private func remove(_ places: [NodePlace], over time: Duration) {
+        self.fleet.removeAll { member in places.contains { $0 === member } }
+        self.stop(places, over: time)
+    }
+
+    // MARK: Processes
+
+    private var seeds: [NodePlace] {
+        Array(self.fleet.prefix(self.scenario.operations.seedCount))
+    }
+
+    private func isInFleet(_ place: NodePlace) -> Bool {
+        self.fleet.contains { $0 === place }
+    }
+
+    /// By default a node also gets two other members, so that a restarted seed does not begin a cluster of its own.
+    private func start(_ place: NodePlace, seeds: [NodePlace]? = nil, keepsData: Bool, isMoved: Bool) {
+        guard !place.isRunning else { return }
+        let others = self.fleet.dropFirst(self.seeds.count).filter { $0 !== place && $0.isRunning }
+        self.launch(place, seeds: seeds ?? self.seeds + self.random.sample(2, of: others), keepsData: keepsData, isMoved: isMoved)
+        if let process = self.application.process(at: place) { self.application.askForSync(process) }
+    }
+
+    private func launch(_ place: NodePlace, seeds: [NodePlace], keepsData: Bool = false, isMoved: Bool = false) {
+        guard !place.isRunning else { return }
+        let node = Int(place.slot)
+        // The simulator treats stored addresses as seeds, and a node that has seeds does not begin a cluster.
+        if self.fleet.count == 1 { place.keptAddresses = [] }
+        place.configuredTags = ["role": "role-\(node % 3)", "process": "\(place.life + 1)"]
+        place.watchedGroups = [ValueLedger.group]
+        self.application.ageStoredValues(of: place)
+        let start = Simulation.Start(
+            seeds: seeds.filter { $0 !== place }.map(\.slot),
+            keepsData: keepsData,
+            isMoved: isMoved,
+            hasDetector: !self.scenario.withoutDetector.contains(node),
+            isBuiltIn: self.scenario.withBuiltInDetector.contains(node)
+        )
+        self.simulation.start(place, start)
+        guard place.life == 1, place.isRunning else { return }
+        let values = self.scenario.operations.values[node] ?? .init(count: 2, size: 16)
+        for key in 0..<values.count {
+            self.application.store(key: key, size: values.size, at: place)
+        }
+    }
+
+    /// A process that is frozen, or does not end in time, is killed.
+    private func stop(_ places: [NodePlace], over time: Duration) {
+        let processes = places.compactMap(self.application.process)
+        self.spread(places, over: time) { place in
+            guard let process = self.application.process(at: place), process.isStaying, !place.isFrozen else { return }
+            self.application.noteLeave(of: process)
+            self.simulation.leave(place)
+        }
+        _ = self.simulation.run(within: Simulation.leaveTimeout * 2, step: .milliseconds(1)) { !processes.contains(where: \.isRunning) }
+        for process in processes where process.isRunning {
+            self.simulation.kill(process.place)
+        }
+        if self.simulation.running.isEmpty { self.application.configuration.wasInterrupted = true }
+        // Without a data directory, a process that started in the same millisecond would get the same generation.
+        self.wait(.milliseconds(1))
+    }
+
+    /// Gives the running nodes the present seeds, as service discovery does.
+    private func publishSeeds() {
+        let seeds = self.seeds
+        guard seeds.map(\.endpoint) != self.publishedSeeds else { return }
+        self.publishedSeeds = seeds.map(\.endpoint)
+        for place in self.fleet where place.isRunning && place.isJoined && !place.isFrozen && !place.isLeaving {
+            let others = seeds.filter { $0 !== place }
+            do throws(GoferBrokeError) {
+                try place.engine?.setSeeds(others.map(\.endpoint), now: place.clock(self.simulation.now))
+                place.seeds = others.map(\.slot)
+                self.simulation.settle(place)
+            } catch {
+                self.simulation.violate(.start, at: place, "\(error)")
+            }
+        }
+    }
+
+    // MARK: Time
+
+    private func wait(_ time: Duration) {
+        if self.simulation.violations.isEmpty { self.simulation.run(for: time) }
+    }
+
+    private func waitForSync(of places: [NodePlace]) {
+        guard let late = self.application.waitForSync(of: places.compactMap(self.application.process)),
+            self.application.faults.isQuiet(since: late.place.startedAt)
+        else { return }
+        self.application.report(.sync, at: late, "is not synced after 10 s without faults, with \(self.fleet.count) members")
+    }
+
+    /// The first place has its turn at once, and the last one within `time`.
+    private func spread(_ places: [NodePlace], over time: Duration, _ body: (NodePlace) -> Void) {
+        for (index, place) in places.enumerated() where self.simulation.violations.isEmpty {
+            if index > 0, time > .zero { self.wait(self.random.time(in: .zero...(time / (places.count - 1)))) }
+            body(place)
+        }
+    }
+
+    private func writeLater() {
+        let interval = self.scenario.operations.writeInterval
+        guard interval > .zero else { return }
+        self.simulation.schedule(after: self.random.time(in: .zero...(interval * 2))) { [weak self] _ in
+            guard let self, self.isWriting else { return }
+            self.writeLater()
+            guard let place = self.random.pick(self.fleet), place.isRunning, !place.isFrozen, !place.isLeaving else { return }
+            switch self.random.below(4) {
+            case 0: self.application.delete(key: self.random.below(4), at: place)
+            case 1: self.application.lease(for: .milliseconds(200 + self.random.below(12_000)), at: place)
+            default: self.application.store(key: self.random.below(4), size: 16, at: place)
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// Makes a failing scenario smaller.
+
+extension FaultScenario {
+    /// Removes faults, operations and settings for as long as the same check fails. A scenario that passes is returned unchanged.
+    package func shrunk() -> FaultScenario {
+        guard let failure = self.failure() else { return self }
+        var best = self
+        var hasShrunk = true
+        while hasShrunk {
+            hasShrunk = false
+            var index = 0
+            var candidates = best.smallerScenarios()
+            while index < candidates.count {
+                if candidates[index].failure() == failure {
+                    best = candidates[index]
+                    candidates = best.smallerScenarios()
+                    hasShrunk = true
+                } else {
+                    index += 1
+                }
+            }
+        }
+        return best
+    }
+
+    /// The kind of the first violation, and the application check that reported it.
+    private func failure() -> String? {
+        guard let violation = self.run().violations.first else { return nil }
+        let check = ApplicationCheck(rawValue: String(violation.text.prefix { $0 != ":" }))
+        return "\(violation.kind) \(check?.rawValue ?? "")"
+    }
+
+    /// The largest cuts come first.
+    private func smallerScenarios() -> [FaultScenario] {
+        var found: [FaultScenario] = []
+        func add(_ change: (inout FaultScenario) -> Void) {
+            var scenario = self
+            change(&scenario)
+            if scenario != self { found.append(scenario) }
+        }
+        for range in Self.cuts(of: self.operations.operations.count) {
+            add { $0.operations.operations.removeSubrange(range) }
+        }
+        for range in Self.cuts(of: self.steps.count) {
+            add { $0.steps.removeSubrange(range) }
+        }
+        add { $0.operations.writeInterval = .zero }
+        add { $0.operations.values = [:] }
+        add { $0.withBuiltInDetector = [] }
+        add { $0.forgetInterval = .zero }
+        for (index, operation) in self.operations.operations.enumerated() {
+            for range in Self.cuts(of: operation.nodes.count).dropFirst() {
+                add { $0.operations.operations[index].nodes.removeSubrange(range) }
+            }
+        }
+        return found
+    }
+
+    /// The whole, its halves, its quarters and so on, down to single elements.
+    private static func cuts(of count: Int) -> [Range<Int>] {
+        sequence(first: count) { $0 > 1 ? ($0 + 1) / 2 : nil }.flatMap { size in
+            stride(from: 0, to: count, by: max(size, 1)).map { $0..<min($0 + size, count) }
+        }
+    }
+}
