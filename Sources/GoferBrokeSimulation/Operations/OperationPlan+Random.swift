@@ -15,13 +15,18 @@ extension FaultScenario {
         // A scale-down could leave only nodes that cannot dial each other, or only nodes without a detector.
         scenario.behindNAT = []
         scenario.withoutDetector = []
-        if random.chance(0.5) {
+        // The check of leaves needs both rings and a run without faults.
+        if random.chance(plan.founders > 16 ? 0.25 : 0.55) {
             scenario.steps = scenario.steps.prefix(5 + random.below(40)).map(Self.withoutClockSetBack)
             scenario.calmAt = (scenario.steps.last?.time ?? .zero) + .seconds(1)
         } else {
             scenario.steps = []
             scenario.calmAt = .zero
             scenario.forgetInterval = .zero
+            if random.chance(0.7) {
+                scenario.isPaperMode = false
+                scenario.bandwidth = Self(seed: 0, nodes: 0).bandwidth
+            }
         }
         if random.chance(0.5) {
             // The founder is a Swift node, because only those read a cluster configuration file.
@@ -51,8 +56,8 @@ private struct OperationMaker {
 
     mutating func make() -> OperationPlan {
         // Most clusters are small, because they are cheap. Those of more than 16 members have rings.
-        let isLarge = self.random.chance(0.15)
-        self.fleet = self.newNodes(isLarge ? 18 + self.random.below(19) : 2 + self.random.below(6))
+        let isLarge = self.random.chance(0.2)
+        self.fleet = self.newNodes(isLarge ? 24 + self.random.below(17) : 2 + self.random.below(6))
         self.plan.founders = self.fleet.count
         self.plan.seedCount = 1 + self.random.below(3)
         if self.random.chance(0.7) {
@@ -65,7 +70,7 @@ private struct OperationMaker {
             if self.random.chance(0.4) {
                 self.add(.init(kind: .configure, nodes: self.random.sample(1, of: self.fleet)))
             }
-            let isScaledDown = isLarge && number == 0 && self.random.chance(0.7)
+            let isScaledDown = isLarge && number == 0 && self.random.chance(0.8)
             let operation = isScaledDown ? self.scaleDown(least: self.fleet.count / 2) : self.randomOperation()
             self.add(operation)
         }
@@ -90,7 +95,7 @@ private struct OperationMaker {
 
     private mutating func randomOperation() -> ClusterOperation {
         var operation = ClusterOperation(kind: .roll, nodes: self.fleet, time: self.time(upTo: .seconds(1)))
-        switch self.random.below(12) {
+        switch self.random.below(13) {
         case 0..<4:
             if self.random.chance(0.5) { operation.nodes = self.random.sample(self.fleet.count, of: self.fleet) }
             operation.isMoved = self.random.chance(0.3)
@@ -102,13 +107,13 @@ private struct OperationMaker {
             let nodes = self.newNodes(1 + self.random.below(self.random.chance(0.2) ? 16 : 4))
             self.fleet += nodes
             return ClusterOperation(kind: .scaleUp, nodes: nodes, time: operation.time)
-        case 9:
+        case 9, 10:
             operation.kind = .restart
             operation.nodes = Array(self.fleet.prefix(self.plan.seedCount))
             // Members dial departed members more often during the first minute.
             let isLong = self.fleet.count <= 16 && self.random.chance(0.5)
             operation.time = isLong ? self.random.time(in: .seconds(60) ... .seconds(100)) : self.time(upTo: .seconds(10))
-        case 10: operation.kind = .restart
+        case 11: operation.kind = .restart
         default:
             let owners = self.fleet.filter { self.plan.values[$0] != nil }
             operation.kind = .failedRestart
@@ -122,9 +127,10 @@ private struct OperationMaker {
     /// Up to 90% of the members leave, and at least one stays.
     private mutating func scaleDown(least: Int) -> ClusterOperation {
         let most = max(self.fleet.count * 9 / 10, least)
-        let count = self.random.chance(0.5) ? most : least + self.random.below(most - least + 1)
+        let count = self.random.chance(0.7) ? most : least + self.random.below(most - least + 1)
         let nodes = self.random.sample(count, of: self.fleet).sorted()
         self.fleet.removeAll(where: nodes.contains)
-        return ClusterOperation(kind: .scaleDown, nodes: nodes, time: self.random.chance(0.5) ? .zero : self.time(upTo: .milliseconds(200)))
+        let spread = self.random.pick([Duration.zero, .milliseconds(4), .milliseconds(4), .milliseconds(15), .milliseconds(200)])
+        return ClusterOperation(kind: .scaleDown, nodes: nodes, time: spread ?? .zero)
     }
 }
