@@ -358,6 +358,7 @@
 #define tunnel_write gb_internal_tunnel_write
 #define tunnels_consume gb_internal_tunnels_consume
 #define tunnels_flush gb_internal_tunnels_flush
+#define verdict_is_current gb_internal_verdict_is_current
 /* End of the generated list. */
 
 #endif

@@ -66,10 +66,11 @@ typedef struct gb_seed {
 
 /* What others' detectors say of a member, where we have none. */
 typedef struct gb_verdict {
-    gb_time_us since;   /* GB_NO_TIME: none stands */
-    bool is_proved;     /* one of them saw the end itself: reset and refused */
-    bool is_buried;     /* others have forgotten that life, or those who judged it are over */
-    uint8_t dial_count; /* that nothing answered; ENGINE_VERDICT_DIALS: no more are needed */
+    gb_time_us since;         /* GB_NO_TIME: none stands */
+    gb_time_us doubted_until; /* it may be outdated, so it does not count before this time */
+    bool is_proved;           /* one of them saw the end itself: reset and refused */
+    bool is_buried;           /* others have forgotten that life, or those who judged it are over */
+    uint8_t dial_count;       /* that nothing answered */
 } gb_verdict;
 
 typedef struct gb_pending_graft {

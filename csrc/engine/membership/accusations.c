@@ -124,6 +124,8 @@ static void count_accuser(gb_engine *e, gb_peer *peer, const gb_record *before,
                           const gb_record *after)
 {
     bool was_accused = peer->accuser_count > 0;
+    bool was_suspicion = false;
+    bool is_verdict = false;
     gb_accusation accusation;
     if (accusation_stands(peer, before, &accusation)) {
         if (peer->accuser_count == 0) {
@@ -131,7 +133,8 @@ static void count_accuser(gb_engine *e, gb_peer *peer, const gb_record *before,
             return;
         }
         peer->accuser_count--;
-        if ((accusation.flags & GB_ACCUSE_VERDICT) != 0) {
+        was_suspicion = (accusation.flags & GB_ACCUSE_VERDICT) == 0;
+        if (!was_suspicion) {
             peer->verdict_count--;
         }
     }
@@ -142,8 +145,12 @@ static void count_accuser(gb_engine *e, gb_peer *peer, const gb_record *before,
         peer->verdict_count = accused.verdicts;
         peer->accused_most = accused.most;
         note_proof(e, peer, accused.is_proved);
+        is_verdict = (accusation.flags & GB_ACCUSE_VERDICT) != 0;
     }
     accusers_counted(e, peer, was_accused);
+    if (was_suspicion && is_verdict) {
+        verdict_is_current(e, peer);
+    }
 }
 
 static void count_accusation(gb_engine *e, gb_peer *accuser, const gb_record *before,

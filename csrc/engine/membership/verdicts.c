@@ -12,6 +12,17 @@
 /* Without a detector a verdict counts after this: who was cut off has buried others, and when it is
  * back that is heard a moment before it is refuted. */
 #define ENGINE_VERDICT_AGE (2 * ENGINE_S)
+/* The time that a member has to refute a verdict that may be outdated. At 25% packet loss, four
+ * dials in a row fail for about one member in sixty, and a refutation can take several seconds. */
+#define ENGINE_VERDICT_DOUBT (10 * ENGINE_S)
+/* With the default dial timeout, this many dials fill that time. */
+#define ENGINE_VERDICT_DIALS_MAX 9u
+
+static bool needs_dial(const gb_engine *e, const gb_verdict *verdict)
+{
+    return verdict->dial_count <
+           (e->now < verdict->doubted_until ? ENGINE_VERDICT_DIALS_MAX : ENGINE_VERDICT_DIALS);
+}
 
 /* When others' verdict counts. Where packets are lost a refutation comes late, and so does what
  * tells that the accused runs: two heartbeats on a link to it, or the answer to one of some dials.
@@ -20,6 +31,7 @@ static gb_time_us verdict_due(const gb_engine *e, const gb_peer *peer)
 {
     const gb_verdict *verdict = &e->adoption.verdicts[peer->slot];
     gb_time_us at = verdict->since + ENGINE_VERDICT_AGE;
+    at = verdict->doubted_until > at ? verdict->doubted_until : at;
     if (peer->link != NULL) {
         gb_time_us silent_at = peer->link->heard_at + e->settings.heartbeat_interval_us * 5 / 2;
         return silent_at > at ? silent_at : at;
@@ -37,7 +49,16 @@ void peer_was_heard(gb_engine *e, const gb_peer *peer, gb_time_us at)
 {
     if (!e->has_detector && at > e->adoption.verdicts[peer->slot].since) {
         e->adoption.verdicts[peer->slot].since = at;
+        e->adoption.verdicts[peer->slot].doubted_until = at + ENGINE_VERDICT_DOUBT;
         e->adoption.verdicts[peer->slot].dial_count = 0;
+    }
+}
+
+void verdict_is_current(gb_engine *e, const gb_peer *peer)
+{
+    if (!e->has_detector) {
+        e->adoption.verdicts[peer->slot].doubted_until = 0;
+        e->adoption.verdict_check_at = e->now;
     }
 }
 
@@ -59,7 +80,7 @@ void peer_was_not_found(gb_engine *e, const gb_peer *peer, uint8_t cause)
         return;
     }
     if (cause == GB_CLOSE_REFUSED || cause == GB_CLOSE_UNREACHABLE) {
-        e->adoption.verdicts[peer->slot].dial_count = ENGINE_VERDICT_DIALS;
+        e->adoption.verdicts[peer->slot].dial_count = ENGINE_VERDICT_DIALS_MAX;
     }
     e->adoption.verdict_check_at = e->now + ENGINE_MS;
 }
@@ -74,7 +95,11 @@ void adopt_verdicts(gb_engine *e, gb_peer *peer)
     if (!is_condemned) {
         *verdict = (gb_verdict){.since = GB_NO_TIME};
     } else if (verdict->since == GB_NO_TIME) {
+        /* A node that joins hears of every earlier death in this way. It must not list those
+         * members as live for long. */
+        bool is_new_here = e->now < peer->known_since + ENGINE_VERDICT_AGE;
         verdict->since = e->now;
+        verdict->doubted_until = is_new_here ? 0 : e->now + ENGINE_VERDICT_DOUBT;
         e->adoption.verdict_check_at = e->now; /* it is dialled first */
     } else if (peer->link != NULL) {
         peer_was_heard(e, peer, peer->link->heard_at);
@@ -96,13 +121,12 @@ gb_time_us peer_believe_verdicts(gb_engine *e)
             continue;
         }
         gb_verdict *verdict = &e->adoption.verdicts[slot];
-        if (verdict->dial_count < ENGINE_VERDICT_DIALS && peer->link == NULL &&
-            peer->dialling == NULL) {
+        if (needs_dial(e, verdict) && peer->link == NULL && peer->dialling == NULL) {
             /* If it runs it hears on that link what is said of it. */
             verdict->since = verdict->dial_count == 0 ? e->now : verdict->since;
             verdict->dial_count++;
             if (!ring_dial(e, peer, PURPOSE_VISIT)) {
-                verdict->dial_count = ENGINE_VERDICT_DIALS;
+                verdict->dial_count = ENGINE_VERDICT_DIALS_MAX;
             }
         }
         adopt_verdicts(e, peer);

@@ -14,6 +14,9 @@
 
 /* It ran then: it will refute what others say, or is looked for again. */
 void peer_was_heard(gb_engine *e, const gb_peer *peer, gb_time_us at);
+/* This node saw an accusation of the member become a verdict. A verdict that arrives without its
+ * accusation may be from the other side of a partition, and counts later. */
+void verdict_is_current(gb_engine *e, const gb_peer *peer);
 /* How long a dial that is not a probe may take. */
 gb_time_us peer_dial_timeout(const gb_engine *e, const gb_link *link);
 /* A dial to it failed: why. */

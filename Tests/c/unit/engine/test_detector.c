@@ -392,6 +392,8 @@ GB_TEST(detector, a_dial_from_before_a_verdict_does_not_shorten_the_time_to_refu
     expect_true(world_cut_link(w, 2, 1));
     world_run(w, 4 * WORLD_S);
     watcher_act(&w->nodes[0], GB_ACT_ACCUSE, w->nodes[1].name, GB_ACCUSE_SILENT);
+    world_flush(w, 0);
+    world_run(w, 10 * WORLD_MS);
     watcher_act(&w->nodes[0], GB_ACT_DEAD, w->nodes[1].name, 0);
     world_flush(w, 0);
     world_run(w, 500 * WORLD_MS);
@@ -749,7 +751,8 @@ static void miss_a_leave(gb_test *t, uint32_t blind)
     world_kill(w, 3);
     w->nodes[4].is_frozen = false;
     f.observers = UINT32_MAX;
-    expect_true(world_run_until(w, is_forgotten, &f, 5 * WORLD_S));
+    /* A node without a detector gives the member ten seconds to refute its tombstone. */
+    expect_true(world_run_until(w, is_forgotten, &f, (blind > 0 ? 13 : 5) * WORLD_S));
     expect_true(world_run_until(w, world_is_converged, NULL, 5 * WORLD_S));
     world_check(w);
     world_close(w);
