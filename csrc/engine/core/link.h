@@ -20,7 +20,7 @@ typedef enum gb_link_state {
     LINK_HELLO_SENT, /* connected, WELCOME awaited */
     LINK_HELLO_WAIT, /* accepted, HELLO awaited */
     LINK_HELD,       /* HELLO came; whether its name is free is being found out */
-    LINK_WELCOMED,   /* that was found out; it becomes a member with its next frame */
+    LINK_WELCOMED,   /* WELCOME was sent; it becomes a member with its next frame */
     LINK_OPEN,
     LINK_CLOSING, /* only the driver's word is awaited */
 } gb_link_state;

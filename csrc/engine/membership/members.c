@@ -164,7 +164,8 @@ gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t i
         return NULL;
     }
     gb_peer *peer = peer_add_unknown(e, name, generation);
-    if (peer != NULL && is_buried) {
+    /* Otherwise the tombstone stays, in case this entry is removed before its record arrives. */
+    if (peer != NULL && is_buried && generation < grave_generation) {
         gb_map_open_grave(e->map, name);
     }
     if (peer != NULL) {

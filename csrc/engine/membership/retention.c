@@ -117,6 +117,13 @@ static gb_err bury(gb_engine *e, gb_slice name, uint64_t generation, uint64_t in
     uint64_t time = GB_PLANTED(GB_PLANTED_GRAVE_FORGOTTEN)
                         ? 1
                         : 2 * e->settings.departed_retention_us + ENGINE_GRAVE_MORE;
+    /* A member that returned may be known with a lower incarnation than its earlier tombstone. */
+    uint64_t grave_generation;
+    uint64_t grave_incarnation;
+    if (gb_map_grave(e->map, name, &grave_generation, &grave_incarnation) &&
+        grave_generation == generation && grave_incarnation > incarnation) {
+        incarnation = grave_incarnation;
+    }
     return gb_map_bury(e->map, name, generation, incarnation, e->now + time);
 }
 

@@ -234,8 +234,8 @@ static void meet_namesake(gb_engine *e, gb_link *link, const gb_hello *hello)
     e->is_stopping = true;
 }
 
-/* Keep the HELLO until it is known whether the incumbent answers. */
-static void hold(gb_engine *e, gb_link *link, const gb_frame *frame, gb_peer *incumbent)
+/* Keeps a copy of the HELLO. Returns false if the link has failed. */
+static bool hold(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     link->handshake.held_bytes =
         gb_alloc_copy(e->allocator, frame->payload.base, frame->payload.len);
@@ -244,11 +244,35 @@ static void hold(gb_engine *e, gb_link *link, const gb_frame *frame, gb_peer *in
         gb_hello_decode(gb_slice_make(link->handshake.held_bytes, frame->payload.len),
                         link->handshake.held) != GB_OK) {
         link_fail(e, link, GB_ENOMEM, "out of memory");
-        return;
+        return false;
     }
     link->handshake.held_size = (uint32_t)frame->payload.len;
     link->state = LINK_HELD;
-    probe_takeover(e, link, incumbent);
+    return true;
+}
+
+/* Its link may have been cut while it waited: it becomes a member when it answers, or others would
+ * hear of a life that nobody can find. */
+static void welcome_held(gb_engine *e, gb_link *link)
+{
+    gb_identity identity;
+    gb_slice payload = gb_slice_make(link->handshake.held_bytes, link->handshake.held_size);
+    (void)identity_decode(e, payload, &identity); /* it was checked when it arrived */
+    identity_merge(e, &identity);
+    if (send_welcome(e, link, link->handshake.held)) {
+        link->state = LINK_WELCOMED;
+        link->opened_at = e->now;
+        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
+    }
+}
+
+/* A HELLO can arrive long after its sender has died, for example through a relay whose link had
+ * stalled. So a dead or forgotten process returns only when it answers our WELCOME. */
+static void welcome_departed(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    if (hold(e, link, frame)) {
+        welcome_held(e, link);
+    }
 }
 
 static gb_peer *namesake_of(gb_engine *e, const gb_hello *hello)
@@ -270,41 +294,34 @@ static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, cons
     uint64_t grave_generation = 0;
     uint64_t grave_incarnation = 0;
     if (peer == NULL) {
-        if (gb_map_grave(e->map, hello->name, &grave_generation, &grave_incarnation) &&
-            hello->generation < grave_generation) {
+        if (!gb_map_grave(e->map, hello->name, &grave_generation, &grave_incarnation) ||
+            hello->generation > grave_generation) {
+            accept_member(e, link, hello, identity);
+        } else if (hello->generation == grave_generation) {
+            welcome_departed(e, link, frame);
+        } else {
             reject_generation(e, link, grave_generation);
-            return;
         }
-        accept_member(e, link, hello, identity);
         return;
     }
     if (is_same_life(peer, hello)) {
-        accept_member(e, link, hello, identity);
+        if (peer->status == GB_STATUS_DEAD) {
+            welcome_departed(e, link, frame);
+        } else {
+            accept_member(e, link, hello, identity);
+        }
         return;
     }
     if (!name_is_free(peer)) {
         /* Also with a lesser generation: told a greater one, it would take the name from a life
          * that answers. */
-        hold(e, link, frame, peer);
+        if (hold(e, link, frame)) {
+            probe_takeover(e, link, peer);
+        }
     } else if (hello->generation <= peer->generation) {
         reject_generation(e, link, peer->generation);
     } else {
         accept_member(e, link, hello, identity);
-    }
-}
-
-/* Its link may have been cut while it waited: it becomes a member when it answers, or others would
- * hear of a life that nobody can find. */
-static void welcome_held(gb_engine *e, gb_link *link)
-{
-    gb_identity identity;
-    gb_slice payload = gb_slice_make(link->handshake.held_bytes, link->handshake.held_size);
-    (void)identity_decode(e, payload, &identity); /* it was checked when it arrived */
-    identity_merge(e, &identity);
-    if (send_welcome(e, link, link->handshake.held)) {
-        link->state = LINK_WELCOMED;
-        link->opened_at = e->now;
-        gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
     }
 }
 
