@@ -64,8 +64,9 @@ public struct Member: Sendable, Hashable {
     public var tags: [String: String] = [:]
     /// Also known for a member behind NAT, whose ``reachability`` does not tell.
     var advertisesPublicAddress = false
-    /// Set only in member events: the member has restarted, and its record and tags have not arrived yet.
-    var awaitsRecord = false
+    /// Set only in member events: the member has restarted, and its address and tags have not arrived yet. Such an event is for the
+    /// failure detector alone.
+    package var isProvisional = false
     /// The member runs the C library's built-in detector, and so keeps no cluster configuration although it has a detector.
     var keepsNoConfiguration = false
 

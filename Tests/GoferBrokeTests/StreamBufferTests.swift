@@ -235,21 +235,6 @@ import Testing
         #expect(lines == ["b 500 alive", "c 1 dead"])
     }
 
-    /// Until its record comes a member that is back has the address of its former life, which nobody is to be told.
-    @Test func aRestartIsToldWhenItIsKnownWhereTheMemberIs() {
-        var lives = NewLives()
-        let back = Member(name: "b", generation: 2)
-        #expect(lives.take(.restarted, of: back) == nil)
-        #expect(lives.take(.status, of: Member(name: "b", generation: 2, status: .suspect)) == nil)
-        #expect(lives.take(.updated, of: Member(name: "c", generation: 1)) == .updated)
-        #expect(lives.take(.updated, of: back) == .restarted)
-        #expect(lives.take(.updated, of: back) == .updated)
-
-        #expect(lives.take(.restarted, of: back) == nil)
-        #expect(lives.take(.status, of: Member(name: "b", generation: 2, status: .dead)) == .status)
-        #expect(lives.take(.status, of: back) == .status)
-    }
-
     /// It went and was forgotten while events were dropped: no listing names it any more.
     @Test func aHandlerHearsOfWhomNobodyRemembers() {
         var inbox = HandlerInbox()

@@ -11,13 +11,14 @@ private struct Model {
     /// Events that the table has not seen yet.
     var events: [DeltaNews] = []
     var views: [UInt64: [String: UInt64]] = [:]
+    var generation: UInt64 = 1
     private var version: UInt64 = 0
 
     mutating func set(_ key: String, owner: String = "a") {
         self.version += 1
         let delta = Delta(
             participant: owner,
-            generation: 1,
+            generation: self.generation,
             group: "g",
             key: DeltaLabel(key),
             version: self.version,
@@ -135,5 +136,27 @@ struct WatchTableTests {
             #expect(model.isCurrent(id))
         }
         #expect(model.table.keys.slots.count { model.table.keys[$0].state != .free } == model.core.count)
+    }
+
+    @Test func aNewWatcherDoesNotRepeatValuesThatARestartLeftUnchanged() throws {
+        var model = Model()
+        model.table.addCursor(1)
+        model.set("same")
+        model.set("changed")
+        model.applyEvents()
+        try model.read(1)
+
+        // The core reports only the difference, and a second and third watcher read the keys before that event arrives.
+        model.generation = 2
+        model.set("same")
+        model.events = []
+        model.set("changed")
+        for id: UInt64 in [2, 3] {
+            model.table.addCursor(id)
+            #expect(try model.read(id).sorted() == ["changed", "same"])
+        }
+        model.applyEvents()
+        #expect(try model.read(1) == ["changed"])
+        #expect(model.views[1]?["a/changed"] == model.core["a/changed"]?.version)
     }
 }

@@ -27,6 +27,7 @@
 #include "engine/overlay/seeds.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
+#include "engine/replication/handover.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/ring_tree.h"
@@ -226,6 +227,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->tick_us = e->settings.detector_tick_us;
     e->tick_at = engine_next_tick(e, now);
     e->expire_at = GB_NO_TIME;
+    e->copies_expire_at = GB_NO_TIME;
+    e->handover_at = GB_NO_TIME;
     e->tombstones.purge_at = GB_NO_TIME;
     e->tombstones.floors_held_since = GB_NO_TIME;
     e->retention.departed_check_at = GB_NO_TIME;
@@ -404,6 +407,14 @@ static void tick_map(gb_engine *e)
             }
         }
     }
+    if (e->now >= e->copies_expire_at) {
+        gb_map_expire_copies(e->map, e->now, 1000);
+        gb_time_us next = gb_map_copies_expire_at(e->map);
+        e->copies_expire_at = next > e->now ? next : e->now + ENGINE_MS;
+    }
+    if (e->now >= e->handover_at) {
+        handover_work(e);
+    }
     if (e->now >= e->tombstones.purge_at) {
         engine_purge(e);
     }
@@ -442,6 +453,8 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     }
     gb_time_us at = e->has_detector ? e->tick_at : GB_NO_TIME;
     at = earlier(at, e->expire_at);
+    at = earlier(at, e->copies_expire_at);
+    at = earlier(at, e->handover_at);
     at = earlier(at, e->tombstones.purge_at);
     at = earlier(at, e->retention.departed_check_at);
     at = earlier(at, e->adoption.verdict_check_at);

@@ -80,6 +80,18 @@ bool gb_engine_member(const gb_engine *e, gb_slice name, gb_member *out)
     return p != NULL && gb_engine_member_in(e, p->slot, out);
 }
 
+void gb_engine_show_member(const gb_engine *e, gb_member *member)
+{
+    const gb_participant *shown = gb_member_is_provisional(member->flags, member->status)
+                                      ? gb_map_find_shown(e->map, member->name, GB_LANE_MEMBERSHIP)
+                                      : NULL;
+    if (shown != NULL) {
+        const gb_peer *peer = peer_at(e, shown->slot);
+        member->status = peer->shown_status;
+        member->generation = peer->is_generation_shown ? peer->generation : shown->generation;
+    }
+}
+
 static void check_indexes(const gb_engine *e, const gb_link *link)
 {
     uint32_t loose = 0;
@@ -322,14 +334,42 @@ gb_err gb_engine_value(const gb_engine *e, gb_slice name, gb_lane lane, gb_slice
 bool gb_engine_is_expired(const gb_engine *e, gb_time_us now, gb_slice name, gb_lane lane,
                           gb_slice group, gb_slice key)
 {
-    if (lane >= GB_LANE_COUNT || gb_map_read_place(e->map, name, lane, group, key) != GB_KEY_SET) {
-        return false;
+    const gb_participant *p = lane < GB_LANE_COUNT ? gb_map_find(e->map, name) : NULL;
+    const gb_record *r = p == NULL ? NULL : gb_map_get(p, lane, group, key);
+    return r != NULL && !gb_record_is_tombstone(r) && !gb_record_is_visible(r, now);
+}
+
+gb_err gb_engine_read_value(const gb_engine *e, gb_time_us now, gb_slice name, gb_lane lane,
+                            gb_slice group, gb_slice key, gb_delta *out, uint64_t *generation)
+{
+    const gb_participant *p = lane < GB_LANE_COUNT ? gb_map_find_shown(e->map, name, lane) : NULL;
+    if (p == NULL) {
+        return GB_EUNKNOWN_NODE;
     }
-    /* Ask the function that a node's readers use, so that the rule exists only once. */
-    gb_record *record = NULL;
-    if (gb_map_read_value(e->map, name, lane, group, key, now, &record, NULL) != GB_OK) {
-        return true;
+    const gb_record *r = p->is_self ? gb_map_waiting_get(e->map, lane, group, key) : NULL;
+    r = r != NULL ? r : gb_map_get(p, lane, group, key);
+    if (r == NULL || !gb_record_is_visible(r, now)) {
+        return GB_ENOTFOUND;
     }
-    gb_record_release(e->allocator, record);
-    return false;
+    *out = record_delta(r);
+    *generation = p->generation;
+    return GB_OK;
+}
+
+gb_err gb_engine_read_lane(const gb_engine *e, gb_time_us now, gb_slice name, gb_lane lane,
+                           bool (*visit)(void *user, const gb_delta *delta), void *user,
+                           uint64_t *generation)
+{
+    const gb_participant *p = lane < GB_LANE_COUNT ? gb_map_find_shown(e->map, name, lane) : NULL;
+    if (p == NULL) {
+        return GB_EUNKNOWN_NODE;
+    }
+    *generation = p->generation;
+    for (const gb_record *r = gb_map_first(p, lane); r != NULL; r = r->newer) {
+        gb_delta delta = record_delta(r);
+        if (gb_record_is_visible(r, now) && !visit(user, &delta)) {
+            break;
+        }
+    }
+    return GB_OK;
 }

@@ -28,6 +28,8 @@ enum {
     GB_PLANTED_STAMP_IGNORED = 9,
     /* A range of deltas is applied although some before it are missing. */
     GB_PLANTED_GAP_APPLIED = 10,
+    /* A restarted node does not state what it restored, so others drop its former values. */
+    GB_PLANTED_NO_HANDOVER = 11,
 };
 
 #ifdef GB_PLANTED_BUGS

@@ -115,6 +115,10 @@
 #define gossip_round gb_internal_gossip_round
 #define gossip_send gb_internal_gossip_send
 #define gossip_want_elsewhere gb_internal_gossip_want_elsewhere
+#define handover_is_ending gb_internal_handover_is_ending
+#define handover_progress gb_internal_handover_progress
+#define handover_publish gb_internal_handover_publish
+#define handover_work gb_internal_handover_work
 #define handshake_answered gb_internal_handshake_answered
 #define handshake_begin gb_internal_handshake_begin
 #define handshake_bye gb_internal_handshake_bye
@@ -329,6 +333,7 @@
 #define selection_free gb_internal_selection_free
 #define selection_make gb_internal_selection_make
 #define self_delete gb_internal_self_delete
+#define self_introduce gb_internal_self_introduce
 #define self_publish_kept gb_internal_self_publish_kept
 #define self_refute gb_internal_self_refute
 #define self_release_kept gb_internal_self_release_kept

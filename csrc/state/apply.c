@@ -36,6 +36,7 @@ typedef struct apply_plan {
     uint64_t version;    /* of the lane it goes to: entries up to it are known */
     bool has_tombstones; /* among the entries that are not known yet */
     uint32_t new_count;  /* keys that are not there yet, at most */
+    uint32_t ttl_count;  /* entries that are not known yet and have a TTL */
     gb_lane_state *lane; /* the served one */
 } apply_plan;
 
@@ -184,8 +185,10 @@ static gb_err entry_check(const gb_map *map, const gb_deltas *deltas, const gb_d
 static gb_err record_open(const gb_map *map, const gb_delta *delta, gb_time_us now, gb_record **out)
 {
     bool is_tombstone = delta->type == GB_VALUE_TOMBSTONE;
-    gb_err err = gb_record_open_with(map->options.allocator, delta,
-                                     is_tombstone ? sizeof(gb_tombstone) : 0, out);
+    size_t trailer_size = is_tombstone         ? sizeof(gb_tombstone)
+                          : delta->ttl_ms != 0 ? sizeof(gb_expiry)
+                                               : 0;
+    gb_err err = gb_record_open_with(map->options.allocator, delta, trailer_size, out);
     if (err != GB_OK) {
         return err;
     }
@@ -194,7 +197,8 @@ static gb_err record_open(const gb_map *map, const gb_delta *delta, gb_time_us n
     if (is_tombstone) {
         gb_record_tombstone(record)->since_us = now;
     } else if (delta->ttl_ms != 0) {
-        gb_record_set_expires_us(record, now + delta->ttl_ms * 1000);
+        /* A sender states 1 ms for a value that has expired, because 0 means no TTL. */
+        gb_record_set_expires_us(record, delta->ttl_ms == 1 ? now : now + delta->ttl_ms * 1000);
     }
     return GB_OK;
 }
@@ -211,6 +215,9 @@ static gb_err records_open(const gb_map *map, const gb_deltas *deltas, gb_time_u
     for (gb_delta delta; gb_delta_next(&cursor, &delta);) {
         gb_err err = entry_check(map, deltas, &delta, previous);
         previous = delta.version;
+        /* No node sets one there, and the engine counts on those records until they are replaced.
+         */
+        delta.ttl_ms = deltas->lane == GB_LANE_MEMBERSHIP ? 0 : delta.ttl_ms;
         if (err == GB_OK && delta.version > plan->version) {
             err = record_open(map, &delta, now, link);
         }
@@ -223,6 +230,7 @@ static gb_err records_open(const gb_map *map, const gb_deltas *deltas, gb_time_u
                 gb_table_prefetch(&target->table, (*link)->hash);
             }
             plan->has_tombstones = plan->has_tombstones || delta.type == GB_VALUE_TOMBSTONE;
+            plan->ttl_count += (*link)->has_ttl;
             link = &(*link)->newer;
         }
     }
@@ -260,6 +268,7 @@ void gb_map_drop_staged(gb_map *map, gb_participant *participant, gb_lane lane)
 {
     gb_lane_state *state = gb_map_lane_there(participant, lane);
     if (state != NULL && gb_lane_staged(state) != NULL) {
+        gb_copy_stop_timers(map, state->extra->staged);
         lane_free(map->options.allocator, state->extra->staged); /* no reader ever saw it */
         state->extra->staged = NULL;
     }
@@ -268,12 +277,19 @@ void gb_map_drop_staged(gb_map *map, gb_participant *participant, gb_lane lane)
 /* ---- Commit ---------------------------------------------------------------------------------- */
 
 /* Put prepared records into a lane. Returns their number. */
-static uint32_t commit_records(gb_map *map, gb_lane_state *target, gb_record *records)
+static uint32_t commit_records(gb_map *map, gb_lane_state *served, gb_lane_state *target,
+                               gb_record *records, gb_time_us now)
 {
     uint32_t count = 0;
     for (gb_record *record = records, *newer; record != NULL; record = newer) {
         newer = record->newer;
+        if (record->has_ttl) {
+            gb_copy_start_timer(map, served, record, now);
+        }
         gb_record *before = gb_lane_put(target, record);
+        if (before != NULL && before->has_ttl) {
+            gb_copy_stop_timer(map, before);
+        }
         if (!target->is_staged) {
             gb_map_tell(map, target->participant, target->lane, before, record);
         }
@@ -305,6 +321,7 @@ static void tell_differences(const gb_map *map, const gb_lane_state *lane, const
         const gb_record *before =
             gb_lane_find(old, record->hash, gb_record_group(record), gb_record_key(record));
         if (before == NULL || before->version != record->version || before->type != record->type ||
+            gb_copy_has_expired(before) != gb_copy_has_expired(record) ||
             !gb_slice_equal(gb_record_value(before), gb_record_value(record))) {
             gb_map_tell(map, lane->participant, lane->lane, before, record);
         }
@@ -318,7 +335,7 @@ static void tell_differences(const gb_map *map, const gb_lane_state *lane, const
 }
 
 /* The same value seen again does not begin its time anew. */
-static void keep_expiry(const gb_lane_state *served, gb_lane_state *staged)
+static void keep_expiry(gb_map *map, const gb_lane_state *served, gb_lane_state *staged)
 {
     for (gb_record *record = staged->oldest; record != NULL; record = record->newer) {
         if (gb_record_ttl_ms(record) == 0) {
@@ -326,9 +343,8 @@ static void keep_expiry(const gb_lane_state *served, gb_lane_state *staged)
         }
         const gb_record *before =
             gb_lane_find(served, record->hash, gb_record_group(record), gb_record_key(record));
-        if (before != NULL && before->version == record->version &&
-            gb_record_expires_us(before) < gb_record_expires_us(record)) {
-            gb_record_set_expires_us(record, gb_record_expires_us(before));
+        if (before != NULL && before->version == record->version && before->has_ttl) {
+            gb_copy_inherit_expiry(map, record, before);
         }
     }
 }
@@ -363,7 +379,8 @@ static void commit_completed(gb_map *map, gb_lane_state *lane)
     gb_participant *participant = lane->participant;
     gb_lane_state *staged = gb_lane_staged(lane);
     GB_ASSERT(staged->version > lane->version);
-    keep_expiry(lane, staged);
+    keep_expiry(map, lane, staged);
+    gb_copy_stop_timers(map, lane);
     lanes_swap(lane, staged);
     lane->extra->staged = NULL;
     participant->key_count = participant->key_count - staged->table.count + lane->table.count;
@@ -418,6 +435,9 @@ static gb_err prepare(gb_map *map, apply_plan *plan, const gb_deltas *deltas, gb
         return err;
     }
     err = classify_records(map, deltas, *target, *records, plan);
+    if (err == GB_OK && plan->ttl_count > 0) {
+        err = gb_heap_reserve(&map->copy_expiry, map->copy_expiry.count + plan->ttl_count);
+    }
     if (err == GB_OK && plan->kind == APPLY_STAGED_BEGIN) {
         err = staged_open(map, plan->lane, &opened);
         *target = opened;
@@ -470,7 +490,7 @@ gb_err gb_map_apply(gb_map *map, gb_participant *participant, const gb_deltas *d
         gb_map_drop_staged(map, participant, deltas->lane);
         lane->extra->staged = target;
     }
-    uint32_t record_count = commit_records(map, target, records);
+    uint32_t record_count = commit_records(map, lane, target, records, now);
     if (plan.kind == APPLY_SERVED) {
         commit_served(map, lane, deltas);
     } else {

@@ -107,6 +107,10 @@ static void check_lane(const gb_map *map, const gb_lane_state *lane, uint32_t *e
                           timer->node.key == gb_record_expires_us(record));
                 GB_ASSERT(map->expiry[lane->lane].nodes[timer->node.index] == &timer->node);
                 ++*expiry_count;
+            } else if (gb_record_ttl_ms(record) != 0) {
+                const gb_heap_node *node = &gb_record_expiry(record)->node;
+                GB_ASSERT(gb_heap_node_is_linked(node) != gb_copy_has_expired(record));
+                GB_ASSERT(gb_copy_has_expired(record) || node->key == gb_record_expires_us(record));
             }
         }
         byte_count += gb_record_size(record);
@@ -199,6 +203,7 @@ void gb_map_check(const gb_map *map)
     check_table(&map->participants, gb_participant_table_hash_of);
     check_changed_order(map);
     gb_waiting_check(map);
+    gb_former_check(map);
     gb_map_graves_check(map);
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         GB_ASSERT(map->self != NULL || map->expiry[lane].count == 0);

@@ -61,10 +61,11 @@ typedef struct gb_tombstone {
     gb_time_us since_us; /* when it came here */
 } gb_tombstone;
 
-/* Behind the bytes of self's records that have a TTL. */
+/* Behind the bytes of a lane's records that have a TTL. */
 typedef struct gb_expiry {
-    gb_heap_node node; /* in the map's heap of the lane, key: expires_us */
+    gb_heap_node node; /* in the map's `expiry` (self) or `copy_expiry`, key: expires_us */
     gb_record *record;
+    gb_lane_state *lane; /* of a copy: the served lane, or NULL once it has expired */
 } gb_expiry;
 
 /* gb_record_open with `trailer_size` bytes more, undefined, aligned for pointers and numbers. */

@@ -51,13 +51,32 @@ gb_table_retire gb_map_table_retire(const gb_map *map)
     return (gb_table_retire){table_retire, (void *)(uintptr_t)map};
 }
 
+static const gb_record *if_present(const gb_participant *participant, const gb_record *record)
+{
+    bool is_gone = record == NULL || gb_record_is_tombstone(record) ||
+                   (record->has_ttl && !participant->is_self && gb_copy_has_expired(record));
+    return is_gone ? NULL : record;
+}
+
 void gb_map_tell(const gb_map *map, const gb_participant *participant, gb_lane lane,
                  const gb_record *before, const gb_record *after)
 {
-    before = before == NULL || gb_record_is_tombstone(before) ? NULL : before;
-    after = after == NULL || gb_record_is_tombstone(after) ? NULL : after;
+    if (lane != GB_LANE_MEMBERSHIP && gb_map_is_held(participant, lane)) {
+        return;
+    }
+    before = if_present(participant, before);
+    after = if_present(participant, after);
     if (map->options.on_change != NULL && (before != NULL || after != NULL)) {
         map->options.on_change(map->options.on_change_user, participant, lane, before, after);
+    }
+}
+
+void gb_map_tell_gone(const gb_map *map, const gb_participant *gone, gb_lane lane,
+                      const gb_participant *told)
+{
+    for (gb_record *record = gb_map_first(gone, lane); lane != GB_LANE_MEMBERSHIP && record != NULL;
+         record = record->newer) {
+        gb_map_tell(map, told, lane, record, NULL);
     }
 }
 

@@ -33,7 +33,7 @@ typedef struct gb_participant {
     uint32_t key_count;  /* live keys of all lanes; tombstones count as well until purged */
     uint32_t table_hash; /* of the name, seeded */
     bool is_self;
-    _Atomic bool is_departed; /* dead or left: gb_map_set_departed; readers look */
+    _Atomic uint8_t held_lanes; /* a bit for each lane; see gb_map_is_held */
     uint8_t name_size;
     uint8_t name[];
 } gb_participant;
@@ -85,20 +85,32 @@ uint32_t gb_map_participant_count(const gb_map *map);
 
 /* Errors: GB_ENAME, GB_EPARTICIPANTS (limit), GB_EBUSY (the name is known), GB_ENOMEM. */
 gb_err gb_map_add(gb_map *map, gb_slice name, uint64_t generation, gb_participant **out);
-/* A later life: the deltas of the old one are gone at once (on_change tells each user, system and
- * config key), the slot stays. `*participant` is replaced.
+/* Replaces `*participant` by a newer generation without deltas, in the same slot. The membership
+ * and user lanes, and all lanes of self, are *held* if they have records: readers see the former
+ * ones, and on_change reports only changes of the membership lane. The keys of the other lanes are
+ * reported as deleted.
  * Errors: GB_ESTALE (the generation is not greater), GB_ENOMEM: nothing changed. */
 gb_err gb_map_renew(gb_map *map, gb_participant **participant, uint64_t generation);
-/* A renewed self has all its keys again: until this is called readers see those of its former life.
- */
+/* Any thread. Whether readers see this lane of a former generation instead. */
+static inline bool gb_map_is_held(const gb_participant *participant, gb_lane lane)
+{
+    return (atomic_load_explicit(&participant->held_lanes, memory_order_acquire) >> lane & 1) != 0;
+}
+/* Whether a held lane of another participant, whose first `restored_version` changes restored one
+ * key each, has all of those or has a record for every former value. Takes linear time. */
+bool gb_map_covers_former(const gb_map *map, const gb_participant *participant, gb_lane lane,
+                          uint64_t restored_version);
+/* Shows the lane to readers if it is held, and reports how it differs from the former one. A
+ * record up to `restored_version` stays expired if the former value has just expired. */
+void gb_map_end_hold(gb_map *map, gb_participant *participant, gb_lane lane,
+                     uint64_t restored_version);
+/* Ends all holds of self. */
 void gb_map_end_renewal(gb_map *map);
-/* on_change tells its keys as gb_map_renew does. */
+/* on_change reports its user, system and config keys as deleted. */
 void gb_map_remove(gb_map *map, gb_participant *participant);
 /* Marks self: its records' TTLs are then ours to delete, and gb_map_set accepts it. It has no keys
  * yet, and nobody else is self: asserted. A renewed self stays self. */
 void gb_map_set_self(gb_map *map, gb_participant *participant);
-/* Dead or left: its expired TTL keys are hidden from readers. */
-void gb_map_set_departed(gb_map *map, gb_participant *participant, bool is_departed);
 
 /* ---- Lanes ----------------------------------------------------------------------------------- */
 
@@ -212,6 +224,11 @@ typedef struct gb_apply_result {
  *   GB_ENOMEM */
 gb_err gb_map_apply(gb_map *map, gb_participant *participant, const gb_deltas *deltas,
                     gb_time_us now, gb_apply_result *result);
+/* When the next value of another participant expires; UINT64_MAX: none will. */
+gb_time_us gb_map_copies_expire_at(const gb_map *map);
+/* Reports at most `count_max` such values as deleted, through on_change. They stay in their lanes
+ * until their owners delete them. */
+void gb_map_expire_copies(gb_map *map, gb_time_us now, uint32_t count_max);
 /* Forget a half-received reset. */
 void gb_map_drop_staged(gb_map *map, gb_participant *participant, gb_lane lane);
 
@@ -275,9 +292,11 @@ gb_record *gb_map_get(const gb_participant *participant, gb_lane lane, gb_slice 
 /* Oldest and newest record of a lane (the served one); walk with ->newer. Owner thread. */
 gb_record *gb_map_first(const gb_participant *participant, gb_lane lane);
 
+/* Any thread, inside a read section: the generation whose lane readers see. NULL: not known. */
+const gb_participant *gb_map_find_shown(const gb_map *map, gb_slice name, gb_lane lane);
 /* Any thread, inside a read section. A hit is referenced for the caller (gb_record_release);
- * tombstones and hidden keys are GB_ENOTFOUND; an unknown name is GB_EUNKNOWN_NODE. `generation`
- * (may be NULL) gets the owner's generation. `now` judges TTLs of departed participants. */
+ * tombstones and expired keys are GB_ENOTFOUND; an unknown name is GB_EUNKNOWN_NODE. `generation`
+ * (may be NULL) gets the generation that readers see. */
 gb_err gb_map_read_value(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
                          gb_slice key, gb_time_us now, gb_record **out, uint64_t *generation);
 typedef enum gb_key_place {

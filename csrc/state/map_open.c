@@ -24,7 +24,9 @@ gb_err gb_map_open(const gb_map_options *options, gb_map **out)
     map->own_value_size_max = options->value_size_max;
     gb_table_init(&map->participants);
     gb_heap_init(&map->purge, allocator);
+    gb_heap_init(&map->copy_expiry, allocator);
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        gb_table_init(&map->formers[lane]);
         gb_heap_init(&map->expiry[lane], allocator);
     }
     gb_waiting_init(&map->waiting);
@@ -41,6 +43,7 @@ void gb_map_close(gb_map *map)
     const gb_allocator *allocator = map->options.allocator;
     /* The heaps first: they forget their nodes, which the participants are about to free. */
     gb_heap_deinit(&map->purge);
+    gb_heap_deinit(&map->copy_expiry);
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         gb_heap_deinit(&map->expiry[lane]);
     }
@@ -49,9 +52,7 @@ void gb_map_close(gb_map *map)
             gb_participant_free(allocator, map->slots[slot]);
         }
     }
-    if (atomic_load(&map->former_self) != NULL) {
-        gb_participant_free(allocator, atomic_load(&map->former_self));
-    }
+    gb_former_deinit(map);
     gb_waiting_deinit(&map->waiting, allocator);
     gb_map_graves_deinit(map);
     gb_table_deinit(&map->participants, allocator);

@@ -31,9 +31,8 @@ struct gb_map {
     uint32_t slot_capacity;
     uint32_t slot_free; /* no slot below it is free */
     gb_participant *self;
-    /* The former life of self while its keys move into the present one: readers see it until then.
-     */
-    _Atomic(gb_participant *) former_self;
+    /* By lane, like `participants`: former generations whose lane readers still see. */
+    gb_table formers[GB_LANE_COUNT];
     gb_participant *changed_newest;
     gb_participant *changed_oldest;
     uint64_t change_no;
@@ -45,6 +44,7 @@ struct gb_map {
     gb_time_us purge_after_us;     /* no floor is raised by purging before it */
     gb_heap purge;                 /* lanes that have tombstones, by when the oldest came */
     gb_heap expiry[GB_LANE_COUNT]; /* self's records that have a TTL */
+    gb_heap copy_expiry;           /* other participants' records that have yet to expire */
     gb_waiting_set waiting;
     gb_hash_map graves;
     gb_list grave_order; /* by the end of their time */
@@ -115,9 +115,15 @@ void gb_map_retire(const gb_map *map, void (*release)(const gb_allocator *, void
 /* The map's reference of an unpublished record; NULL is allowed. */
 void gb_map_retire_record(const gb_map *map, gb_record *record);
 gb_table_retire gb_map_table_retire(const gb_map *map);
-/* on_change, with tombstones as NULL and nothing told where nothing visible changed. */
+/* on_change, with tombstones and expired copies as NULL, and nothing told where nothing visible
+ * changed. */
 void gb_map_tell(const gb_map *map, const gb_participant *participant, gb_lane lane,
                  const gb_record *before, const gb_record *after);
+
+/* Reports the keys in a lane of `gone` as deleted, unless that is the membership lane. on_change
+ * gets `told` as their participant. */
+void gb_map_tell_gone(const gb_map *map, const gb_participant *gone, gb_lane lane,
+                      const gb_participant *told);
 
 /* Room for `key_count` new keys in `lane`, and `with_tombstones` for those and the lane's node in
  * the heap of purging.
@@ -127,6 +133,35 @@ gb_err gb_map_reserve(gb_map *map, gb_lane_state *lane, uint32_t key_count, bool
 /* What gb_map_set refuses of a key of self; `is_new`: one key more. */
 gb_err gb_map_set_check(const gb_map *map, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                         gb_slice value, bool is_new);
+
+/* ---- Former generations (former.c) ----------------------------------------------------------- */
+
+/* Room for gb_former_hold. Errors: GB_ENOMEM. */
+gb_err gb_former_reserve(gb_map *map, const gb_participant *old);
+/* Holds the lanes of `renewed`, which is about to replace `old`. */
+void gb_former_hold(gb_map *map, gb_participant *old, gb_participant *renewed);
+/* Whether readers see this lane of a generation that was replaced. */
+bool gb_former_is_shown(const gb_map *map, const gb_participant *former, gb_lane lane);
+/* Takes a generation that was replaced, if readers see none of its lanes. */
+void gb_former_retire_if_unused(gb_map *map, gb_participant *former);
+/* Removes the former lanes of a participant that has left the map, and reports their keys. */
+void gb_former_drop(gb_map *map, const gb_participant *participant);
+void gb_former_deinit(gb_map *map);
+void gb_former_check(const gb_map *map);
+
+/* ---- Expiry of copies (expiry.c). None of these takes a record of self. ---------------------- */
+
+/* Two copies of one value expire at most this far apart, because of the time in transit. */
+#define GB_EXPIRY_SKEW_US UINT64_C(1000000)
+
+/* Whether its expiry was reported, or it had expired when it arrived. */
+bool gb_copy_has_expired(const gb_record *record);
+/* For a new record with a TTL in `lane`, or in its staged lane. `copy_expiry` must have room. */
+void gb_copy_start_timer(gb_map *map, gb_lane_state *lane, gb_record *record, gb_time_us now);
+void gb_copy_stop_timer(gb_map *map, gb_record *record);
+void gb_copy_stop_timers(gb_map *map, const gb_lane_state *lane);
+/* Makes `record`, which no reader has seen, expire no later than `before`. Both have a TTL. */
+void gb_copy_inherit_expiry(gb_map *map, gb_record *record, const gb_record *before);
 
 /* ---- Waiting (waiting.c) ----------------------------------------------------------------------
  */

@@ -160,6 +160,7 @@ static void participant_detach(gb_map *map, gb_participant *participant)
             gb_heap_remove(&map->purge, &state->extra->purge_node);
         }
         if (!participant->is_self) {
+            gb_map_drop_staged(map, participant, lane);
             continue;
         }
         while (gb_heap_min(&map->expiry[lane]) != NULL) {
@@ -169,23 +170,18 @@ static void participant_detach(gb_map *map, gb_participant *participant)
     gb_map_untouch(map, participant);
 }
 
-/* All that `gone` held has left the map; `told` stands for it in on_change. What the membership
- * lane said is the engine's own matter, which knows that this life is over. */
-static void tell_gone(const gb_map *map, const gb_participant *gone, const gb_participant *told)
+/* The lanes of `gone` that readers no longer see have left the map. `told` stands for it in
+ * on_change. */
+static void lanes_gone(gb_map *map, const gb_participant *gone, const gb_participant *told)
 {
-    for (gb_lane lane = GB_LANE_CONFIG; lane < GB_LANE_COUNT; lane++) {
-        for (gb_record *record = gb_map_first(gone, lane); record != NULL; record = record->newer) {
-            gb_map_tell(map, told, lane, record, NULL);
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        if (gb_former_is_shown(map, gone, lane)) {
+            continue;
         }
-    }
-}
-
-void gb_map_end_renewal(gb_map *map)
-{
-    gb_participant *former = atomic_load_explicit(&map->former_self, memory_order_relaxed);
-    if (former != NULL) {
-        atomic_store(&map->former_self, NULL);
-        gb_map_retire(map, gb_participant_free, former);
+        gb_map_tell_gone(map, gone, lane, told);
+        if (!gone->is_self) {
+            gb_copy_stop_timers(map, gb_map_lane(gone, lane));
+        }
     }
 }
 
@@ -196,26 +192,26 @@ gb_err gb_map_renew(gb_map *map, gb_participant **participant, uint64_t generati
         return GB_ESTALE;
     }
     gb_participant *renewed;
-    gb_err err = gb_participant_open(map, gb_participant_name(old), generation, &renewed);
+    gb_err err = gb_former_reserve(map, old);
+    if (err == GB_OK) {
+        err = gb_participant_open(map, gb_participant_name(old), generation, &renewed);
+    }
     if (err != GB_OK) {
         return err;
     }
     renewed->slot = old->slot;
     participant_detach(map, old);
     if (old->is_self) {
-        gb_map_end_renewal(map);
         renewed->is_self = true;
         map->self = renewed;
-        atomic_store(&map->former_self, old);
     }
+    gb_former_hold(map, old, renewed);
     map->slots[old->slot] = renewed;
     gb_table_replace(&map->participants, gb_participant_table_hash_of(old), old, renewed);
     gb_map_touch(map, renewed);
     *participant = renewed;
-    tell_gone(map, old, renewed);
-    if (!old->is_self) {
-        gb_map_retire(map, gb_participant_free, old);
-    }
+    lanes_gone(map, old, renewed);
+    gb_former_retire_if_unused(map, old);
     return GB_OK;
 }
 
@@ -235,7 +231,8 @@ void gb_map_remove(gb_map *map, gb_participant *participant)
     gb_table_remove(&map->participants, gb_participant_table_hash_of(participant), participant);
     gb_table_shrink(&map->participants, map->options.allocator, gb_participant_table_hash_of,
                     gb_map_table_retire(map));
-    tell_gone(map, participant, participant);
+    lanes_gone(map, participant, participant);
+    gb_former_drop(map, participant);
     gb_map_retire(map, gb_participant_free, participant);
 }
 
@@ -244,17 +241,11 @@ void gb_map_set_self(gb_map *map, gb_participant *participant)
     if (map->self == participant) {
         return;
     }
-    /* Records that came from others have no place for a timer of ours: see gb_expiry. */
+    /* Records that came from others have their timers in another heap: see gb_expiry. */
     GB_ASSERT(map->self == NULL && participant->key_count == 0);
     map->self = participant;
     participant->is_self = true;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         gb_map_drop_staged(map, participant, lane);
     }
-}
-
-void gb_map_set_departed(gb_map *map, gb_participant *participant, bool is_departed)
-{
-    (void)map;
-    atomic_store_explicit(&participant->is_departed, is_departed, memory_order_relaxed);
 }

@@ -13,32 +13,10 @@ gb_record *gb_map_get(const gb_participant *participant, gb_lane lane, gb_slice 
     return gb_lane_find(state, gb_lane_key_hash(seed, group, key), group, key);
 }
 
-static bool record_is_visible(const gb_record *record, bool is_expiry_seen, gb_time_us now)
-{
-    return !gb_record_is_tombstone(record) &&
-           !(is_expiry_seen && gb_record_expires_us(record) <= now);
-}
-
-static bool hides_expired(const gb_participant *participant)
-{
-    return atomic_load_explicit(&participant->is_departed, memory_order_relaxed);
-}
-
-/* Found first, looked for in the former life second: whoever finds that gone finds all keys in the
- * present one. */
-static const gb_participant *participant_to_read(const gb_map *map, gb_slice name)
-{
-    const gb_participant *participant = gb_participant_find(map, name);
-    const gb_participant *former = atomic_load(&map->former_self);
-    bool is_former =
-        participant != NULL && former != NULL && gb_slice_equal(gb_participant_name(former), name);
-    return is_former ? former : participant;
-}
-
 gb_err gb_map_read_value(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
                          gb_slice key, gb_time_us now, gb_record **out, uint64_t *generation)
 {
-    const gb_participant *participant = participant_to_read(map, name);
+    const gb_participant *participant = gb_map_find_shown(map, name, lane);
     if (participant == NULL) {
         return GB_EUNKNOWN_NODE;
     }
@@ -48,7 +26,7 @@ gb_err gb_map_read_value(const gb_map *map, gb_slice name, gb_lane lane, gb_slic
     const gb_lane_state *state = gb_map_lane(participant, lane);
     uint32_t hash = gb_lane_key_hash(map->options.hash_seed, group, key);
     gb_record *record = gb_lane_find(state, hash, group, key);
-    if (record == NULL || !record_is_visible(record, hides_expired(participant), now)) {
+    if (record == NULL || !gb_record_is_visible(record, now)) {
         return GB_ENOTFOUND;
     }
     *out = gb_record_ref(record);
@@ -58,7 +36,7 @@ gb_err gb_map_read_value(const gb_map *map, gb_slice name, gb_lane lane, gb_slic
 gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
                                gb_slice key)
 {
-    const gb_participant *participant = participant_to_read(map, name);
+    const gb_participant *participant = gb_map_find_shown(map, name, lane);
     uint32_t hash = gb_lane_key_hash(map->options.hash_seed, group, key);
     const gb_record *record =
         participant == NULL ? NULL : gb_lane_find(gb_map_lane(participant, lane), hash, group, key);
@@ -71,7 +49,7 @@ gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_
                         bool (*visit)(void *user, gb_record *record), void *user,
                         uint64_t *generation)
 {
-    const gb_participant *participant = participant_to_read(map, name);
+    const gb_participant *participant = gb_map_find_shown(map, name, lane);
     if (participant == NULL) {
         return GB_EUNKNOWN_NODE;
     }
@@ -79,10 +57,9 @@ gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_
         *generation = participant->generation;
     }
     const gb_lane_state *state = gb_map_lane(participant, lane);
-    bool is_expiry_seen = hides_expired(participant);
     gb_table_walk walk = gb_table_walk_start(&state->table);
     for (gb_record *record; (record = gb_table_walk_next(&walk)) != NULL;) {
-        if (record_is_visible(record, is_expiry_seen, now) && !visit(user, record)) {
+        if (gb_record_is_visible(record, now) && !visit(user, record)) {
             break;
         }
     }

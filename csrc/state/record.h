@@ -88,6 +88,12 @@ static inline bool gb_record_is_tombstone(const gb_record *r)
     return r->type == GB_VALUE_TOMBSTONE;
 }
 
+/* Whether readers see it at `now`. */
+static inline bool gb_record_is_visible(const gb_record *r, gb_time_us now)
+{
+    return !gb_record_is_tombstone(r) && gb_record_expires_us(r) > now;
+}
+
 /* Takes no ownership of what `delta` names: all is copied. The caller holds the one reference. */
 gb_err gb_record_open(const gb_allocator *allocator, const gb_delta *delta, gb_record **out);
 /* May be called from any thread that holds a reference, or inside a read section (see map.h). */

@@ -69,7 +69,7 @@ GROWS_AFTER(gb_known, is_self, 97);
                    #type " must end with " #field " and have no padding after it")
 
 ENDS_WITH(gb_loop_options, allocator);
-ENDS_WITH(gb_node_options, detector);
+ENDS_WITH(gb_node_options, tag_count);
 ENDS_WITH(gb_detector_options, flags);
 ENDS_WITH(gb_network_options, strict_scope);
 ENDS_WITH(gb_network_status, reserved);

@@ -145,7 +145,8 @@ GB_EXTERN gb_time_us gb_engine_deadline(const gb_engine *engine);
  * gb_engine_join. */
 GB_EXTERN void gb_engine_keep_no_config(gb_engine *engine);
 /* Begin to join: dial the seeds, for ever, until one answers. Without seeds it is joined at once.
- */
+ * Set tags and restored values first. Other members then replace those of the node's former
+ * process in one step, and report only the differences. */
 GB_EXTERN void gb_engine_join(gb_engine *engine, gb_time_us now);
 /* Publish an own delta. Never fails for load: while pacing is on, a change of the system or user
  * lane may have to wait for its version, one for each key, the newest wins and keeps the place of
@@ -303,11 +304,28 @@ GB_EXTERN void gb_engine_visit_own(const gb_engine *engine, gb_lane lane,
  * Errors: GB_EUNKNOWN_NODE, GB_ENOTFOUND (also where it is deleted); `out` is unchanged then. */
 GB_EXTERN gb_err gb_engine_value(const gb_engine *engine, gb_slice name, gb_lane lane,
                                  gb_slice group, gb_slice key, gb_delta *out);
-/* Whether a value is still held but hidden from readers at `now`, because its owner is dead or has
- * left and its time to live is over. gb_engine_value and gb_engine_visit_records still return such
- * a value. False for an unknown participant, lane or key. */
+/* Whether a value is still held but hidden from readers at `now`, because its time to live is over.
+ * gb_engine_value and gb_engine_visit_records still return such a value. False for an unknown
+ * participant, lane or key. */
 GB_EXTERN bool gb_engine_is_expired(const gb_engine *engine, gb_time_us now, gb_slice name,
                                     gb_lane lane, gb_slice group, gb_slice key);
+
+/* The functions above give the replicated state. The next three give what an application should
+ * see: no expired values, and a restarted member's former state until the new one has arrived. */
+
+/* As gb_engine_value. `generation` gets the generation that the value belongs to. */
+GB_EXTERN gb_err gb_engine_read_value(const gb_engine *engine, gb_time_us now, gb_slice name,
+                                      gb_lane lane, gb_slice group, gb_slice key, gb_delta *out,
+                                      uint64_t *generation);
+/* The values of a lane in version order, until `visit` returns false. Own changes that wait for a
+ * version are not included. Slices are lent until the engine's next event. `generation` is set
+ * before the first call. Errors: GB_EUNKNOWN_NODE. */
+GB_EXTERN gb_err gb_engine_read_lane(const gb_engine *engine, gb_time_us now, gb_slice name,
+                                     gb_lane lane, bool (*visit)(void *user, const gb_delta *delta),
+                                     void *user, uint64_t *generation);
+/* If a member that was just read from this engine is provisional (event.h), gives it the status and
+ * generation that were last reported for the application. */
+GB_EXTERN void gb_engine_show_member(const gb_engine *engine, gb_member *member);
 
 /* ---- Rings ----------------------------------------------------------------------------------- */
 

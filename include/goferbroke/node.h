@@ -102,6 +102,10 @@ typedef struct gb_node_options {
     /* Runs the built-in failure detector on the loop; copied. NULL: none. The host then gets no
      * detector facts, and must leave has_detector false. */
     const gb_detector_options *detector;
+    /* Copied, with the limits and errors of gb_node_set_tag. A member can connect as soon as the
+     * node is open, so only these tags are certain to be there when others first see the node. */
+    const gb_tag *tags;
+    size_t tag_count;
 } gb_node_options;
 
 /* Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as

@@ -117,7 +117,9 @@ extension NodeEvent {
             case GB_CHANGE_FORGOTTEN: news = .forgotten
             default: news = .joined
             }
-            self = .member(Member(event), news, time: event.time_us)
+            var member = Member(event)
+            member.isProvisional = gb_member_is_provisional(event.flags, event.status)
+            self = .member(member, news, time: event.time_us)
         case GB_EVENT_DELTA:
             guard let news = DeltaNews(event, participant: name, watcher: watcher) else { return nil }
             self = .delta(news)

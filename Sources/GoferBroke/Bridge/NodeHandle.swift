@@ -167,6 +167,8 @@ final class NodeHandle: @unchecked Sendable {
         c.poller = events.poller
         c.settings = options.engine.c
         c.network = pool.copy([options.network.c])
+        c.tags = pool.tags(options.tags)
+        c.tag_count = options.tags.count
         if options.security != SecurityOptions() {
             c.security = try options.security.lend(from: pool, operation: operation)
         }
@@ -187,12 +189,6 @@ final class NodeHandle: @unchecked Sendable {
         if let reason = options.network.refusal(of: node) {
             withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
             throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
-        }
-        do {
-            try Self.setTags(options.tags, of: node)
-        } catch {
-            withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
-            throw error
         }
         self.node = node
         self.loop = loop

@@ -26,7 +26,6 @@ extension NodeEvent {
         // The flag of a new member may be out of date, because its tags can follow its record in the same frame.
         guard flags & GB_MEMBER_MAY_HAVE_TAGS != 0 || news != .status else { return }
         member.tags = read(member)
-        member.awaitsRecord = news == .updated && flags & GB_MEMBER_AWAITS_RECORD != 0
         self = .member(member, news, time: time)
     }
 }
@@ -62,14 +61,15 @@ extension GoferBrokeError {
     }
 }
 
-extension NodeHandle {
-    /// Sets the configured tags of a node that was just opened.
-    static func setTags(_ tags: [String: String], of node: OpaquePointer) throws(GoferBrokeError) {
-        for (key, value) in tags.sorted(by: { $0.key < $1.key }) {
-            try GoferBrokeError.settingTag(key, value) { gb_node_set_tag(node, $0, $1) }
-        }
+extension CStringPool {
+    /// Copies of tags in the order of their keys, lent as long as the pool lives.
+    func tags(_ tags: [String: String]) -> UnsafePointer<gb_tag>? {
+        func slice(_ text: String) -> gb_slice { gb_slice(base: self.copy(Array(text.utf8)), len: text.utf8.count) }
+        return self.copy(tags.sorted { $0.key < $1.key }.map { gb_tag(key: slice($0.key), value: slice($0.value)) })
     }
+}
 
+extension NodeHandle {
     /// Waits for the loop.
     func setTag(_ key: String, to value: String) throws(GoferBrokeError) {
         try GoferBrokeError.settingTag(key, value) { key, value in self.withCore { gb_node_set_tag($0, key, value) } ?? GB_ECLOSED }
@@ -86,10 +86,9 @@ extension NodeHandle {
         }
     }
 
-    /// The tags of a member's generation; empty if the node knows another generation by now.
+    /// The member's current tags. They may be those of a newer generation than `member`, which is better than none.
     static func tags(of member: Member, in node: OpaquePointer) -> [String: String] {
         var collector = TagCollector()
-        var generation: UInt64 = 0
         var name = member.name
         let err = name.withUTF8 { name in
             withUnsafeMutablePointer(to: &collector) { collector in
@@ -104,11 +103,11 @@ extension NodeHandle {
                         return true
                     },
                     collector,
-                    &generation
+                    nil
                 )
             }
         }
-        return err == GB_OK && (member.isSelf || generation == member.generation) ? collector.tags : [:]
+        return err == GB_OK ? collector.tags : [:]
     }
 
     func tags(of member: Member) -> [String: String] {
@@ -177,22 +176,24 @@ extension EngineHandle {
     func tags(of member: Member) -> [String: String] {
         var collector = TagCollector()
         var name = member.name
+        var generation: UInt64 = 0
         name.withUTF8 { name in
             withUnsafeMutablePointer(to: &collector) { collector in
-                _ = gb_engine_visit_records(
+                _ = gb_engine_read_lane(
                     self.engine,
+                    0,
                     gb_slice(name),
                     DeltaLane.membership.rawValue,
-                    0,
-                    { user, delta, _ in
+                    { user, delta in
                         guard let delta else { return false }
                         user?.assumingMemoryBound(to: TagCollector.self).pointee.add(delta.pointee)
                         return true
                     },
-                    collector
+                    collector,
+                    &generation
                 )
             }
         }
-        return collector.tags.isEmpty || member.isSelf || self.generation(of: member.name) == member.generation ? collector.tags : [:]
+        return collector.tags
     }
 }

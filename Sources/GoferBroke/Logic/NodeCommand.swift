@@ -31,8 +31,6 @@ package enum NodeCommand: Sendable {
     case offerValues(owner: String)
     /// Remove a member's values from the consumers' state.
     case forgetValues(owner: String)
-    /// Values expired without an event: consumers must list the values again.
-    case relistValues
     /// The core dropped this many events: consumers must read members and values again.
     case lagged(Int)
     /// Report a change, a conflict or a refusal in the cluster configuration.

@@ -22,8 +22,6 @@ package struct NodeLogic: Sendable {
     package private(set) var cluster: ClusterState
     private let name: String
     private let followsConfiguration: Bool
-    private var leases = Leases()
-    private var newLives = NewLives()
     /// By the core's clock.
     private var nextHousekeeping: UInt64 = 0
     /// The last value that was reported.
@@ -61,8 +59,6 @@ package struct NodeLogic: Sendable {
             self.commands.append(.emit(.generationChanged(generation)))
         case .lagged(let count):
             self.readAgain(core, isAgain: false)
-            // The update that a restarted member waits for may be among the dropped events.
-            self.newLives = NewLives()
             self.commands.append(.lagged(count))
         case .seedAnswered: break
         case .seedFailed(let seed, let error, _): self.commands.append(.emit(.seedFailed(seed, error)))
@@ -108,13 +104,6 @@ package struct NodeLogic: Sendable {
         return false
     }
 
-    /// Takes values that a consumer received from a listing and not from an event, so that their expiry is reported too.
-    package mutating func noteListed(_ deltas: [Delta]) {
-        for delta in deltas {
-            self.leases.note(delta)
-        }
-    }
-
     // MARK: Members and values
 
     private mutating func onMember(_ member: Member, _ news: MemberNews, time: UInt64, _ core: some NodeReader) {
@@ -129,8 +118,7 @@ package struct NodeLogic: Sendable {
         if self.followsConfiguration {
             self.followConfiguration(of: member, news, core)
         }
-        self.leases.note(member, isForgotten: news == .forgotten, time: time)
-        guard let news = self.newLives.take(news, of: member) else { return }
+        guard !member.isProvisional else { return }
         if news == .forgotten {
             self.commands.append(.forgetValues(owner: member.name))
         }
@@ -144,9 +132,6 @@ package struct NodeLogic: Sendable {
     private mutating func onDelta(_ news: DeltaNews) {
         if news.lane == .config {
             self.add(self.cluster.handle(news))
-        }
-        if let delta = news.delta {
-            self.leases.note(delta)
         }
         self.commands.append(.deltaChanged(news))
     }
@@ -164,7 +149,7 @@ package struct NodeLogic: Sendable {
     // MARK: Configuration
 
     private mutating func followConfiguration(of member: Member, _ news: MemberNews, _ core: some NodeReader) {
-        if news == .forgotten || news == .restarted || member.status >= .dead {
+        if news == .forgotten || member.isProvisional || member.status >= .dead {
             self.cluster.departed(member.name)
         } else if news == .status {
             // The member may have been considered dead, in which case its entries count again.
@@ -210,19 +195,6 @@ package struct NodeLogic: Sendable {
         if self.followsConfiguration {
             self.add(self.cluster.tick(time: time) { core.members().filter { $0.status < .dead }.map(\.name) })
         }
-        self.findExpired(time: time, core)
         self.commands.append(.housekeeping(time: time))
-    }
-
-    /// The core hides the expired values of a dead or departed owner without an event, so the node has to poll for them.
-    private mutating func findExpired(time: UInt64, _ core: some NodeReader) {
-        self.leases.catchUp({ core.members() }, time: time)
-        var hasExpired = false
-        for owner in self.leases.due(time: time) {
-            hasExpired = self.leases.looked(at: owner, core.deltas(of: owner, lane: .user) ?? [], time: time) || hasExpired
-        }
-        if hasExpired {
-            self.commands.append(.relistValues)
-        }
     }
 }

@@ -140,16 +140,12 @@ extension GossipNode {
 
     /// Deltas of some participants that a filter matches, to be told to consumers of changes.
     func deltas(of participants: [String], matching filter: ChangeFilter) -> [Delta] {
-        let found = participants.flatMap { participant -> [Delta] in
+        participants.flatMap { participant -> [Delta] in
             if let group = filter.group, let key = filter.key {
                 return self.handle.delta(lane: filter.lane, group: group, key: key, from: participant).map { [$0] } ?? []
             }
             return self.handle.deltas(of: participant, lane: filter.lane, group: filter.group) ?? []
         }
-        if found.contains(where: { $0.timeToLive != nil }) {
-            self.logic.withLock { $0.noteListed(found) }
-        }
-        return found
     }
 
     // MARK: Changes

@@ -246,18 +246,13 @@ final class Hub: Sendable {
         self.tellLater(.forget(participant))
     }
 
-    /// Values have changed without an event: consumers of changes read anew.
-    func relist() {
-        self.tellLater(.relist)
-    }
-
     /// The core dropped events: everybody reads anew.
     func lag(_ count: Int) {
         let mailboxes = self.state.withLock { Array($0.events.values) }
         for mailbox in mailboxes {
             mailbox.update { $0.lag(count) }
         }
-        self.relist()
+        self.tellLater(.relist)
     }
 
     /// Waits until consumers of changes were told all that the hub knows by now.

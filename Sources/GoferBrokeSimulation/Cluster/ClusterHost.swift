@@ -261,7 +261,7 @@ final class ClusterHost {
     private func takeCall(_ slot: Int32, _ index: Int, _ place: NodePlace, _ engine: EngineHandle) -> HandlerCall? {
         while let step = self.nodes[Int(slot)].handlers[index].inbox.take() {
             switch step {
-            case .members: self.nodes[Int(slot)].handlers[index].inbox.merge(engine.members)
+            case .members: self.nodes[Int(slot)].handlers[index].inbox.merge(engine.shownMembers)
             case .list(let mark):
                 let deltas = self.list(self.nodes[Int(slot)].handlers[index].group, of: engine.members.map(\.name), at: place)
                 self.nodes[Int(slot)].handlers[index].inbox.merge(deltas, mark: mark)
@@ -274,9 +274,7 @@ final class ClusterHost {
     /// The values of some members in a key group, for a handler.
     private func list(_ group: DeltaLabel, of owners: [String], at place: NodePlace) -> [Delta] {
         guard let reader = self.simulation.reader(at: place) else { return [] }
-        let deltas = owners.flatMap { reader.deltas(of: $0, lane: .user) ?? [] }.filter { $0.group == group }
-        place.logic.noteListed(deltas)
-        return deltas
+        return owners.flatMap { reader.deltas(of: $0, lane: .user) ?? [] }.filter { $0.group == group }
     }
 
     /// Frees a handler for its next call, and sets its timer if `timeToTick` is not nil.
@@ -336,7 +334,6 @@ final class ClusterHost {
                 }
             }
         case .forgetValues(let owner): self.offer(at: place) { $0.inbox.forget(owner, lane: .user) }
-        case .relistValues: self.offer(at: place) { $0.inbox.lag() }
         case .lagged(let count):
             self.offer(at: place) { $0.inbox.lag() }
             self.note(.lagged(count), at: place)
@@ -392,7 +389,7 @@ final class ClusterHost {
         let place = self.simulation.places[Int(slot)]
         guard let engine = place.engine else { return [] }
         let (time, links) = (self.detectorTime(place), engine.statistics.linksOpen)
-        return engine.members
+        return engine.shownMembers
             .map { $0.completed(by: place.detector.member($0.name, at: time), ownLinks: links) }
             .sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }

@@ -86,9 +86,7 @@ extension SimulatedNode: DataNode {
                     let place = host.simulation.places[Int(self.slot)]
                     guard place.life == life, let reader = host.simulation.reader(at: place) else { return nil }
                     let members = host.members(of: self.slot).filter(filter.matches)
-                    let deltas = members.compactMap { reader.delta(lane: .user, group: group, key: key, from: $0.name) }
-                    place.logic.noteListed(deltas)
-                    return deltas
+                    return members.compactMap { reader.delta(lane: .user, group: group, key: key, from: $0.name) }
                 }
             }
         }

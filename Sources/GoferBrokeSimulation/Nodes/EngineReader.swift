@@ -10,16 +10,15 @@ struct EngineReader: NodeReader {
     let now: UInt64
 
     func members() -> [Member] {
-        self.engine.members
+        self.engine.shownMembers
     }
 
     func deltas(of participant: String, lane: DeltaLane) -> [Delta]? {
-        self.engine.deltas(of: participant, lane: lane)?.filter { !self.engine.isExpired($0, now: self.now) }
+        self.engine.shownDeltas(of: participant, lane: lane, now: self.now)
     }
 
     func delta(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel, from participant: String) -> Delta? {
-        guard let delta = self.engine.delta(lane: lane, group: group, key: key, from: participant) else { return nil }
-        return self.engine.isExpired(delta, now: self.now) ? nil : delta
+        self.engine.shownDelta(lane: lane, group: group, key: key, from: participant, now: self.now)
     }
 }
 

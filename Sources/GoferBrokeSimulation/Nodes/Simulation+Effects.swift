@@ -124,7 +124,7 @@ extension Simulation {
                 self.checkStamps([event], at: place)
                 self.onCommand?(place, command)
             case .housekeeping: self.carryOut(place.logic.handle(localHealth: place.detector.localHealth), at: place, engine)
-            case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .relistValues, .lagged, .configurationDiffers,
+            case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
                 .configurationSettled:
                 self.onCommand?(place, command)
             }

@@ -63,7 +63,7 @@ final class ApplicationProcess {
 
     /// The other process in this one's member list, if it is there in its present generation.
     func entry(for other: ApplicationProcess) -> Member? {
-        self.place.engine?.member(other.place.name).flatMap { $0.generation == other.generations.last ? $0 : nil }
+        self.place.engine?.shownMember(other.place.name).flatMap { $0.generation == other.generations.last ? $0 : nil }
     }
 }
 
@@ -173,7 +173,7 @@ final class Application {
             self.checkSyncedMembers(of: process)
             self.checkSyncedConfiguration(of: process)
         // A C, Go or Python program gets the core's events, and a Swift program gets the commands of NodeLogic.
-        case .member(let member, let news, _) where place.isBuiltIn: self.note(member, news, at: process)
+        case .member(let member, let news, _) where place.isBuiltIn && !member.isProvisional: self.note(member, news, at: process)
         case .delta(let news) where place.isBuiltIn: self.note(news, at: process)
         default: break
         }
@@ -208,7 +208,7 @@ final class Application {
         process.unread = []
         process.changeNumber = engine.changeNumber
         for name in names.sorted() where name != place.name {
-            if let member = engine.member(name) { self.checkIdentity(of: member, "lists", at: process) }
+            if let member = engine.shownMember(name) { self.checkIdentity(of: member, "lists", at: process) }
             self.checkReads(of: name, at: process)
         }
     }

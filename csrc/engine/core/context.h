@@ -144,7 +144,9 @@ struct gb_engine {
     gb_time_us tick_at;
     uint64_t tick_us; /* between ticks, as the detector asked */
     gb_time_us expire_at;
-    gb_time_us next_due; /* as of the last flush: what the …_due functions said */
+    gb_time_us copies_expire_at; /* no value of another member expires before this */
+    gb_time_us handover_at;      /* when handover_work is due */
+    gb_time_us next_due;         /* as of the last flush: what the …_due functions said */
 
     gb_flow flow;
     uint32_t *scratch; /* each slot once at most: lists of slots while a message is written */
@@ -175,6 +177,7 @@ struct gb_engine {
         gb_time_us conflict_retry_at;
         uint64_t renew_generation; /* our own must become this; 0: no */
         bool is_publish_due;       /* our node record changed, and there was no memory to say so */
+        bool is_introduced;        /* self_introduce has succeeded in this generation */
         gb_record **kept; /* own records of the former generation, not yet published anew */
         uint8_t *kept_lanes;
         size_t kept_count;

@@ -90,6 +90,13 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
 {
     gb_member member;
     peer_fill_member(e, peer, &member);
+    engine_look_at_calls(e);
+    if (!gb_member_is_provisional(member.flags, member.status)) {
+        peer->shown_status = peer->status;
+        peer->is_generation_shown = true;
+    } else if (!e->has_detector) {
+        return;
+    }
     gb_event event = event_make(e, GB_EVENT_MEMBER);
     event.name = member.name;
     event.generation = member.generation;
@@ -100,7 +107,6 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
     event.host = member.host;
     event.port = member.port;
     effect_notify(e, &event);
-    engine_look_at_calls(e);
 }
 
 void peer_proved_diallable(gb_engine *e, gb_peer *peer, const gb_link *link)

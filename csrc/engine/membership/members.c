@@ -31,6 +31,8 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->record_flags = 0;
     peer->keeps_no_config = false;
     peer->has_record = false;
+    peer->is_generation_shown = false;
+    peer->is_transfer_open = false;
     peer->is_diallable = false;
     peer->answered_at = 0;
     peer->is_link_lost = false;
@@ -122,7 +124,6 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
         peer->dialling->dial.expected_generation = generation;
     }
     know_forget_slot(e, peer->slot);
-    gb_map_set_departed(e->map, p, false);
     peer_begin_life(e, peer, generation);
     e->rings.is_ring_dirty = true;
     recount_accusations(e, peer);
@@ -130,7 +131,7 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
     e->retention.departed_check_at =
         earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
     if (peer->is_announced) {
-        peer_notify(e, peer, GB_CHANGE_RESTARTED);
+        peer_notify(e, peer, GB_CHANGE_UPDATED); /* the restart is reported with its record */
     }
     return GB_OK;
 }

@@ -45,6 +45,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     /* These flags decide which members are neighbours, and whether trees are computed. */
     bool concerns_rings = ((peer->record_flags ^ record.flags) &
                            (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_TAKES_CALLS)) != 0;
+    bool is_restart = peer->is_announced && !peer->has_record;
     peer->has_record = true;
     e->join.has_met_member = true;
     peer->instance = record.instance;
@@ -71,6 +72,10 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     if (is_later && peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME; /* it refuted */
     }
+    if (is_restart && peer_is_live(peer)) {
+        peer_notify(e, peer, GB_CHANGE_RESTARTED);
+        return;
+    }
     announce(e, peer, is_changed);
 }
 
@@ -89,18 +94,20 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
 static void on_tag(gb_engine *e, gb_peer *peer)
 {
     peer->may_have_tags = true;
+    if (!peer->has_record && !peer_is_self(e, peer)) {
+        return; /* the member is reported when its record comes, which has its address */
+    }
     gb_event *last = e->output.effect_count > e->output.effect_head
                          ? e->output.effects[e->output.effect_count - 1].event
                          : NULL;
     bool is_reported = last != NULL && last->kind == GB_EVENT_MEMBER &&
-                       (last->change == GB_CHANGE_UPDATED ||
+                       (last->change == GB_CHANGE_UPDATED || last->change == GB_CHANGE_RESTARTED ||
                         (last->change == GB_CHANGE_JOINED && !peer_is_self(e, peer))) &&
                        gb_slice_equal(last->name, peer_name(e, peer));
     if (is_reported) {
         last->flags |= GB_MEMBER_MAY_HAVE_TAGS;
     }
-    /* A restarted member is reported when its record comes, which has its new address. */
-    if (peer->is_announced && !is_reported && (peer->has_record || peer_is_self(e, peer))) {
+    if (peer->is_announced && !is_reported) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
     }
 }

@@ -263,6 +263,8 @@ static gb_time_us doubt_unrecorded(gb_engine *e, gb_peer *peer)
         return e->now + ENGINE_RECORD_PATIENCE; /* the link may end without having brought it */
     }
     if (e->now >= peer->known_since + ENGINE_RECORD_PATIENCE) {
+        /* A detector that lost events cannot find this generation in the member list. */
+        peer_notify(e, peer, GB_CHANGE_UPDATED);
         leave_to_us(e, peer, gb_slice_make(NULL, 0));
         return e->now + ENGINE_RECORD_PATIENCE;
     }

@@ -13,6 +13,7 @@
 #include "engine/membership/accusations.h"
 #include "engine/membership/probe.h"
 #include "engine/replication/admission.h"
+#include "engine/replication/handover.h"
 #include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -154,6 +155,21 @@ gb_err self_publish_kept(gb_engine *e)
     return err;
 }
 
+gb_err self_introduce(gb_engine *e)
+{
+    gb_err err = self_publish_kept(e);
+    if (err == GB_OK) {
+        err = handover_publish(e);
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_MEMBERSHIP, gb_slice_from_str("node"),
+                                         gb_slice_from_str("self"));
+    if (err == GB_OK && (record == NULL || record->newer != NULL)) {
+        err = engine_publish_self(e);
+    }
+    e->own.is_introduced = err == GB_OK;
+    return err;
+}
+
 gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value)
 {
     gb_err err = self_publish_kept(e);
@@ -194,6 +210,7 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
     e->own.incarnation = 0;
     e->own.refute_incarnation = 0;
     e->own.refute_at = 0;
+    e->own.is_introduced = false;
     peer->generation = generation;
     peer->incarnation = 0;
     gb_event event = event_make(e, GB_EVENT_GENERATION);

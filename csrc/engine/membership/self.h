@@ -16,5 +16,9 @@ void self_release_kept(gb_engine *e);
 void self_settle(gb_engine *e);
 /* As gb_engine_set_fact. */
 gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value);
+/* Before a generation's first link: publishes the version of its restored values, and moves the
+ * node record behind that and the tags. A node that has the record then has those too.
+ * Errors: GB_ENOMEM. */
+gb_err self_introduce(gb_engine *e);
 
 #endif

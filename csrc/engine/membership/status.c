@@ -7,8 +7,6 @@
 #include "engine/core/peer.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/seeds.h"
-#include "platform/assert.h"
-#include "state/map.h"
 
 void plan_forgetting(gb_engine *e, const gb_peer *peer)
 {
@@ -31,15 +29,12 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
     if (was_live && !is_live) {
         join_somebody_departed(e);
     }
-    gb_participant *p = peer_participant(e, peer);
-    GB_ASSERT(p != NULL);
     if (was_live != is_live) {
         if (is_live) {
             peer->departed_at = GB_NO_TIME;
         } else if (peer->departed_at == GB_NO_TIME) {
             peer->departed_at = e->now;
         }
-        gb_map_set_departed(e->map, p, !is_live);
         if (!is_live) {
             plan_forgetting(e, peer);
         }

@@ -210,7 +210,7 @@ static bool has_receipt_key(const gb_engine *e, const gb_inbound *in)
     const gb_record *record = p == NULL || p->generation != in->generation
                                   ? NULL
                                   : gb_map_get(p, GB_LANE_USER, in->group, in->key);
-    return record != NULL && record->version >= in->version;
+    return record != NULL && record->version >= in->version && !gb_map_is_held(p, GB_LANE_USER);
 }
 
 static void notify(gb_engine *e, const gb_inbound *in, const gb_call_message *message)

@@ -42,7 +42,8 @@ static bool matches(const gb_engine *e, const gb_call *call, const gb_peer *peer
         return false;
     }
     for (uint32_t i = 0; i < filter->tag_count; i++) {
-        if (!has_tag(peer_participant(e, peer), &filter->tags[i])) {
+        if (!has_tag(gb_map_find_shown(e->map, peer_name(e, peer), GB_LANE_MEMBERSHIP),
+                     &filter->tags[i])) {
             return false;
         }
     }

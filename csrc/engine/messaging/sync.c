@@ -2,6 +2,7 @@
 #include "engine/messaging/sync.h"
 
 #include "engine/core/peer_versions.h"
+#include "engine/replication/handover.h"
 #include "platform/alloc.h"
 
 /* The versions of a participant that some linked member had. They are fixed once for each link, so
@@ -136,14 +137,14 @@ static bool is_record_offered(const gb_engine *e, const gb_peer *peer)
 
 /* The goals do not cover a member that joined or restarted after they were fixed. A record that no
  * linked member has is not awaited, because its owner may have crashed before it sent one. */
-static bool awaits_tags(const gb_engine *e)
+static bool awaits_member(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || !peer->is_announced || !peer_is_live(peer) || peer_is_self(e, peer)) {
             continue;
         }
-        if (pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0 ||
+        if (pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0 || handover_is_ending(e, peer) ||
             (!peer->has_record && is_record_offered(e, peer))) {
             return true;
         }
@@ -157,7 +158,7 @@ static bool has_caught_up(gb_engine *e)
     if (!e->join.is_joined || !has_met_goals(e)) {
         return false;
     }
-    if (awaits_neighbour(e) || awaits_tags(e)) {
+    if (awaits_neighbour(e) || awaits_member(e)) {
         return false;
     }
     return true;

@@ -10,6 +10,7 @@
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/graft.h"
+#include "engine/replication/handover.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
@@ -106,8 +107,12 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
     if ((deltas->flags & GB_DELTAS_RESET) != 0) {
         e->stats.resets_received++;
     }
+    e->copies_expire_at = earlier(e->copies_expire_at, gb_map_copies_expire_at(e->map));
     if (result->is_staging && result->version_after == result->version_before) {
         return;
+    }
+    if (gb_map_is_held(p, GB_LANE_MEMBERSHIP) || gb_map_is_held(p, GB_LANE_USER)) {
+        handover_progress(e, link, peer, deltas, result->version_before);
     }
     raise_known(e, link, p->slot, lane, deltas->to);
     if ((deltas->flags & GB_DELTAS_PULLED) == 0) {

@@ -12,6 +12,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/probe.h"
+#include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
 #include "engine/messaging/messaging.h"
 #include "engine/messaging/sync.h"
@@ -264,6 +265,9 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
 
 void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello *hello)
 {
+    if (!e->own.is_introduced && self_introduce(e) != GB_OK) {
+        link_doom(link, GB_CLOSE_BY_US);
+    }
     gb_link *old = peer->link;
     link->state = LINK_OPEN;
     gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);

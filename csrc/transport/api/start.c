@@ -89,6 +89,12 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->advertised = make_endpoints(&config->advertised, out->advertised);
     node->advertised_count = config->advertised.count;
     node->data_directory = unless_empty(config->data_directory);
+    for (uint32_t i = 0; i < config->tags.count; i++) {
+        out->tags[i] = (gb_tag){gb_slice_from_str(config->tags.keys[i]),
+                                gb_slice_from_str(config->tags.values[i])};
+    }
+    node->tags = out->tags;
+    node->tag_count = config->tags.count;
     node->security = &out->security;
     node->network = &out->network;
     node->detector = config->has_detector ? &out->detector : NULL;
@@ -96,18 +102,6 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
         LINK_TIMEOUT_MIN_US, LINK_TIMEOUT_HEARTBEATS * node->settings.heartbeat_interval_us);
     /* The engine would take 0 for its default. */
     node->settings.leave_timeout_us = greatest(node->settings.leave_timeout_us, 1);
-}
-
-static gb_err tag_and_join(gb_node *node, const gb_tag_list *tags)
-{
-    for (uint32_t i = 0; i < tags->count; i++) {
-        gb_err err = gb_node_set_tag(node, gb_slice_from_str(tags->keys[i]),
-                                     gb_slice_from_str(tags->values[i]));
-        if (err != GB_OK) {
-            return err;
-        }
-    }
-    return gb_node_join(node);
 }
 
 gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
@@ -141,7 +135,7 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
         return err;
     }
     node->owns_loop = true;
-    err = tag_and_join(node, &config->tags);
+    err = gb_node_join(node);
     if (err != GB_OK) {
         (void)gb_node_close(node);
         return gb_err_info_set(info, err, 0, "start node: %s", gb_strerror(err));

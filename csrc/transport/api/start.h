@@ -13,6 +13,7 @@ typedef struct gb_start_options {
     gb_detector_options detector;
     gb_endpoint seeds[GB_SEEDS_MAX];
     gb_endpoint advertised[GB_HELLO_ADDRESSES_MAX];
+    gb_tag tags[GB_TAGS_MAX];
     char name[2 * (GB_NAME_SIZE_MAX + 1)];
 } gb_start_options;
 

@@ -26,6 +26,7 @@ static uint32_t look_at_all(const gb_engine *engine, uint32_t slot_end, gb_membe
     *bytes = 0;
     for (uint32_t slot = 0; slot < slot_end; slot++) {
         if (gb_engine_member_in(engine, slot, &out[count])) {
+            gb_engine_show_member(engine, &out[count]);
             *bytes += out[count].name.len + out[count].host.len;
             count++;
         }

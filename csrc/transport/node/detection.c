@@ -14,6 +14,9 @@ gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_e
 bool gb_node_detect(gb_node *node, const gb_event *event)
 {
     gb_detector_handle(node->detector, event);
+    if (event->kind == GB_EVENT_MEMBER) {
+        return gb_member_is_provisional(event->flags, event->status);
+    }
     return event->kind >= GB_EVENT_LINK_OPENED && event->kind <= GB_EVENT_BURIED;
 }
 

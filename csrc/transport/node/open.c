@@ -392,6 +392,22 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     return err;
 }
 
+static gb_err node_set_tags(gb_node *node, const gb_node_options *options, gb_err_info *info)
+{
+    if (options->tag_count > 0 && options->tags == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "open node: tag_count is set, but tags is NULL");
+    }
+    for (size_t i = 0; i < options->tag_count; i++) {
+        const gb_tag *tag = &options->tags[i];
+        gb_err err = gb_engine_set_tag(node->engine, gb_now(), tag->key, tag->value);
+        if (err != GB_OK) {
+            return gb_err_info_set(info, err, 0, "open node: cannot set tag number %zu: %s", i + 1,
+                                   gb_strerror(err));
+        }
+    }
+    return GB_OK;
+}
+
 /* Own deltas of the last life are told anew in this one. Limits that were lowered meanwhile are for
  * what is set from now on. */
 static gb_err node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info)
@@ -486,6 +502,9 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     }
     if (err == GB_OK) {
         err = node_open_engine(node, options, info);
+    }
+    if (err == GB_OK) {
+        err = node_set_tags(node, options, info);
     }
     if (err == GB_OK && node->store != NULL) {
         err = node_restore(node, options, info);

@@ -106,10 +106,6 @@ gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, g
         /* Few have an end, and the clock costs as much as the rest of this. */
         gb_record_release(node->allocator, record);
         err = gb_map_read_value(node->map, name, lane, group, key, gb_now(), &record, generation);
-        if (err == GB_OK && name_is_own(node, name) && own_is_gone(record)) {
-            gb_record_release(node->allocator, record);
-            err = GB_ENOTFOUND;
-        }
     }
     gb_epoch_exit(section);
     if (err == GB_OK) {

@@ -453,19 +453,6 @@ package final class EngineHandle {
         return err == GB_OK ? Delta(view, participant: participant, generation: generation, lane: lane) : nil
     }
 
-    /// Whether readers no longer see a delta at `now`, because its owner is dead or has left and its time to live is over.
-    package func isExpired(_ delta: Delta, now: UInt64) -> Bool {
-        guard delta.timeToLive != nil else { return false }
-        let isExpired = try? withSlice(delta.participant.slice) { name throws(GoferBrokeError) in
-            try withSlice(delta.group.bytes) { group throws(GoferBrokeError) in
-                try withSlice(delta.key.bytes) { key throws(GoferBrokeError) in
-                    gb_engine_is_expired(self.engine, now, name, delta.lane.rawValue, group, key)
-                }
-            }
-        }
-        return isExpired == true
-    }
-
     func generation(of participant: String) -> UInt64? {
         var known: UInt64 = 0
         var name = participant

@@ -49,7 +49,7 @@ extension GossipNode {
         case .configurationEvent(let event):
             // Sent under the lock, so that consumers see changes from different threads in the order in which they took effect.
             self.hub.tell(GossipEvent(event))
-        case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .relistValues, .lagged, .configurationDiffers,
+        case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
             .configurationSettled, .housekeeping:
             break
         }
@@ -66,7 +66,6 @@ extension GossipNode {
         case .deltaChanged(let news): self.hub.tell(news)
         case .offerValues(let owner): self.hub.offer { [weak self] in self?.deltas(of: [owner], matching: $0) ?? [] }
         case .forgetValues(let owner): self.hub.forget(owner)
-        case .relistValues: self.hub.relist()
         case .lagged(let count): self.reportLag(count)
         case .configurationEvent(let event): self.log(event)
         case .configurationDiffers(let difference): self.log(difference)

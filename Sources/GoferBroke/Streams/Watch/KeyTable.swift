@@ -14,6 +14,11 @@ struct OwnedKey: Sendable {
 struct KeyTable: Sendable {
     enum State: UInt8 {
         case free, set, deleted
+        /// Set, and read in a newer generation of its owner. A restart causes no event for an unchanged value, so the watchers that have
+        /// the key get it again only if an event follows.
+        case renewed
+
+        var hasValue: Bool { self == .set || self == .renewed }
     }
 
     struct Entry {

@@ -158,8 +158,7 @@ final class WatchFeed: Sendable {
             do throws(GoferBrokeError) {
                 self.refreshKnownKeys()
                 for member in self.handle.members() {
-                    // The node polls for expired values of a departed owner only if it knows that somebody has seen one.
-                    if let lease = try self.refreshKeys(of: member.name) { node.node?.logic.withLock { $0.noteListed([lease]) } }
+                    try self.refreshKeys(of: member.name)
                 }
             } catch {
                 // Giving up would leave the watchers without some keys. After `closed` the requests are finished.
@@ -171,16 +170,14 @@ final class WatchFeed: Sendable {
 
     private func refreshKnownKeys() {
         for slot in self.state.withLock({ $0.table.keys.slots }) {
-            let key = self.state.withLock { $0.table.keys[slot].state == .set ? $0.table.keys.key(at: slot) : nil }
+            let key = self.state.withLock { $0.table.keys[slot].state.hasValue ? $0.table.keys.key(at: slot) : nil }
             if let key { self.refresh(key) }
         }
     }
 
-    /// Returns one of the owner's values that has a time to live, if there is any.
-    private func refreshKeys(of owner: String) throws(GoferBrokeError) -> Delta? {
-        var lease: Delta?
+    private func refreshKeys(of owner: String) throws(GoferBrokeError) {
         func visit(_ group: DeltaLabel, _ key: DeltaLabel) {
-            if let delta = self.refresh(OwnedKey(owner: owner, group: group, key: key)), delta.timeToLive != nil { lease = delta }
+            self.refresh(OwnedKey(owner: owner, group: group, key: key))
         }
         if let group = self.filter.group, let key = self.filter.key {
             visit(group, key)
@@ -189,17 +186,13 @@ final class WatchFeed: Sendable {
                 visit(DeltaLabel(bytes: Array($0.group)), DeltaLabel(bytes: Array($0.key)))
             }
         }
-        return lease
     }
 
-    @discardableResult
-    private func refresh(_ key: OwnedKey) -> Delta? {
-        var found: Delta?
+    private func refresh(_ key: OwnedKey) {
         self.update { table in
-            found = try? self.read(key)
+            let found = try? self.read(key)
             // A closed node finds nothing, which is no deletion.
             if found != nil || self.handle.isOpen { table.reconcile(key, with: found) }
         }
-        return found
     }
 }

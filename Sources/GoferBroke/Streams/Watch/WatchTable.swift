@@ -75,7 +75,7 @@ struct WatchTable: Sendable {
     /// Adds a watcher, for which all current keys are pending.
     mutating func addCursor(_ id: UInt64) {
         var cursor = Cursor(id: id)
-        for slot in self.keys.slots where self.keys[slot].state == .set {
+        for slot in self.keys.slots where self.keys[slot].state.hasValue {
             cursor.mark(slot)
         }
         self.cursors.append(cursor)
@@ -101,9 +101,13 @@ struct WatchTable: Sendable {
         }
         let key = self.keys.key(at: slot)
         var delta = self.recent[slot]
-        if delta == nil, self.keys[slot].state == .set {
+        if delta == nil, self.keys[slot].state.hasValue {
             delta = try read(key)
-            self.reconcile(key, with: delta)
+            if let delta, delta.version > 0, delta.generation > self.keys[slot].generation {
+                (self.keys[slot].generation, self.keys[slot].version, self.keys[slot].state) = (delta.generation, delta.version, .renewed)
+            } else if delta == nil || self.keys[slot].state == .set || delta?.version != self.keys[slot].version {
+                self.reconcile(key, with: delta)
+            }
         }
         guard self.cursors[index].pending.contains(slot) else { return .skipped }
         let generation = delta?.generation ?? self.keys[slot].generation
@@ -155,18 +159,20 @@ struct WatchTable: Sendable {
         guard delta.version > 0 else { return nil }
         let slot = self.keys.slot(of: key) ?? self.keys.insert(key)
         var entry = self.keys[slot]
-        guard entry.state == .deleted || (entry.generation, entry.version) < (delta.generation, delta.version) else { return nil }
-        (entry.generation, entry.version, entry.state) = (delta.generation, delta.version, .set)
+        let isNewer = entry.state == .deleted || (entry.generation, entry.version) < (delta.generation, delta.version)
+        guard isNewer || entry.state == .renewed else { return nil }
+        if isNewer { (entry.generation, entry.version) = (delta.generation, delta.version) }
+        entry.state = .set
         self.keys[slot] = entry
         self.dropRecent(slot)
         for index in self.cursors.indices {
             self.cursors[index].mark(slot)
         }
-        return slot
+        return isNewer ? slot : nil
     }
 
     private mutating func delete(_ slot: Int) {
-        guard self.keys[slot].state == .set else { return }
+        guard self.keys[slot].state.hasValue else { return }
         self.keys[slot].state = .deleted
         self.dropRecent(slot)
         for index in self.cursors.indices {

@@ -132,6 +132,7 @@ GB_TEST(room, a_crowd_of_keys_that_goes_at_one_stroke_is_told_as_a_loss)
     expect_uint(f.events[GB_EVENT_DELTA], count);
     expect_uint(f.events[GB_EVENT_LAGGED], 0);
     define(&f, 0, "rich", 2); /* it restarted */
+    tell_record(&f, 0, 0, 0);
     say(&f);
     expect_true(f.events[GB_EVENT_DELTA] <= count + GB_EVENTS_MAX);
     expect_uint(f.events[GB_EVENT_LAGGED], 1);

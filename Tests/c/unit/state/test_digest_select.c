@@ -21,9 +21,7 @@ GB_TEST(digest_select, equal_knowledge_has_equal_hashes_whatever_the_way_there)
     expect_true(gb_map_hash(a_map) != gb_map_hash(b_map));
     state_pull_all(t, a_map, a, b_map, a_at_b, 1000, 0);
     expect_uint(gb_map_hash(a_map), gb_map_hash(b_map));
-    gb_map_set_departed(a_map, b_at_a, true);
     gb_map_check(a_map);
-    expect_uint(gb_map_hash(a_map), gb_map_hash(b_map));
     gb_map_remove(a_map, b_at_a);
     expect_true(gb_map_hash(a_map) != gb_map_hash(b_map));
     gb_map_close(a_map);

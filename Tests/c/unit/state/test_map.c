@@ -277,6 +277,8 @@ static void world_renew(world *w)
     w->history_count = 0;
     for (int i = 0; i <= FOLLOWER_COUNT; i++) {
         expect_ok(gb_map_renew(w->maps[i].map, &w->maps[i].owner, w->generation));
+        gb_map_check(w->maps[i].map);
+        gb_map_end_hold(w->maps[i].map, w->maps[i].owner, GB_LANE_USER, 0);
         w->maps[i].version_least = 0;
         world_check(w, i);
     }

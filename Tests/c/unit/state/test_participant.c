@@ -89,6 +89,8 @@ GB_TEST(participant, a_later_life_begins_empty_in_the_same_slot)
     expect_true(self->is_self);
     expect_uint(self->key_count, 0);
     expect_ptr(gb_map_find(map, gb_slice_from_str("self")), self);
+    expect_uint(gone[GB_LANE_CONFIG] + gone[GB_LANE_SYSTEM] + gone[GB_LANE_USER], 0);
+    gb_map_end_renewal(map);
     expect_uint(gone[GB_LANE_MEMBERSHIP], 0);
     expect_uint(gone[GB_LANE_CONFIG], 1);
     expect_uint(gone[GB_LANE_SYSTEM], 1);

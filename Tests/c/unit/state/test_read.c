@@ -51,7 +51,7 @@ GB_TEST(read, a_hit_outlives_its_key_and_its_map)
     gb_record_release(t->allocator, record);
 }
 
-GB_TEST(read, expired_keys_are_hidden_only_once_their_owner_departed)
+GB_TEST(read, expired_keys_are_hidden)
 {
     gb_participant *owner;
     gb_map *owner_map = state_open_owner(t, "n", &owner);
@@ -65,17 +65,13 @@ GB_TEST(read, expired_keys_are_hidden_only_once_their_owner_departed)
     gb_slice name = gb_slice_from_str("n");
     gb_record *record;
     const struct {
-        bool is_departed;
         gb_time_us now;
         gb_err err;
     } cases[] = {
-        {false, 9000, GB_OK},
-        {true, 5999, GB_OK},
-        {true, 6000, GB_ENOTFOUND},
-        {false, 6000, GB_OK},
+        {5999, GB_OK},
+        {6000, GB_ENOTFOUND},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        gb_map_set_departed(map, p, cases[i].is_departed);
         gb_map_check(map);
         gb_err err = read_value(map, "n", "a", cases[i].now, &record, NULL);
         expect_err(err, cases[i].err);
@@ -226,6 +222,19 @@ static void *reader(void *user)
     return NULL;
 }
 
+/* Two generations pass before the keys are there again. */
+static void renew_owner(gb_test *t, shared *s, gb_participant **self)
+{
+    expect_ok(gb_map_renew(s->map, self, (*self)->generation + 1));
+    expect_ok(gb_map_renew(s->map, self, (*self)->generation + 1));
+    for (int i = 0; i < 8; i++) {
+        char key[8];
+        (void)snprintf(key, sizeof key, "k%d", i);
+        state_set(t, s->map, *self, key, "a a", 0);
+    }
+    gb_map_end_renewal(s->map);
+}
+
 static void writer_round(gb_test *t, shared *s, gb_participant *self, int round)
 {
     char key[16];
@@ -244,7 +253,6 @@ static void writer_round(gb_test *t, shared *s, gb_participant *self, int round)
     if (known == NULL) {
         state_add(t, s->map, key, 1);
     } else if (round % 3 == 0) {
-        gb_map_set_departed(s->map, known, round % 2 == 0);
         expect_ok(gb_map_renew(s->map, &known, known->generation + 1));
     } else {
         gb_map_remove(s->map, known);
@@ -273,6 +281,9 @@ GB_TEST(read, other_threads_miss_nothing_that_is_there_while_the_owner_writes)
     /* Until both have read much while it was written, and the tables have grown and shrunk. */
     int round = 0;
     while (round < 3000 || (atomic_load(&s->hits) < 2000 && round < 30000)) {
+        if (round % 600 == 0) {
+            renew_owner(t, s, &self);
+        }
         writer_round(t, s, self, round++);
         if (atomic_load(&s->hits) < 2000) {
             (void)sched_yield();

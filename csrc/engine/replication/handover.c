@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* handover.c: when readers move from a member's former generation to its new one.
+ *
+ * Tags move when the new node record is here. Values move when the user lane has reached the
+ * version that the new process restored. That alone is not enough: a sender omits a key that was
+ * rewritten since, so the key may still be on its way and would look deleted. */
+#include "engine/replication/handover.h"
+
+#include "engine/replication/admission.h"
+#include "platform/bytes.h"
+#include "platform/planted.h"
+
+/* A key that is missing after a complete transfer may still be missing at the relay that sent it.
+ * It counts as deleted after this. */
+#define HANDOVER_PATIENCE ENGINE_S
+/* Under constant overload a transfer is never complete. */
+#define HANDOVER_TRANSFER_MAX (60 * ENGINE_S)
+
+gb_err handover_publish(gb_engine *e)
+{
+    uint64_t version = gb_map_version(e->self, GB_LANE_USER);
+    uint8_t bytes[8];
+    gb_writer writer;
+    gb_writer_init(&writer, bytes, sizeof bytes);
+    gb_writer_be64(&writer, version);
+    return version == 0 || GB_PLANTED(GB_PLANTED_NO_HANDOVER)
+               ? GB_OK
+               : self_set(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(HANDOVER_GROUP),
+                          gb_slice_from_str(HANDOVER_KEY), GB_VALUE_UINT64,
+                          gb_slice_make(bytes, sizeof bytes), 0);
+}
+
+static uint64_t restored_version(const gb_participant *p)
+{
+    const gb_record *record = gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(HANDOVER_GROUP),
+                                         gb_slice_from_str(HANDOVER_KEY));
+    if (record == NULL || record->type != GB_VALUE_UINT64) {
+        return 0;
+    }
+    gb_reader reader;
+    gb_reader_init(&reader, gb_record_value(record));
+    return gb_reader_be64(&reader);
+}
+
+bool handover_is_ending(const gb_engine *e, const gb_peer *peer)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    return peer->has_record && gb_map_is_held(p, GB_LANE_USER) &&
+           gb_map_version(p, GB_LANE_USER) >= restored_version(p);
+}
+
+/* `is_complete`: no key is on its way any more. Returns false if readers have to wait. */
+static bool try_to_end(gb_engine *e, gb_participant *p, bool is_complete)
+{
+    uint64_t restored = restored_version(p);
+    if (!is_complete && !gb_map_covers_former(e->map, p, GB_LANE_USER, restored)) {
+        return false;
+    }
+    gb_map_end_hold(e->map, p, GB_LANE_USER, restored);
+    engine_look_at_calls(e); /* receipts and the first sync wait for this */
+    return true;
+}
+
+void handover_progress(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
+                       uint64_t version_before)
+{
+    gb_participant *p = peer_participant(e, peer);
+    bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
+    /* The search for missing keys is too slow for every push. */
+    bool is_due = version_before == 0;
+    if (deltas->lane == GB_LANE_USER) {
+        is_due = version_before < restored_version(p) || (is_end && peer->is_transfer_open);
+        peer->is_transfer_open = !is_end;
+    }
+    if (peer->has_record && gb_map_is_held(p, GB_LANE_MEMBERSHIP)) {
+        gb_map_end_hold(e->map, p, GB_LANE_MEMBERSHIP, 0);
+        is_due = true;
+    }
+    bool is_complete = deltas->lane == GB_LANE_USER && is_end && link->peer == peer;
+    if (!handover_is_ending(e, peer) ||
+        ((is_due || is_complete) && try_to_end(e, p, is_complete))) {
+        return;
+    }
+    if (is_due) {
+        peer->is_handover_fresh = e->handover_at != GB_NO_TIME;
+    }
+    e->handover_at = earlier(e->handover_at, e->now + HANDOVER_PATIENCE);
+}
+
+void handover_work(gb_engine *e)
+{
+    e->handover_at = GB_NO_TIME;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || !handover_is_ending(e, peer)) {
+            continue;
+        }
+        bool is_overdue = peer_is_live(peer) && e->now >= peer->known_since + HANDOVER_TRANSFER_MAX;
+        bool is_complete = !peer->is_handover_fresh && (!peer->is_transfer_open || is_overdue);
+        /* If the member died during the transfer, only another frame can complete it. */
+        if (!try_to_end(e, peer_participant(e, peer), is_complete) &&
+            (peer_is_live(peer) || peer->is_handover_fresh)) {
+            e->handover_at = e->now + HANDOVER_PATIENCE;
+        }
+        peer->is_handover_fresh = false;
+    }
+}

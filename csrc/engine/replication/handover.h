@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* handover.h: when readers move from a member's former generation to its new one. */
+#ifndef GB_ENGINE_REPLICATION_HANDOVER_H
+#define GB_ENGINE_REPLICATION_HANDOVER_H
+
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+
+/* In the membership lane, a GB_VALUE_UINT64: the version of the user lane when the generation first
+ * met a member. It is absent if that is 0, and for released nodes. */
+#define HANDOVER_GROUP "node"
+#define HANDOVER_KEY "restored"
+
+/* Publishes that version of this node, unless it is 0. Errors: GB_ENOMEM. */
+gb_err handover_publish(gb_engine *e);
+/* `deltas` came on `link`, and were applied to a participant that has a held lane. */
+void handover_progress(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
+                       uint64_t version_before);
+/* Ends the hand-overs that waited for e->handover_at. */
+void handover_work(gb_engine *e);
+/* Whether the restored values have all arrived, and readers will see them within moments. */
+bool handover_is_ending(const gb_engine *e, const gb_peer *peer);
+
+#endif
