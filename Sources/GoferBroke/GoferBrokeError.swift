@@ -119,6 +119,8 @@ extension GoferBrokeError.Code {
     public static let roleRefused = Self("role-refused")
     /// A node with `Cluster.StrictNetworkType` refused an address that does not fit the network type.
     public static let networkMismatch = Self("network-mismatch")
+    /// A seed that is not this node's own address, such as a load balancer, leads back to this node.
+    public static let connectedToSelf = Self("connected-to-self")
     /// A later life of this node has taken over: don't restart this one.
     public static let replaced = Self("replaced")
     /// Input or output failed.

@@ -60,6 +60,8 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var networkType = ClusterNetworkType.undefined
     /// Whether the node starts a cluster when no seed of this cluster answers.
     public var isSeed = false
+    /// The node is not synced, and so not ready, until this many members including itself were once alive together.
+    public var minimumMembers = 1
     /// More addresses to try in order to join, before those of the cluster document.
     public var seeds: [Endpoint] = []
     /// Files and commands that list more seeds. They are part of the key `Seeds`; at most ``SeedSource/countMax``.
@@ -186,6 +188,13 @@ public struct NodeConfiguration: KeyedConfiguration {
         .port("Port", \.port, .restart, "Gossip port; 0 picks a free port"),
         .choice("NetworkType", \.networkType, .restart, "This node's network type; UNDEFINED uses the cluster's type"),
         .boolean("IsSeed", \.isSeed, .restart, "If true, the node starts a new cluster when no seed of this cluster answers"),
+        .integer(
+            "MinimumMembers",
+            \.minimumMembers,
+            1...16_384,
+            .restart,
+            "The node is not ready until it has once seen this many members alive, including itself"
+        ),
         .seeds("Seeds", "Addresses to join through, tried before SeedServers; also `file=PATH` and `exec=COMMAND`"),
         .endpoints(
             "AdvertiseAddresses",

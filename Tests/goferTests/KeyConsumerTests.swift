@@ -133,6 +133,7 @@ struct KeyConsumerTests {
         "node Port": options,
         "node NetworkType": network,
         "node IsSeed": founding,
+        "node MinimumMembers": options,
         "node Seeds": seeds,
         "node Tags": options,
         "node AdvertiseAddresses": options,

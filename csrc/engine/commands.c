@@ -8,7 +8,6 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
-#include "engine/core/peer_versions.h"
 #include "engine/core/settings.h"
 #include "engine/core/upcalls.h"
 #include "engine/driver.h"
@@ -22,7 +21,6 @@
 #include "engine/membership/status.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
-#include "engine/replication/send_queue.h"
 #include "engine/replication/trace.h"
 #include "engine/session/pace.h"
 #include "platform/alloc.h"
@@ -150,6 +148,20 @@ void gb_engine_mark_seeds_stored(gb_engine *e)
     }
 }
 
+bool gb_engine_dials_seed(const gb_engine *e, uint64_t id)
+{
+    const gb_link *link = link_find(e, id);
+    return link != NULL && link->purpose == PURPOSE_SEED;
+}
+
+void gb_engine_seed_is_own(gb_engine *e, uint64_t id)
+{
+    gb_link *link = link_find(e, id);
+    if (link != NULL) {
+        link->dial.is_to_own_address = true;
+    }
+}
+
 void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)
 {
     e->authorizer.authorize = authorize;
@@ -199,31 +211,15 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     gb_peer *peer = peer_at(e, e->self->slot);
     GB_ASSERT(peer != NULL);
     peer_put_status(e, peer, GB_STATUS_LEFT);
-    e->rings.is_ring_dirty = true; /* nobody is wanted any more */
     (void)engine_publish_self(e);
+    /* The flush does the rest. Only dials to neighbours are of use to it. */
     ENGINE_EACH_LINK(e, link)
     {
-        if (!link_is_member(link)) {
-            if (link->is_dialled && link->state != LINK_OPEN) {
-                link_close(e, link, GB_CLOSE_BY_US);
-            }
-            continue;
+        if (link->is_dialled && link->state != LINK_OPEN && link->purpose != PURPOSE_RING) {
+            link_close(e, link, GB_CLOSE_BY_US);
         }
-        /* Told in full on every link, whatever is believed of its peer: there is no later. The PING
-         * follows on the same stream: its PONG acknowledges both. */
-        gb_know *know = know_at(e, link, e->self->slot);
-        if (know == NULL) {
-            continue;
-        }
-        know_set_lazy(e, link, e->self->slot, false);
-        if ((know->known & GB_LANE_BIT(GB_LANE_MEMBERSHIP)) == 0) {
-            (void)know_state(e, link, know, GB_LANE_MEMBERSHIP, 0);
-        }
-        (void)feed_enqueue(e, link, e->self, GB_LANE_MEMBERSHIP, false, 0);
-        (void)feed_enqueue(e, link, e->self, GB_LANE_CONFIG, false, 0);
-        (void)feed_enqueue(e, link, e->self, GB_LANE_USER, false, 0);
-        link->leave.leave_told = true;
     }
+    e->rings.is_ring_dirty = true;
 }
 
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)

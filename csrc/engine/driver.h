@@ -23,6 +23,11 @@ void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *
 /* Marks the present seeds as stored addresses, which never merge two unnamed clusters. */
 void gb_engine_mark_seeds_stored(gb_engine *engine);
 
+/* Whether `link` is the dial of a seed. */
+bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
+/* That dial has connected to an address of this node, and so not to a load balancer. */
+void gb_engine_seed_is_own(gb_engine *engine, uint64_t link);
+
 /* Publishes a small string about this node in GB_LANE_MEMBERSHIP, unless it has that value already.
  * `group` must not be one of the engine's own ("node", "accuse").
  * Errors: GB_ECLOSED, GB_EKEYS, GB_EVALUE_SIZE, GB_ENOMEM. */

@@ -128,6 +128,12 @@ static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
                                    GB_HOST_SIZE_MAX);
         }
     }
+    if (o->minimum_members > GB_PARTICIPANTS_MAX || (o->join_flags & ~GB_JOIN_IS_SEED) != 0) {
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "open engine: minimum_members may be at most %d, and join_flags must be known flags",
+            GB_PARTICIPANTS_MAX);
+    }
     if (o->participant_count_max > GB_PARTICIPANTS_MAX || o->link_count_max > GB_LINKS_MAX) {
         return gb_err_info_set(
             info, GB_EINVAL, 0,
@@ -219,6 +225,9 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->rings.is_mesh = true;
     e->leave_deadline = GB_NO_TIME;
     e->join.founded_at = GB_NO_TIME;
+    e->join.search_at = GB_NO_TIME;
+    e->join.is_seed = (options->join_flags & GB_JOIN_IS_SEED) != 0;
+    e->sync.awaited_members = options->minimum_members;
     e->rounds.round_at = now + e->settings.gossip_interval_us;
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->rounds.random_at =
@@ -493,6 +502,9 @@ static void flush_work(gb_engine *e)
     if (e->calls.state != NULL) {
         messaging_work(e);
     }
+    if (e->is_leaving) {
+        leave_reach_neighbours(e);
+    }
     at = earlier(at, ring_due(e));
     if (e->now >= e->tree.look_at) {
         ring_tree_work(e);
@@ -519,11 +531,13 @@ static void flush_work(gb_engine *e)
         if (link_is_member(link)) {
             feed_link(e, link);
             if (e->is_leaving) {
-                join_leave_ping(e, link);
+                leave_feed(e, link);
             }
         }
     }
-    join_leave_check(e);
+    if (e->is_leaving) {
+        e->next_due = earlier(e->next_due, leave_check(e));
+    }
 }
 
 void gb_engine_flush(gb_engine *e, gb_time_us now)

@@ -30,6 +30,8 @@ enum {
     GB_PLANTED_GAP_APPLIED = 10,
     /* A restarted node does not state what it restored, so others drop its former values. */
     GB_PLANTED_NO_HANDOVER = 11,
+    /* A leave ends after any two acknowledgements, even from nodes that are leaving too. */
+    GB_PLANTED_LEAVE_SWALLOWED = 13,
 };
 
 #ifdef GB_PLANTED_BUGS

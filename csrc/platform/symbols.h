@@ -155,8 +155,6 @@
 #define join_deinit gb_internal_join_deinit
 #define join_due gb_internal_join_due
 #define join_is_refused_everywhere gb_internal_join_is_refused_everywhere
-#define join_leave_check gb_internal_join_leave_check
-#define join_leave_ping gb_internal_join_leave_ping
 #define join_seed_closed gb_internal_join_seed_closed
 #define join_seed_met gb_internal_join_seed_met
 #define join_seed_met_self gb_internal_join_seed_met_self
@@ -184,6 +182,10 @@
 #define know_version gb_internal_know_version
 #define know_widen gb_internal_know_widen
 #define know_write_down gb_internal_know_write_down
+#define leave_check gb_internal_leave_check
+#define leave_feed gb_internal_leave_feed
+#define leave_pinged gb_internal_leave_pinged
+#define leave_reach_neighbours gb_internal_leave_reach_neighbours
 #define life_is_credible gb_internal_life_is_credible
 #define link_bye gb_internal_link_bye
 #define link_close gb_internal_link_close
@@ -350,6 +352,7 @@
 #define stalls_link_closed gb_internal_stalls_link_closed
 #define stalls_link_opened gb_internal_stalls_link_opened
 #define sync_check gb_internal_sync_check
+#define sync_explain gb_internal_sync_explain
 #define sync_reset gb_internal_sync_reset
 #define trace_note gb_internal_trace_note
 #define traversal_deinit gb_internal_traversal_deinit

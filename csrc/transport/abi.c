@@ -69,13 +69,13 @@ GROWS_AFTER(gb_known, is_self, 97);
                    #type " must end with " #field " and have no padding after it")
 
 ENDS_WITH(gb_loop_options, allocator);
-ENDS_WITH(gb_node_options, tag_count);
+ENDS_WITH(gb_node_options, join_flags);
 ENDS_WITH(gb_detector_options, flags);
 ENDS_WITH(gb_network_options, strict_scope);
 ENDS_WITH(gb_network_status, reserved);
 ENDS_WITH(gb_security_options, handshake_timeout_us);
 ENDS_WITH(gb_security_status, plain_links);
-ENDS_WITH(gb_engine_options, reclaim_user);
+ENDS_WITH(gb_engine_options, join_flags);
 ENDS_WITH(gb_call, reserved);
 ENDS_WITH(gb_call_stats, running_count);
 

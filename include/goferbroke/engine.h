@@ -36,8 +36,8 @@ typedef struct gb_engine_settings {
     uint64_t departed_retention_us; /* default 24 h */
     uint64_t detector_tick_us;      /* default 100 ms */
     uint64_t pull_stall_us;         /* default 1 s */
-    uint64_t reconnect_interval_us; /* default 10 s: one departed member and one unlinked seed is
-                                       dialled each so long */
+    uint64_t reconnect_interval_us; /* default 10 s: one departed member is dialled each so long,
+                                       and a missing seed ten times as often */
     uint64_t leave_timeout_us;      /* default 2 s: bound of the wait for acknowledgements */
     uint32_t exchanges_per_round;   /* default 1: NodeSelectionPerGossipRound */
     uint32_t key_count_max;         /* what this node may set; of others it takes the most */
@@ -108,7 +108,14 @@ typedef struct gb_engine_options {
     /* See state/map.h: postponed release for readers in other threads. NULL: none. */
     void (*reclaim)(void *user, void (*release)(const gb_allocator *, void *), void *object);
     void *reclaim_user;
+    /* The node is not synced until so many members, including itself, were once alive together.
+     * 0 means 1. */
+    uint32_t minimum_members;
+    uint32_t join_flags; /* GB_JOIN_… */
 } gb_engine_options;
+
+/* join_flags: start a cluster once each seed has failed, instead of trying them for ever. */
+#define GB_JOIN_IS_SEED 0x01u
 
 /* Errors: GB_EINVAL (with a sentence in `info`), GB_ENAME, GB_ENOMEM. On error `out` is unchanged.
  */
@@ -181,8 +188,8 @@ GB_EXTERN gb_err gb_engine_advertise(gb_engine *engine, gb_time_us now, const gb
 /* Replace the list of seeds. Errors: GB_EINVAL (too many), GB_ENOMEM: unchanged. */
 GB_EXTERN gb_err gb_engine_set_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
                                      uint32_t seed_count);
-/* Say good-bye: the leave is told, two neighbours' acknowledgement (or `leave_timeout_us`) awaited,
- * then GB_EVENT_LEFT and all links close. */
+/* Sends the leave to the nearest members that stay, and waits for their acknowledgements, for at
+ * most `leave_timeout_us`. Then GB_EVENT_LEFT follows, all links close and the engine stops. */
 GB_EXTERN void gb_engine_leave(gb_engine *engine, gb_time_us now);
 /* Removes a member that is dead or has left, and its values, from every node without waiting for
  * `departed_retention_us`. Each node reports GB_CHANGE_FORGOTTEN, this one after the next tick. The

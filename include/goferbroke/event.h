@@ -96,9 +96,9 @@ enum {
 /* gb_event.flags of GB_EVENT_SEED_FAILED */
 #define GB_SEED_OTHERS_UNTRIED 0x01u /* of another one it is not known yet whether it answers */
 
-/* gb_event.flags of GB_EVENT_LEFT. Other members were alive or suspect, but none confirmed within
- * leave_timeout_us that it has all of this node's changes. One confirmation is enough, because that
- * member passes the changes on. */
+/* gb_event.flags of GB_EVENT_LEFT. Other members were alive or suspect, but none that stays
+ * confirmed within leave_timeout_us that it has the leave and all of this node's changes. One
+ * confirmation is enough, because that member passes them on. */
 #define GB_LEFT_UNDELIVERED 0x01u
 
 /* gb_event.flags of GB_EVENT_REFUSED */

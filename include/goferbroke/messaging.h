@@ -74,8 +74,10 @@ enum {
      * and `key` in GB_LANE_USER, or a later one. Uses needed. Members acknowledge it without
      * application code. */
     GB_CALL_RECEIPT = 4,
-    /* Waits until this node has joined and holds everything that its linked members held then. It
-     * sends nothing, and once it has succeeded it always succeeds at once. */
+    /* Waits until this node has joined, has seen `minimum_members`, and holds everything that its
+     * linked members held then. It sends nothing. Once it has succeeded on a node that has met
+     * another member, it always succeeds at once. After a timeout, `payload` says what is missing.
+     */
     GB_CALL_SYNC = 5,
 };
 

@@ -106,6 +106,10 @@ typedef struct gb_node_options {
      * node is open, so only these tags are certain to be there when others first see the node. */
     const gb_tag *tags;
     size_t tag_count;
+    /* The node is not synced until so many members, including itself, were once alive together.
+     * 0 means 1. */
+    uint32_t minimum_members;
+    uint32_t join_flags; /* GB_JOIN_… */
 } gb_node_options;
 
 /* Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as

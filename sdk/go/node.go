@@ -201,7 +201,8 @@ func (n *Node) WaitJoined(ctx context.Context) error {
 	return n.Err()
 }
 
-// WaitSynced waits until the node has joined and holds the values that its peers held then.
+// WaitSynced waits until the node has joined, has seen "MinimumMembers", and holds the values
+// that its peers held then.
 func (n *Node) WaitSynced(ctx context.Context) error {
 	if err := n.WaitJoined(ctx); err != nil {
 		return err

@@ -226,6 +226,9 @@ static PyObject *handle_close(handle *self, PyObject *should_leave)
     gb_err err =
         should_leave == Py_True ? gb_node_stop(node, &info) : gb_node_close_with_info(node, &info);
     PyEval_RestoreThread(thread);
+    if (err == GB_OK && info.code == GB_EINCOMPLETE) {
+        return PyUnicode_FromString(info.text); /* a warning: the leave was not confirmed */
+    }
     return none_or_fail(self, err, info.text);
 }
 

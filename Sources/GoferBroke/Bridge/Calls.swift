@@ -187,7 +187,9 @@ package struct CallOutcome: Sendable {
             self.result = .success(event.payload.bytes)
         } else {
             let hasMessage = event.code == GB_EHANDLER.rawValue && event.payload.len > 0
-            let reason = hasMessage ? "the handler failed: \(event.payload.text)" : ""
+            // The timeout of a wait for the first sync says what is missing.
+            let cause = event.code == GB_ETIMEDOUT.rawValue ? event.payload.text : ""
+            let reason = hasMessage ? "the handler failed: \(event.payload.text)" : cause
             self.result = .failure(GoferBrokeError(code: event.code, operation: "", reason: reason))
         }
     }

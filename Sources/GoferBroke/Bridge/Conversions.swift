@@ -178,6 +178,7 @@ extension GoferBrokeError.Code {
         GB_EREJECTED_VERSION.rawValue: .versionMismatch,
         GB_EREJECTED_FULL.rawValue: .peerFull,
         GB_EREJECTED_ROLE.rawValue: .roleRefused,
+        GB_EREJECTED_SELF.rawValue: .connectedToSelf,
         GB_EREJECTED_NETWORK.rawValue: .networkMismatch,
         GB_EREPLACED.rawValue: .replaced,
         GB_ENO_HANDLER.rawValue: .noHandler,

@@ -22,6 +22,7 @@ struct NodeOptions: Sendable {
     var dataDirectory: String?
     var participantCountMax: UInt32 = 0
     var linkCountMax: UInt32 = 0
+    var minimumMembers: UInt32 = 0
     /// Events that may wait for the pump; 0: the core's default.
     var eventCountMax: UInt32 = 0
     var engine = EngineSettings()
@@ -163,6 +164,7 @@ final class NodeHandle: @unchecked Sendable {
         c.has_detector = true
         c.participant_count_max = options.participantCountMax
         c.link_count_max = options.linkCountMax
+        c.minimum_members = options.minimumMembers
         c.event_count_max = options.eventCountMax
         c.poller = events.poller
         c.settings = options.engine.c

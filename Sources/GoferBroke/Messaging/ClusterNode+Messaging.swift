@@ -135,7 +135,9 @@ extension ClusterNode {
         try await self.open(Call(receiptFor: group, key, visibility, timeout: timeout)).receipt()
     }
 
-    /// Waits until this node has joined and holds everything that its linked members held then. Once that is so, it returns at once.
+    /// Waits until this node has joined, has seen `MinimumMembers`, and holds everything that its linked members held then.
+    ///
+    /// Once that is so for a node that has met another member, it always returns at once. A timeout says what was missing.
     ///
     /// - Throws: ``GoferBrokeError``: `timedOut`, `invalidArgument` for a timeout above 24 hours, `overloaded`, `closed`, `cancelled`.
     public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {

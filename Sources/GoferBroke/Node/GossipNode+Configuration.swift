@@ -111,6 +111,7 @@ extension GossipNode {
                 listen: Endpoint(host: self.node.host, port: self.node.port)
             )
             options.tags = self.node.tags
+            options.minimumMembers = UInt32(clamping: self.node.minimumMembers)
             options.advertised = self.node.advertiseAddresses
             options.network = NetworkOptions(node: self.node, cluster: cluster)
             options.seeds = try GossipNode.checked(self.effectiveSeeds)

@@ -3,10 +3,10 @@
 
 /// What happened to a node's own changes when it left the cluster.
 public struct LeaveReport: Sendable, Hashable {
-    /// Whether another member confirmed that it has all of this node's changes, which it then passes on to the rest.
+    /// Whether a member that stays confirmed that it has the leave and all of this node's changes, which it then passes on to the rest.
     ///
-    /// It is also true if there was no other live member. It is false if no confirmation arrived within `LeaveTimeout`, or if the node
-    /// stopped for another reason. Other members may then lack the latest changes, and may mark the node dead instead of left.
+    /// It is also true if all other members have left or are dead. It is false if no confirmation arrived within `LeaveTimeout`, or if the
+    /// node stopped for another reason. Other members may then lack the latest changes, and may mark the node dead instead of left.
     public var isDelivered: Bool
     /// The node's ``GossipNode/storageFailure``.
     public var storageFailure: GoferBrokeError?

@@ -261,6 +261,9 @@ public final class GossipNode: Service {
             try self.joinIfSeeded()
         }
         self.startDiscovery()
+        if self.nodeConfiguration.minimumMembers > 1 {
+            self.keep(Task { [node = WeakNode(self)] in await Self.watchMinimumMembers(of: node) })
+        }
         if let seedProvider {
             self.keep(Task { [node = WeakNode(self)] in await Self.joinInTime(node) })
             self.keep(Task { [node = WeakNode(self)] in await Self.refreshSeeds(of: node, from: seedProvider) })
@@ -368,7 +371,10 @@ public final class GossipNode: Service {
         self.handle.close { failure in
             Self.tellLoss(failure, self.logger)
             if case .left = end, !self.isEverythingDelivered {
-                self.logger.warning("left without confirmation; other members may lack this node's latest changes (see LeaveTimeout)")
+                self.logger.warning(
+                    "left without confirmation from a member that stays; the others may declare this node dead and lack its latest changes",
+                    metadata: ["advice": "check the network, or raise LeaveTimeout"]
+                )
             }
             self.hub.finish()
             self.logTap.finish()

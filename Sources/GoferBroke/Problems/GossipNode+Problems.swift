@@ -73,9 +73,35 @@ extension GossipNode {
             return state.lastSeedFailure.map { "last attempt: \($0)" } ?? "no attempt has finished yet"
         }
         if let detail {
-            let isRefused = self.state.withLock { $0.seedsComplainedAbout.values.contains(.networkMismatch) }
-            self.observeProblem(isRefused ? .joinRefusedForNetwork : .noSeedAnswers, detail: detail, at: now)
+            let codes = self.state.withLock { Set($0.seedsComplainedAbout.values) }
+            let kind: ProblemKind =
+                codes.contains(.networkMismatch)
+                ? .joinRefusedForNetwork : codes.contains(.connectedToSelf) ? .seedLeadsBack : .noSeedAnswers
+            self.observeProblem(kind, detail: detail, at: now)
         }
+    }
+
+    /// Reports `too_few_members` until the core is synced. The node is held only for a moment, so that it can be deallocated.
+    static func watchMinimumMembers(of weakNode: WeakNode) async {
+        while await weakNode.node?.checkMinimumMembers() == true {
+            guard (try? await Task.sleep(for: .seconds(1))) != nil else { return }
+        }
+    }
+
+    /// Returns whether the node is still not synced.
+    private func checkMinimumMembers() async -> Bool {
+        let isSynced: Bool
+        do {
+            try await self.waitUntilSynced(timeout: .milliseconds(1))
+            isSynced = true
+        } catch {
+            guard error.code != .closed else { return false }
+            isSynced = false
+        }
+        let (alive, minimum) = (Int(self.handle.statistics().membersAlive), self.nodeConfiguration.minimumMembers)
+        let isWaiting = !isSynced && self.isJoined && alive < minimum
+        self.updateProblem(.tooFewMembers, detail: isWaiting ? "\(alive) of \(minimum) members are alive" : nil, at: .now)
+        return !isSynced
     }
 
     /// `error` is the result of the latest write to the data directory.

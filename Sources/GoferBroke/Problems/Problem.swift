@@ -60,6 +60,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let linkStalls = Self(rawValue: "link_stalls")
         /// A `file=` or `exec=` seed failed, so its last good addresses stay in use.
         public static let discoveryFailed = Self(rawValue: "discovery_failed")
+        /// The node has joined, but has waited for `MinimumMembers` for at least 10 seconds and is not ready.
+        public static let tooFewMembers = Self(rawValue: "too_few_members")
     }
 
     /// How urgent a problem is. Later releases may add severities, so a `switch` needs a `default`.

@@ -20,7 +20,7 @@ struct ProblemKind: Sendable {
         .noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing, .gossipNotEncrypted, .clientPortOpen,
         .clientTokenNotEncrypted, .tlsReloadFailed, .certificateExpiring, .certificateExpired, .tlsFilesUnusable,
         .advertisedAddressLoopback, .advertisedAddressLost, .advertisedAddressUnreachable, .networkTypeMismatch, .linkStalls,
-        .discoveryFailed,
+        .discoveryFailed, .tooFewMembers,
     ]
 
     static let noSeedAnswers = Self(
@@ -39,6 +39,23 @@ struct ProblemKind: Sendable {
         message: "cannot join the cluster: a seed answers, but an address does not fit the network type",
         advice: "advertise an address that fits (--advertise), or restart the node that refuses it without Cluster.StrictNetworkType",
         delay: .seconds(5)
+    )
+
+    /// The wording of ``noSeedAnswers`` when this node itself answers at a seed that is not its own address.
+    static let seedLeadsBack = Self(
+        code: .noSeedAnswers,
+        severity: .warning,
+        message: "cannot join the cluster: a seed leads back to this node",
+        advice: "add a seed that reaches another member, or set IsSeed (--mode seed) if this node is to start the cluster",
+        delay: .seconds(5)
+    )
+
+    static let tooFewMembers = Self(
+        code: .tooFewMembers,
+        severity: .warning,
+        message: "this node is not ready because it has not seen enough members",
+        advice: "start the other nodes and check their seeds, or restart this node with a lower MinimumMembers",
+        delay: .seconds(10)
     )
 
     static let dataDirectoryFull = Self(

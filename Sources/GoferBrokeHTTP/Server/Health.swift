@@ -6,7 +6,8 @@ internal import NIOHTTP1
 
 final class Health: Sendable {
     private let node: GossipNode
-    private let isSynced = Mutex(false)
+    /// Why the node is not synced; nil once it is.
+    private let obstacle = Mutex<String?>("not synced with the cluster yet")
 
     init(node: GossipNode) {
         self.node = node
@@ -20,15 +21,21 @@ final class Health: Sendable {
         guard self.node.isServing else {
             return HTTPResponse(.serviceUnavailable, line: self.node.isJoined ? "leaving the cluster" : "not joined to a cluster")
         }
-        guard self.isSynced.withLock({ $0 }) else { return HTTPResponse(.serviceUnavailable, line: "not synced with the cluster yet") }
+        if let obstacle = self.obstacle.withLock({ $0 }) { return HTTPResponse(.serviceUnavailable, line: obstacle) }
         return HTTPResponse(.ok, line: "ok")
     }
 
     /// Returns when the node has synced, or the task is cancelled.
     func watchSync() async {
-        while (try? await self.node.waitUntilSynced()) == nil {
-            guard (try? await Task.sleep(for: .milliseconds(250))) != nil else { return }
+        while true {
+            do {
+                try await self.node.waitUntilSynced(timeout: .seconds(1))
+                return self.obstacle.withLock { $0 = nil }
+            } catch  where error.code == .timedOut {
+                self.obstacle.withLock { $0 = "not synced with the cluster yet: \(error.reason)" }
+            } catch {
+                guard (try? await Task.sleep(for: .milliseconds(250))) != nil else { return }
+            }
         }
-        self.isSynced.withLock { $0 = true }
     }
 }

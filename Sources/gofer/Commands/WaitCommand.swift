@@ -13,7 +13,8 @@ struct WaitCommand: AsyncParsableCommand {
             The node does not have to be running yet. The exit status is 0 once it has joined and enough members are alive, and 1 \
             at the timeout, which is 30s by default.
 
-            With --synced it also waits until the node holds everything that its peers held when it joined.
+            With --synced it also waits until the node has seen MinimumMembers, and holds everything that its peers held when it \
+            joined.
 
             Examples:
 
@@ -72,7 +73,9 @@ struct WaitCommand: AsyncParsableCommand {
             return "\(answer.selfName) has not joined: \(cause)"
         }
         guard alive >= self.members else { return "\(answer.selfName) sees \(alive) of \(self.members) members alive" }
-        if self.synced, try !self.isSynced(within: timeout) { return "\(answer.selfName) has joined but has not caught up with its peers" }
+        if self.synced, let cause = try self.syncObstacle(within: timeout) {
+            return "\(answer.selfName) has joined but is not synced: \(cause)"
+        }
         let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive, synced: self.synced ? true : nil)
         try self.client.print(try ClientJSON.encode(outcome)) { _ in
             let count = alive == 1 ? "1 member is" : "\(alive) members are"
@@ -82,16 +85,18 @@ struct WaitCommand: AsyncParsableCommand {
         return nil
     }
 
-    private func isSynced(within timeout: Duration) throws(CommandFailure) -> Bool {
+    /// Nil if the node is synced.
+    private func syncObstacle(within timeout: Duration) throws(CommandFailure) -> String? {
         let timeout = min(timeout, ClientRequestMessage.callTimeoutMax)
         var message = ClientRequestMessage(.waitSynced)
         message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
         do {
-            return try self.client.session(timeout: timeout + .seconds(1)).ask(message, SyncedAnswer.self).answer.synced
+            let isSynced = try self.client.session(timeout: timeout + .seconds(1)).ask(message, SyncedAnswer.self).answer.synced
+            return isSynced ? nil : "it has not caught up with its peers"
         } catch {
             // The node may be restarting.
             guard error.status == .noNode || [.timedOut, .closed].contains(error.failure.code) else { throw error }
-            return false
+            return error.failure.message
         }
     }
 

@@ -10,7 +10,7 @@ enum NodeArguments {
         "name", "id", "cluster", "cluster-network", "node-ip", "node-port", "advertise", "config", "cluster-config", "seed", "client-port",
         "client-socket", "data-directory", "log-level", "mode", "node-addr", "cluster-ip", "cluster-port", "tls-mode", "cluster-key-file",
         "tls-ca", "tls-cert", "tls-key", "tls-key-password-file", "tls-crl", "tls-identity", "client-token-file", "handler", "tag",
-        "http",
+        "http", "minimum-members",
     ]
     /// The options of `gofer node` that take no value.
     static let switches = ["no-relay", "show-config", "json", "help"]

@@ -139,6 +139,8 @@ struct NodeCommand: AsyncParsableCommand {
         )
     )
     var handler: [String] = []
+    @Option(name: .long, help: ArgumentHelp("Do not be ready until this many members were alive together. Default: 1.", valueName: "n"))
+    var minimumMembers: String?
     @Flag(name: .long, help: "Neither relay links for members behind NAT nor use relayed links.") var noRelay = false
     @Flag(name: .long, help: "Print every setting and its source, then exit without starting a node.")
     var showConfig = false
@@ -167,6 +169,7 @@ struct NodeCommand: AsyncParsableCommand {
             )
             flags.tags = self.tag
             flags.http = self.http
+            flags.minimumMembers = self.minimumMembers
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
             flags.security = self.security.given

@@ -22,6 +22,7 @@ struct NodeFlags: Sendable, Equatable {
     var clusterConfigFile: String?
     var advertise: [String] = []
     var isSeed: String?
+    var minimumMembers: String?
     var isRelayOff = false
     var handlers: [String] = []
     var tags: [String] = []
@@ -40,6 +41,7 @@ struct NodeFlags: Sendable, Equatable {
             ("--seed", "Seeds", self.seeds.isEmpty ? nil : SeedSource.joined(self.seeds)),
             ("--advertise", "AdvertiseAddresses", self.advertise.isEmpty ? nil : self.advertise.joined(separator: ",")),
             ("--mode", "IsSeed", self.isSeed),
+            ("--minimum-members", "MinimumMembers", self.minimumMembers),
             ("--no-relay", "Relay", self.isRelayOff ? "false" : nil),
             ("--client-port", "ClientPort", self.clientPort),
             ("--client-socket", "ClientSocket", self.clientSocket),

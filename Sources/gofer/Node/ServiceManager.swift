@@ -23,6 +23,7 @@ final class ServiceManager: Sendable {
         var phase = Phase.running
         /// The status of the last READY=1 that was delivered. Nil if the manager is still waiting for one.
         var status: String?
+        var awaitsMembers = false
         var hasWarned = false
     }
 
@@ -59,6 +60,7 @@ final class ServiceManager: Sendable {
         self.watchdogInterval = Self.watchdogInterval(variables, logger: logger)
         self.node = node
         self.logger = logger
+        self.state.withLock { $0.awaitsMembers = node.nodeConfiguration.minimumMembers > 1 }
         // With no time for hooks, this one would be reported as too slow. Such a node stops at once anyway.
         if node.nodeConfiguration.leaveTimeout > .zero {
             node.runtime?.beforeLeaving { [weak self] in self?.reportStopping() }
@@ -77,6 +79,7 @@ final class ServiceManager: Sendable {
 
     /// Reports readiness and status, and feeds the watchdog, until the task is cancelled.
     func run() async {
+        await self.waitForMinimumMembers()
         while true {
             let isJoined = self.node.isJoined
             let isDelivered = self.reportReady(isJoined: isJoined)
@@ -88,13 +91,28 @@ final class ServiceManager: Sendable {
         }
     }
 
+    /// A node with `MinimumMembers` is not ready before it is synced. The other hosts may start much later, so its start must not time out.
+    private func waitForMinimumMembers() async {
+        while self.state.withLock({ $0.awaitsMembers }) {
+            do {
+                try await self.node.waitUntilSynced(timeout: min(self.watchdogInterval ?? .seconds(1), .seconds(1)))
+                self.state.withLock { $0.awaitsMembers = false }
+            } catch  where error.code == .timedOut {
+                let message = "EXTEND_TIMEOUT_USEC=30000000\nSTATUS=Not ready: \(error.reason)"
+                self.state.withLock { if $0.phase != .stopping { _ = self.send(message, &$0) } }
+            } catch {
+                guard (try? await Task.sleep(for: .milliseconds(250))) != nil else { return }
+            }
+        }
+    }
+
     /// Reports a reload that lasts until ``endReload()``.
     func beginReload() {
         var now = timespec()
         clock_gettime(CLOCK_MONOTONIC, &now)
         let microseconds = Int64(now.tv_sec) * 1_000_000 + Int64(now.tv_nsec) / 1_000
         self.state.withLock { state in
-            guard state.phase == .running else { return }
+            guard state.phase == .running, !state.awaitsMembers else { return }
             (state.phase, state.status) = (.reloading, nil)
             _ = self.send("RELOADING=1\nMONOTONIC_USEC=\(microseconds)", &state)
         }
@@ -119,7 +137,7 @@ final class ServiceManager: Sendable {
     private func reportReady(isJoined: Bool) -> Bool {
         let status = isJoined ? "Joined the cluster \(self.node.cluster) as \(self.node.name)" : "Not joined yet; waiting for a seed"
         return self.state.withLock { state in
-            guard state.phase == .running, state.status != status else { return true }
+            guard state.phase == .running, !state.awaitsMembers, state.status != status else { return true }
             guard self.send("READY=1\nSTATUS=\(status)", &state) else { return false }
             state.status = status
             return true

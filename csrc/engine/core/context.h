@@ -54,6 +54,7 @@ typedef struct gb_seed {
                         holds up anything */
     bool is_stored;  /* from the data directory of a node that has no configured seeds */
     bool is_refused; /* it said last that its cluster or its protocol is another */
+    bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
     gb_time_us dial_at;
     uint32_t failures;
     uint32_t refusals;       /* in a row */
@@ -131,11 +132,11 @@ struct gb_engine {
 
     gb_participant *self; /* changes with the generation */
     bool is_leaving;
-    bool is_leave_delivered; /* a member acknowledged the leave; its link may have closed since */
-    bool is_stopping;        /* stop after the present event */
+    bool is_stopping; /* stop after the present event */
     bool is_stopped;
     gb_time_us leave_deadline;
-    bool wants_exchange; /* a link may want one */
+    gb_time_us leave_progress_at; /* when the leave was last sent to one more member */
+    bool wants_exchange;          /* a link may want one */
     /* No link has anything due of its kind before: looked at then, and put right. */
     gb_time_us i_have_at;
     gb_time_us stall_at;
@@ -188,6 +189,7 @@ struct gb_engine {
     struct {
         bool is_joining;
         bool awaits_seeds; /* it dials only stored addresses, and must not start a cluster */
+        bool is_seed;      /* it starts a cluster once each seed has failed */
         bool is_joined;
         bool is_established;  /* was linked to others, or runs as their seed */
         bool has_met_member;  /* this process has received another member's node record */
@@ -196,7 +198,8 @@ struct gb_engine {
             founded_at; /* from then on who meets us meets a cluster; GB_NO_TIME: not joined */
         gb_seed *seeds;
         uint32_t seed_count;
-        bool has_new_seeds; /* one of them may be new */
+        bool has_new_seeds;   /* one of them may be new */
+        gb_time_us search_at; /* the next dial of a missing seed; GB_NO_TIME: none is missing */
         gb_time_us revive_at;
         gb_time_us revive_often_until; /* somebody died a moment ago */
     } join;
@@ -301,6 +304,7 @@ struct gb_engine {
     /* messaging/sync.c */
     struct {
         bool is_synced;
+        uint32_t awaited_members;   /* MinimumMembers; 0 once so many were alive together */
         struct gb_sync_goal *goals; /* by slot */
         uint32_t goal_count;
         uint32_t goals_met; /* all slots below it */

@@ -97,8 +97,9 @@ typedef struct gb_link {
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
         uint16_t dial_port;
-        bool is_racing;        /* one of the staggered dials to a member with several addresses */
-        uint8_t address_index; /* of a racing dial */
+        bool is_to_own_address; /* PURPOSE_SEED: the host resolved to an address of this node */
+        bool is_racing;         /* one of the staggered dials to a member with several addresses */
+        uint8_t address_index;  /* of a racing dial */
         uint8_t untried_count; /* addresses that the race has yet to dial; in peer->dialling only */
         gb_time_us next_at;    /* when the race dials the next of them */
     } dial;
@@ -230,9 +231,11 @@ typedef struct gb_link {
 
     /* session/leave.c */
     struct {
-        bool leave_told; /* our leave is in its feed, or was */
-        uint32_t leave_ping;
-        bool is_leave_acknowledged;
+        gb_time_us began_at; /* when this node began to wait for an acknowledgement; 0: not yet */
+        gb_time_us asked_at; /* when it sent the latest PING for that; 0: not yet */
+        uint32_t ping;       /* its request id; 0: one is still to be sent */
+        bool is_acknowledged;
+        bool is_carried; /* the peer leaves too, and this node has answered its PING */
     } leave;
 } gb_link;
 

@@ -206,9 +206,11 @@ static void look_at_targets(gb_engine *e, gb_outbound *call)
 static void advance(gb_engine *e, gb_outbound *call)
 {
     if (call->message.kind == GB_CALL_SYNC) {
-        bool is_synced = sync_check(e);
-        if (is_synced || e->now >= call->deadline) {
-            finish(e, call, is_synced ? GB_OK : GB_ETIMEDOUT, gb_slice_make(NULL, 0));
+        char text[SYNC_TEXT_SIZE];
+        if (sync_check(e)) {
+            finish(e, call, GB_OK, gb_slice_make(NULL, 0));
+        } else if (e->now >= call->deadline) {
+            finish(e, call, GB_ETIMEDOUT, sync_explain(e, text));
         }
         call->look_at = call->deadline;
     } else {

@@ -5,6 +5,8 @@
 #include "engine/replication/handover.h"
 #include "platform/alloc.h"
 
+#include <stdio.h>
+
 /* The versions of a participant that some linked member had. They are fixed once for each link, so
  * that a cluster that keeps writing cannot keep the node from catching up. */
 typedef struct gb_sync_goal {
@@ -152,10 +154,18 @@ static bool awaits_member(const gb_engine *e)
     return false;
 }
 
+static bool awaits_minimum(gb_engine *e)
+{
+    if (e->members.member_counts[GB_STATUS_ALIVE] >= e->sync.awaited_members) {
+        e->sync.awaited_members = 0;
+    }
+    return e->sync.awaited_members > 0;
+}
+
 /* The cheapest conditions come first, since each flush asks until the node is synced. */
 static bool has_caught_up(gb_engine *e)
 {
-    if (!e->join.is_joined || !has_met_goals(e)) {
+    if (awaits_minimum(e) || !e->join.is_joined || !has_met_goals(e)) {
         return false;
     }
     if (awaits_neighbour(e) || awaits_member(e)) {
@@ -179,4 +189,18 @@ bool sync_check(gb_engine *e)
         sync_reset(e);
     }
     return true;
+}
+
+gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
+{
+    if (!e->join.is_joined) {
+        return gb_slice_from_str("the node has not joined a cluster");
+    }
+    if (e->sync.awaited_members == 0) {
+        return gb_slice_from_str("the node has not caught up with its peers");
+    }
+    (void)snprintf(text, SYNC_TEXT_SIZE, "the node sees %u of %u members alive (MinimumMembers)",
+                   (unsigned)e->members.member_counts[GB_STATUS_ALIVE],
+                   (unsigned)e->sync.awaited_members);
+    return gb_slice_from_str(text);
 }

@@ -6,9 +6,13 @@
 
 #include "engine/messaging/state.h"
 
+#define SYNC_TEXT_SIZE 80
+
 /* Each flush calls it until e->sync.is_synced is set. Once it is true for a node that has met
  * another member, it stays true. */
 bool sync_check(gb_engine *e);
+/* Says what a node that is not synced waits for. The result may point into `text`. */
+gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 /* Forgets what the links' peers held, because one of the links has closed. */
 void sync_reset(gb_engine *e);
 

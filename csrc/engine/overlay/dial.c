@@ -221,7 +221,7 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
             continue;
         }
         *has_all_neighbours = false;
-        if (peer->dialling != NULL) {
+        if (peer->dialling != NULL || e->is_leaving) { /* session/leave.c dials then */
             continue;
         }
         gb_time_us at = peer->dial_at;

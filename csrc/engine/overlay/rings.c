@@ -214,7 +214,8 @@ static void note_change(gb_engine *e)
 
 static bool is_other_live(const gb_engine *e, const gb_peer *peer)
 {
-    return peer != NULL && !peer_is_self(e, peer) && peer_is_live(peer) && peer->is_announced;
+    return peer != NULL && !peer_is_self(e, peer) && peer_is_live(peer) && peer->is_announced &&
+           !peer->is_passed_over;
 }
 
 static bool peer_has_detector(const gb_peer *peer)
@@ -325,7 +326,7 @@ void ring_update(gb_engine *e)
     /* Hysteresis, so that a cluster at the border does not re-link at each join and leave. */
     uint32_t mesh_max = e->rings.is_mesh ? ring_mesh_kept_max(e) : e->settings.full_mesh_max;
     e->rings.is_mesh = e->rings.alive_count + 1 <= mesh_max;
-    if (e->is_leaving || e->is_stopped) {
+    if (e->is_stopped) {
         return;
     }
     if (e->rings.is_mesh) {
@@ -373,8 +374,8 @@ static bool is_next_to_us(const gb_engine *e, const gb_peer *peer)
 /* Are rings all that our neighbours follow from, and are they up to date? */
 static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 {
-    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !e->is_leaving && !e->is_stopped &&
-           e->rings.alive_count > 1 &&
+    return !e->rings.is_ring_dirty && !e->rings.is_mesh && !peer->is_passed_over &&
+           !e->is_stopped && e->rings.alive_count > 1 &&
            !(e->has_detector && (e->rings.blind_count > 0 || !peer_has_detector(peer)));
 }
 

@@ -27,8 +27,13 @@
 #define ENGINE_SWEEP_PAUSE (10 * ENGINE_MS)
 /* A new node greets at most this many of the members behind one name. */
 #define ENGINE_SWEEP_ANSWERS_MAX 16u
-/* An address that is not ours is taken for ourselves after so many such answers. */
+/* A seed that this node does not advertise may lead to it by chance, but not so often in a row. */
 #define ENGINE_SELF_ANSWERS 4u
+#define ENGINE_SELF_TEXT                                                                           \
+    "the address is not this node's, but leads back to it; the first node of a cluster needs "     \
+    "IsSeed"
+/* In a tenth of ReconnectInterval, all members together dial missing seeds at most this often. */
+#define ENGINE_SEARCH_DIALS 5u
 
 static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 {
@@ -42,6 +47,25 @@ static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 void join_deinit(gb_engine *e)
 {
     seeds_free(e, e->join.seeds, e->join.seed_count);
+}
+
+/* A seed may be missing now. */
+static void search_soon(gb_engine *e)
+{
+    if (!e->join.is_joined || e->join.seed_count == 0) {
+        return;
+    }
+    uint64_t members = e->rings.alive_count + 1;
+    uint64_t interval = e->settings.reconnect_interval_us / 10;
+    if (members > ENGINE_SEARCH_DIALS) {
+        interval = interval * members / ENGINE_SEARCH_DIALS;
+    }
+    /* A dial that is planned stays, unless the cluster has shrunk. Otherwise each of many
+     * departures would be another chance of an early dial. */
+    if (e->join.search_at > e->now + interval + interval / 2) {
+        e->join.search_at = e->now + 1 + interval / 2 + gb_rng_below(&e->rng, interval + 1);
+        e->next_due = earlier(e->next_due, e->join.search_at);
+    }
 }
 
 static const gb_seed *seed_find(const gb_engine *e, gb_slice host, uint16_t port)
@@ -95,6 +119,7 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
     e->join.seeds = copy;
     e->join.seed_count = count;
     e->join.has_new_seeds = true;
+    search_soon(e);
     return GB_OK;
 }
 
@@ -230,13 +255,17 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     /* One address may be a load balancer for many nodes, of which only some are foreign. */
     seed->is_refused = seed->refusals >= 3;
     /* Who refuses us in our own cluster's name answers all the same. */
-    bool is_answer = code == GB_OK || (code <= GB_ESTALE && code > GB_EIO && !is_refusal);
+    bool is_answer = code == GB_OK || (code <= GB_ESTALE && code > GB_EIO && !is_refusal &&
+                                       code != GB_EREJECTED_SELF);
+    seed->is_unwilling = is_refusal || code == GB_ETLS || code == GB_EMAGIC ||
+                         code == GB_EREJECTED_NETWORK || code == GB_EREJECTED_NAME_IN_USE;
     seed->has_failed = seed->has_failed || !is_answer;
     /* Not every network brings us to ourselves by the address that others have for us. */
     seed->is_self = seed->is_self || (seed->is_own && !is_answer);
-    if (seed->is_self) {
+    if (seed->is_self && (seed->is_own || e->rings.alive_count > 0)) {
         seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
     }
+    search_soon(e);
     report_failure(e, seed, code, text);
 }
 
@@ -255,8 +284,9 @@ static void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
     report_answer(e, index, name);
 }
 
-void join_seed_met_self(gb_engine *e, uint32_t index)
+void join_seed_met_self(gb_engine *e, gb_link *link)
 {
+    uint32_t index = link->dial.seed_index;
     gb_seed *seed = &e->join.seeds[index];
     if (seed->sweep != NULL && seed->sweep->answer_count > 0) {
         return; /* the name has led to a member, and the pass goes on when this link closes */
@@ -264,6 +294,12 @@ void join_seed_met_self(gb_engine *e, uint32_t index)
     /* One address may stand for many nodes, and lead us to ourselves by chance. */
     seed->self_answers++;
     bool is_self = seed->is_own || seed->self_answers >= ENGINE_SELF_ANSWERS;
+    /* A load balancer can send a node back to itself while a cluster runs behind it. Such a seed
+     * has failed, and only IsSeed lets the node start a cluster. */
+    if (is_self && !seed->is_own && !link->dial.is_to_own_address && !e->join.is_joined) {
+        join_seed_closed(e, link, GB_EREJECTED_SELF, gb_slice_from_str(ENGINE_SELF_TEXT));
+        return;
+    }
     /* From then on it is tried now and then, and the pauses grow from the shortest. */
     seed->failures = is_self && !seed->is_self ? 0 : seed->failures;
     seed->is_self = is_self;
@@ -334,6 +370,7 @@ static void joined(gb_engine *e)
     bool is_founding = event.flags != 0 && event.count > 1;
     e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
     e->rings.dial_check_at = e->now;
+    search_soon(e);
 }
 
 void join_check(gb_engine *e)
@@ -344,7 +381,8 @@ void join_check(gb_engine *e)
     uint32_t others = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
-        others += seed->is_self || (seed->is_hint && seed->has_failed) ? 0 : 1;
+        bool is_given_up = seed->has_failed && (seed->is_hint || e->join.is_seed);
+        others += seed->is_self || is_given_up ? 0 : 1;
     }
     if (others == 0 && !e->join.awaits_seeds) {
         joined(e);
@@ -408,19 +446,37 @@ static bool is_met(const gb_engine *e, const gb_seed *seed)
            e->now < seed->dial_at + ENGINE_SEED_REVISIT;
 }
 
-/* The seed that was tried longest ago, of those where nobody lives whom we know: each has its turn,
- * so that the one that leads to the others is not left to luck. */
-static void revive_seed(gb_engine *e)
+/* Whether a member may start at this seed at any time, and know of no other. A remembered address
+ * is left to the dials of departed members. */
+static bool is_missing(const gb_engine *e, gb_seed *seed)
 {
+    if (seed->is_hint || seed->is_stored || seed->is_unwilling) {
+        return false;
+    }
+    if (seed->is_self) {
+        return !seed->is_own && e->rings.alive_count == 0; /* the name may get more addresses */
+    }
+    const gb_peer *met = peer_at(e, seed->slot);
+    bool lives_on = met != NULL && met->generation == seed->met_generation && peer_is_live(met);
+    return !lives_on && !is_known_address(e, seed);
+}
+
+/* Dials the seed that was tried longest ago, of the missing ones or of the others that need a dial.
+ * Each has its turn, so that the one that leads to the other members is not left to luck. Returns
+ * whether any seed is of that kind. */
+static bool revive_seed(gb_engine *e, bool wants_missing)
+{
+    bool is_any = false;
     uint32_t next = e->join.seed_count;
     uint32_t at = e->join.seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->join.seed_count);
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         uint32_t index = (at + i) % e->join.seed_count;
         gb_seed *seed = &e->join.seeds[index];
         bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier) {
+        if (seed->link != 0 || !is_earlier || is_missing(e, seed) != wants_missing) {
             continue; /* before all members are looked through for its address */
         }
+        is_any = true;
         if (seed->is_self ? e->now >= seed->dial_at
                           : !is_met(e, seed) && !is_known_address(e, seed)) {
             next = index;
@@ -429,21 +485,24 @@ static void revive_seed(gb_engine *e)
     if (next < e->join.seed_count) {
         dial_seed(e, next);
     }
+    return is_any;
 }
 
 /* A process that was started again may know nobody, and be a cluster of its own until it is found.
- * So a small cluster looks each second; in a large one all together dial as often. */
+ * So a small cluster looks each second after a departure. All members of a large one together never
+ * dial more often than ten members then do. */
 static uint64_t revive_interval(const gb_engine *e)
 {
     uint64_t interval = e->settings.reconnect_interval_us;
     uint64_t often = interval / 10 * (1 + e->rings.alive_count / 10);
-    return e->now < e->join.revive_often_until && often < interval ? often : interval;
+    return e->now < e->join.revive_often_until || often > interval ? often : interval;
 }
 
 void join_somebody_departed(gb_engine *e)
 {
     e->join.revive_often_until = e->now + ENGINE_FRESH_DEATH;
     e->join.revive_at = earlier(e->join.revive_at, e->now + revive_interval(e));
+    search_soon(e);
 }
 
 /* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
@@ -470,7 +529,13 @@ static void revive(gb_engine *e)
     if (departed != NULL) {
         (void)ring_dial(e, departed, PURPOSE_REVIVE);
     }
-    revive_seed(e);
+    (void)revive_seed(e, false);
+    /* A seed also goes missing without a departure, when its member restarts at another address. */
+    for (uint32_t i = 0; i < e->join.seed_count && e->join.search_at == GB_NO_TIME; i++) {
+        if (is_missing(e, &e->join.seeds[i])) {
+            search_soon(e);
+        }
+    }
 }
 
 /* A seed that is given to a member leads to another part of the cluster, as a rule: it is tried at
@@ -509,8 +574,14 @@ gb_time_us join_due(gb_engine *e)
             e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
             revive(e);
         }
-        return e->join.has_new_seeds ? earlier(e->join.revive_at, dial_new_seeds(e))
-                                     : e->join.revive_at;
+        if (e->now >= e->join.search_at) {
+            e->join.search_at = GB_NO_TIME;
+            if (revive_seed(e, true)) {
+                search_soon(e);
+            }
+        }
+        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
+        return e->join.has_new_seeds ? earlier(at, dial_new_seeds(e)) : at;
     }
     gb_time_us next = GB_NO_TIME;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {

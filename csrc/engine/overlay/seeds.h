@@ -13,8 +13,8 @@ gb_time_us join_due(gb_engine *e);
 /* Do all seeds belong to other clusters? */
 bool join_is_refused_everywhere(const gb_engine *e);
 void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text);
-/* The dial of the seed at `index` has reached this node itself. */
-void join_seed_met_self(gb_engine *e, uint32_t index);
+/* The dial of a seed has reached this node itself. */
+void join_seed_met_self(gb_engine *e, gb_link *link);
 /* The dial of a seed has become a link to `peer`. */
 void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer);
 /* Are we part of a cluster by now? */

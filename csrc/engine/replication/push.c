@@ -14,6 +14,7 @@
 #include "engine/replication/send_queue.h"
 #include "platform/limits.h"
 #include "platform/list.h"
+#include "platform/planted.h"
 #include "state/map.h"
 
 /* So many versions that a peer lacks are weighed with each change. */
@@ -48,7 +49,10 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
         return;
     }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0; /* whom all wait for */
-    if (!is_known || (know_is_lazy(link, p->slot) && !is_newcomer) ||
+    /* The trees break when many nodes leave together, and a leaver may be gone before a GRAFT. */
+    bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
+                                      !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
+    if (!is_known || (know_is_lazy(link, p->slot) && !is_flooded) ||
         (known < gb_map_floor(p, lane) && known > 0) || lacks_much(link, p, lane, known, before)) {
         push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
         return;

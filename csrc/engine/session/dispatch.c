@@ -15,6 +15,7 @@
 #include "engine/replication/tree.h"
 #include "engine/session/handshake.h"
 #include "engine/session/heartbeat.h"
+#include "engine/session/leave.h"
 #include "engine/session/lifecycle.h"
 #include "engine/traversal/punch.h"
 #include "engine/traversal/reachability.h"
@@ -128,6 +129,9 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     switch (frame->type) {
     case GB_FRAME_PING:
         (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, frame->request_id));
+        if (e->is_leaving && link_is_member(link)) {
+            leave_pinged(e, link);
+        }
         return;
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);

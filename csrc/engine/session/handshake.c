@@ -8,6 +8,7 @@
 
 #include "codec/frame.h"
 #include "codec/hello.h"
+#include "engine/core/addresses.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -24,6 +25,7 @@
 #include "engine/session/scope.h"
 #include "platform/alloc.h"
 #include "platform/limits.h"
+#include "platform/planted.h"
 #include "platform/rng.h"
 #include "platform/utf8.h"
 #include "state/map.h"
@@ -287,6 +289,14 @@ static bool is_same_life(const gb_peer *peer, const gb_hello *hello)
            (peer->instance == 0 || peer->instance == hello->instance);
 }
 
+/* A leaving node links only to these, so that they hear of its leave. */
+static bool is_known_member(gb_engine *e, const gb_hello *hello)
+{
+    const gb_peer *peer = namesake_of(e, hello);
+    return peer != NULL && !peer_is_self(e, peer) && peer->has_record &&
+           is_same_life(peer, hello) && !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED);
+}
+
 static void meet_member(gb_engine *e, gb_link *link, const gb_frame *frame, const gb_hello *hello,
                         const gb_identity *identity)
 {
@@ -465,7 +475,7 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
         reject(e, link, GB_EREJECTED_NETWORK, 0, mismatch);
         return;
     }
-    if (e->is_leaving) {
+    if (e->is_leaving && !is_known_member(e, &hello)) {
         reject(e, link, GB_EREJECTED_FULL, 0, "this node is leaving");
         return;
     }
@@ -499,7 +509,7 @@ void handshake_bye(gb_engine *e, gb_link *link, const gb_notice *notice)
         link->peer != NULL && link->peer->dialling == NULL) {
         (void)ring_dial(e, link->peer, PURPOSE_VISIT);
     }
-    if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0) {
+    if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
         take_later_generation(e, notice->generation);
     }
 }
@@ -538,6 +548,21 @@ static bool may_be_clone(const gb_link *link, const gb_hello *hello, const gb_pe
     return link->dial.expected_slot == UINT64_MAX && namesake != NULL &&
            claim_of(hello) != CLAIM_ESTABLISHED && hello->generation > namesake->generation &&
            !name_is_free(namesake);
+}
+
+/* False if the member's record has brought another address since the dial began. */
+static bool is_dialled_at_own_address(const gb_engine *e, const gb_link *link, const gb_peer *peer)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    for (uint8_t i = 0; i < count; i++) {
+        if (addresses[i].port == link->dial.dial_port &&
+            gb_slice_equal(addresses[i].host, gb_slice_from_str(link->dial.dial_host))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
@@ -598,11 +623,9 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         }
     }
     gb_peer *namesake = namesake_of(e, &hello);
-    if (e->is_leaving || (namesake != NULL && namesake->generation == hello.generation &&
-                          namesake->instance != 0 && namesake->instance != hello.instance)) {
-        goodbye(e, link,
-                e->is_leaving ? "this node is leaving"
-                              : "another process with the same name and generation is known");
+    if (namesake != NULL && namesake->generation == hello.generation && namesake->instance != 0 &&
+        namesake->instance != hello.instance) {
+        goodbye(e, link, "another process with the same name and generation is known");
         return;
     }
     /* Another process at the member's own address shows that the member has gone. Until the
@@ -610,7 +633,8 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
     if (namesake != NULL && hello.generation < namesake->generation &&
         (name_is_free(namesake) ||
          (link->dial.expected_slot == namesake->slot && namesake->link == NULL &&
-          namesake->has_record && link->dial.expected_generation == namesake->generation))) {
+          namesake->has_record && link->dial.expected_generation == namesake->generation &&
+          is_dialled_at_own_address(e, link, namesake)))) {
         goodbye_older_life(e, link, namesake);
         return;
     }
@@ -655,10 +679,13 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
         link->doom_cause = GB_CLOSE_PROTOCOL;
         return; /* whoever it is, it is not the one that we looked for */
     }
+    if (e->is_leaving) {
+        return; /* with a higher generation it would take the name from its successor */
+    }
     switch (notice.code) {
     case GB_EREJECTED_SELF:
         if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
-            join_seed_met_self(e, link->dial.seed_index);
+            join_seed_met_self(e, link);
         }
         return;
     case GB_EREJECTED_GENERATION:

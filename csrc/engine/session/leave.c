@@ -1,51 +1,263 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* leave.c: leaving the cluster and waiting for acknowledgements. */
+/* leave.c: leaving the cluster.
+ *
+ * A leaving node keeps its place on the rings, and hands its own leave and the recent leaves of
+ * others to the nearest member on each side that is not leaving. Only those members could become
+ * its observers. Each member that stays therefore hears of all leaves between itself and the next
+ * one that stays, however many nodes leave together. */
 #include "engine/session/leave.h"
 
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
+#include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/dial.h"
+#include "engine/replication/digest_out.h"
+#include "engine/replication/send_queue.h"
 #include "engine/session/lifecycle.h"
 #include "platform/list.h"
+#include "platform/planted.h"
 
-void join_leave_ping(gb_engine *e, gb_link *link)
+/* A dial has this head start before the next member on the ring is dialled too. */
+#define LEAVE_DIAL_PATIENCE (250 * ENGINE_MS)
+/* How long a linked neighbour that does not answer can delay the leave. */
+#define LEAVE_ANSWER_PATIENCE ENGINE_S
+/* A leave that is older than this has spread through the cluster. */
+#define LEAVE_RECENT (60 * ENGINE_S)
+
+static bool is_other(const gb_engine *e, const gb_peer *peer)
 {
-    /* Behind all that we have to say: it ends with us. */
-    const gb_know *know = know_find(link, e->self->slot);
-    bool is_told = link->leave.leave_told && (know == NULL || know->queued == 0);
-    if (is_told && link->leave.leave_ping == 0 && !e->own.is_publish_due) {
-        link->leave.leave_ping = engine_request_no(e);
-        (void)link_encoded(e, link,
-                           gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.leave_ping));
+    return peer != NULL && !peer_is_self(e, peer);
+}
+
+static bool is_acknowledged(const gb_peer *peer)
+{
+    return peer->has_acknowledged_leave && peer->status != GB_STATUS_LEFT;
+}
+
+static uint32_t count_acknowledged(const gb_engine *e)
+{
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        count += peer != NULL && is_acknowledged(peer) ? 1 : 0;
+    }
+    return count;
+}
+
+/* ---- Neighbours ------------------------------------------------------------------------------ */
+
+static void pass_over(gb_engine *e, gb_peer *peer)
+{
+    peer->is_passed_over = true;
+    e->rings.is_ring_dirty = true;
+}
+
+void leave_reach_neighbours(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->is_passed_over && peer->has_acknowledged_leave) {
+            peer->is_passed_over = false; /* it was only slow */
+            e->rings.is_ring_dirty = true;
+        }
+        if (peer == NULL || !peer->is_wanted || !peer_is_live(peer) ||
+            peer->has_acknowledged_leave || GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
+            continue;
+        }
+        const gb_link *link = peer->link;
+        if (link != NULL) {
+            /* Before its PING the link is still sending, and more links would share its bandwidth.
+             */
+            if (link->leave.asked_at != 0 &&
+                e->now >= link->leave.asked_at + LEAVE_ANSWER_PATIENCE &&
+                count_acknowledged(e) == 0) {
+                pass_over(e, peer);
+            }
+            continue;
+        }
+        if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
+            (void)ring_dial(e, peer, PURPOSE_RING);
+        }
+        peer->was_dialled_to_leave = true;
+        if (peer->dialling == NULL || e->now >= peer->dialling->opened_at + LEAVE_DIAL_PATIENCE) {
+            pass_over(e, peer);
+        }
     }
 }
 
-void join_leave_check(gb_engine *e)
+/* ---- Sending --------------------------------------------------------------------------------- */
+
+/* Queues what the link's peer lacks of a lane. Returns whether any of it is still to be sent. */
+static bool queue_lane(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane)
 {
-    if (!e->is_leaving || e->is_stopped) {
+    uint64_t known = 0;
+    bool is_known = know_version(link, p, lane, &known);
+    if ((is_known ? known : 0) >= gb_map_version(p, lane)) {
+        return false;
+    }
+    gb_know *know = know_at(e, link, p->slot);
+    if (know != NULL && (is_known || know_state(e, link, know, lane, 0))) {
+        know_set_lazy(e, link, p->slot, false);
+        (void)feed_enqueue(e, link, p, lane, false, 0);
+    }
+    return true;
+}
+
+static bool queue_participant(gb_engine *e, gb_link *link, const gb_participant *p)
+{
+    bool is_any = queue_lane(e, link, p, GB_LANE_MEMBERSHIP);
+    is_any = queue_lane(e, link, p, GB_LANE_CONFIG) || is_any;
+    return queue_lane(e, link, p, GB_LANE_USER) || is_any;
+}
+
+/* This node may be the only one that holds the last changes of a member that has just left. */
+static bool queue_leaves(gb_engine *e, gb_link *link)
+{
+    bool is_any = queue_participant(e, link, e->self);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (is_other(e, peer) && peer != link->peer && peer->status == GB_STATUS_LEFT &&
+            e->now - peer->departed_at < LEAVE_RECENT && !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
+            is_any = queue_participant(e, link, peer_participant(e, peer)) || is_any;
+        }
+    }
+    return is_any;
+}
+
+void leave_feed(gb_engine *e, gb_link *link)
+{
+    if (link->leave.ping != 0 || e->own.is_publish_due) {
         return;
     }
+    if (link->leave.began_at == 0) {
+        link->leave.began_at = e->now;
+        e->leave_progress_at = e->now;
+        if (!link->exchange.was_exchanged && !link->versions.is_agreed) {
+            gossip_begin(e, link);
+        }
+    }
+    /* Until an exchange has shown what the peer holds, all values would have to be sent. */
+    if (!link->exchange.was_exchanged && !link->versions.is_agreed) {
+        (void)queue_lane(e, link, e->self, GB_LANE_MEMBERSHIP);
+        feed_link(e, link);
+        return;
+    }
+    if (queue_leaves(e, link)) {
+        feed_link(e, link);
+        if (!link_is_member(link) || queue_leaves(e, link)) {
+            return;
+        }
+    }
+    /* The PING follows on the same stream, so its PONG acknowledges everything before it. */
+    link->leave.ping = engine_request_no(e);
+    link->leave.asked_at = e->now;
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.ping));
+}
+
+/* A leaving peer may take the PONG for an acknowledgement: it may not have this node's leave yet,
+ * or be of a release that does not look. So this node asks its neighbours again. */
+void leave_pinged(gb_engine *e, gb_link *link)
+{
+    if (link->peer->status != GB_STATUS_LEFT || link->leave.is_carried ||
+        GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
+        return;
+    }
+    link->leave.is_carried = true;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *other = link_of(node);
+        if (link_is_member(other) && other->peer->status != GB_STATUS_LEFT) {
+            other->leave.began_at = other->leave.is_acknowledged ? e->now : other->leave.began_at;
+            other->leave.is_acknowledged = false;
+            other->leave.ping = 0;
+        }
+    }
+}
+
+/* ---- The end --------------------------------------------------------------------------------- */
+
+static void wait_until(const gb_engine *e, gb_time_us at, gb_time_us *next)
+{
+    *next = at > e->now ? earlier(*next, at) : *next;
+}
+
+/* When the leave needs the next look; GB_NO_TIME if it is done. */
+static gb_time_us next_look(const gb_engine *e, bool is_delivered)
+{
+    gb_time_us next = e->rings.is_ring_dirty ? e->leave_deadline : GB_NO_TIME;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (!is_other(e, peer) || !peer_is_live(peer)) {
+            continue;
+        }
+        const gb_link *link = peer->link;
+        bool is_needed = peer->is_wanted || peer->was_dialled_to_leave || !is_delivered;
+        if (link != NULL && !link->leave.is_acknowledged && is_needed) {
+            wait_until(e, link->leave.began_at + LEAVE_ANSWER_PATIENCE, &next);
+            wait_until(e, is_delivered ? 0 : link->leave.asked_at + LEAVE_ANSWER_PATIENCE, &next);
+            wait_until(e, is_delivered ? 0 : e->leave_deadline, &next);
+        } else if (link == NULL && peer->dialling != NULL && peer->was_dialled_to_leave) {
+            wait_until(e, peer->dialling->opened_at + LEAVE_DIAL_PATIENCE, &next);
+            /* A distant neighbour is worth a longer wait than its head start. */
+            wait_until(e, peer->dialling->opened_at + LEAVE_ANSWER_PATIENCE, &next);
+            wait_until(e, is_delivered ? 0 : e->leave_deadline, &next);
+        }
+    }
+    return next;
+}
+
+static bool has_member_link(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (link_is_member(link_of(node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The planted bug: any two linked members suffice, even if they leave too. */
+static gb_time_us planted_next_look(const gb_engine *e)
+{
     uint32_t links = 0;
     uint32_t acknowledged = 0;
     GB_LIST_EACH(node, &e->table.links)
     {
-        gb_link *link = link_of(node);
-        if (link_is_member(link)) {
-            links++;
-            acknowledged += link->leave.is_leave_acknowledged ? 1 : 0;
-        }
+        const gb_link *link = link_of(node);
+        links += link_is_member(link) ? 1 : 0;
+        acknowledged += link_is_member(link) && link->leave.is_acknowledged ? 1 : 0;
     }
-    uint32_t enough = links < 2 ? links : 2;
-    if (acknowledged < enough && e->now < e->leave_deadline) {
-        return;
+    return acknowledged < links && acknowledged < 2 ? e->leave_deadline : GB_NO_TIME;
+}
+
+gb_time_us leave_check(gb_engine *e)
+{
+    if (e->is_stopped) {
+        return GB_NO_TIME;
+    }
+    uint32_t acknowledged = count_acknowledged(e);
+    const uint32_t *counts = e->members.member_counts;
+    bool is_undelivered =
+        acknowledged == 0 && counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0;
+    gb_time_us next = next_look(e, acknowledged > 0);
+    if (is_undelivered && has_member_link(e)) {
+        /* If the whole cluster stops, the leaves of those who refused a dial are on their way. */
+        wait_until(e, e->leave_progress_at + LEAVE_ANSWER_PATIENCE, &next);
+    }
+    if (GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED)) {
+        next = planted_next_look(e);
+        is_undelivered = is_undelivered && e->now >= e->leave_deadline;
+    }
+    if (next != GB_NO_TIME && e->now < e->leave_deadline) {
+        return next;
     }
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
-    const uint32_t *counts = e->members.member_counts;
-    if (!e->is_leave_delivered && counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] > 0) {
-        event.flags = GB_LEFT_UNDELIVERED;
-    }
+    event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
     effect_notify(e, &event);
     engine_stop(e);
+    return GB_NO_TIME;
 }

@@ -257,9 +257,9 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
             }
         }
     }
-    if (link->leave.leave_ping != 0 && request_id == link->leave.leave_ping) {
-        link->leave.is_leave_acknowledged = true;
-        e->is_leave_delivered = true;
+    if (link->leave.ping != 0 && request_id == link->leave.ping) {
+        link->leave.is_acknowledged = true;
+        link->peer->has_acknowledged_leave = true;
     }
 }
 

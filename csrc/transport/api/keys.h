@@ -23,6 +23,7 @@ struct gb_config {
     bool has_fast_crash_detection;
     bool has_traversal;
     bool has_relay;
+    bool is_seed;
 
     char cluster[GB_NAME_SIZE_MAX + 1];
     char name[GB_NAME_SIZE_MAX + 1];

@@ -86,6 +86,7 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->listen.host = config->host;
     node->seeds = make_endpoints(&config->seeds, out->seeds);
     node->seed_count = config->seeds.count;
+    node->join_flags = config->is_seed ? GB_JOIN_IS_SEED : 0;
     node->advertised = make_endpoints(&config->advertised, out->advertised);
     node->advertised_count = config->advertised.count;
     node->data_directory = unless_empty(config->data_directory);
@@ -161,10 +162,20 @@ static void wait_until_closed(gb_node *node)
 
 gb_err gb_node_stop(gb_node *node, gb_err_info *info)
 {
+    bool is_undelivered = false;
     if (node != NULL && gb_node_leave(node) == GB_OK) {
         wait_until_closed(node);
+        is_undelivered = atomic_load(&node->is_leave_undelivered);
     }
-    return gb_node_close_with_info(node, info);
+    gb_err err = gb_node_close_with_info(node, info);
+    if (err == GB_OK && is_undelivered) {
+        (void)gb_err_info_set(info, GB_EINCOMPLETE, 0,
+                              "no member that stays confirmed the leave; the others may declare "
+                              "this node dead and lack its latest changes");
+    } else if (err == GB_OK) {
+        gb_err_info_clear(info);
+    }
+    return err;
 }
 
 gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)

@@ -45,6 +45,8 @@ typedef struct gb_conn_owner {
     /* Sets `is_own[i]` to whether the owner itself listens on `addresses[i]`. */
     void (*find_own)(void *user, const struct sockaddr_storage *addresses, uint32_t count,
                      bool *is_own);
+    /* Optional. The address that a dial has reached; comes before `connected`. */
+    void (*reached)(void *user, uint64_t link, const struct sockaddr_storage *address);
     /* Optional. See gb_engine_seed_sweep. */
     struct gb_sweep *(*sweep)(void *user, uint64_t link);
 } gb_conn_owner;

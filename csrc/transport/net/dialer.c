@@ -138,6 +138,9 @@ static void dial_succeed(gb_conn *conn, uint32_t index, uint32_t started)
         sweep->left = dial->count - 1;
         sweep->others_left = index < dial->own_from ? dial->own_from - 1 : 0;
     }
+    if (conn->set->owner->reached != NULL) {
+        conn->set->owner->reached(conn->set->user, conn->link, &dial->addresses[index]);
+    }
     gb_conn_connected(conn);
 }
 

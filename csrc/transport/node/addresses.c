@@ -324,3 +324,27 @@ void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addres
     }
     interfaces_close(interfaces);
 }
+
+bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address)
+{
+    char host[GB_HOST_SIZE_MAX + 1];
+    uint16_t port;
+    gb_sockaddr_host(address, host, sizeof host, &port);
+    const gb_network_status *status = &node->own.status;
+    for (uint32_t i = 0; i < status->advertised_count; i++) {
+        const gb_own_address *own = &status->advertised[i];
+        if (own->port == port && strcmp(own->resolved, host) == 0) {
+            return true;
+        }
+    }
+    /* /etc/hosts may give the host's name any loopback address, and a wildcard means this host. */
+    uint32_t kind = gb_address_class(host);
+    if (port == node->port &&
+        (kind == GB_ADDRESS_WILDCARD ||
+         (kind == GB_ADDRESS_LOOPBACK && gb_host_is_wildcard(node->bound_host)))) {
+        return true;
+    }
+    bool is_own;
+    gb_node_find_own(node, address, 1, &is_own);
+    return is_own;
+}

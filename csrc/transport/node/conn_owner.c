@@ -88,6 +88,14 @@ static void find_own(void *user, const struct sockaddr_storage *addresses, uint3
     gb_node_find_own(user, addresses, count, is_own);
 }
 
+static void on_reached(void *user, uint64_t link, const struct sockaddr_storage *address)
+{
+    gb_node *node = user;
+    if (gb_engine_dials_seed(node->engine, link) && gb_node_has_address(node, address)) {
+        gb_engine_seed_is_own(node->engine, link);
+    }
+}
+
 static gb_sweep *sweep_of(void *user, uint64_t link)
 {
     gb_node *node = user;
@@ -109,6 +117,7 @@ void gb_node_init_conns(gb_node *node)
         .tunnel_close = on_tunnel_close,
         .released = on_released,
         .find_own = find_own,
+        .reached = on_reached,
         .sweep = sweep_of,
     };
     gb_conn_set_init(&node->net, node->loop, &owner, node);

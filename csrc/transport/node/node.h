@@ -217,8 +217,9 @@ struct gb_node {
 
     /* ---- any thread ---- */
     _Atomic uint64_t generation;
-    atomic_bool is_closed;    /* rejected, replaced or left */
-    atomic_bool should_close; /* gb_node_close */
+    atomic_bool is_leave_undelivered; /* set before is_closed */
+    atomic_bool is_closed;            /* rejected, replaced or left */
+    atomic_bool should_close;         /* gb_node_close */
     _Atomic uint32_t key_count_max;
     _Atomic uint32_t value_size_max;
     _Atomic uint64_t leave_timeout_us; /* for gb_node_stop */
@@ -428,6 +429,8 @@ void gb_node_publish_network(gb_node *node);
 /* Sets `is_own[i]` to whether this node listens on `addresses[i]`. Loop thread. */
 void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,
                       bool *is_own);
+/* Whether this node listens on the address or advertises it. Loop thread. */
+bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address);
 /* Seeds without our own addresses; slices point into `seeds`. Errors: GB_EINVAL. */
 gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
                            gb_address_list *list, gb_err_info *info);

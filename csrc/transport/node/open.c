@@ -372,6 +372,8 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
             .settings = options->settings,
             .reclaim = gb_node_reclaim,
             .reclaim_user = node,
+            .minimum_members = options->minimum_members,
+            .join_flags = options->join_flags,
         };
         err = gb_engine_open(&engine_options, gb_now(), &node->engine, info);
     }

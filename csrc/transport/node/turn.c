@@ -316,6 +316,8 @@ static void node_observe(gb_node *node, const gb_event *event)
     case GB_EVENT_REJECTED:
     case GB_EVENT_REPLACED:
     case GB_EVENT_LEFT:
+        atomic_store(&node->is_leave_undelivered,
+                     event->kind == GB_EVENT_LEFT && (event->flags & GB_LEFT_UNDELIVERED) != 0);
         (void)pthread_mutex_lock(&node->loop->mutex); /* gb_node_stop waits for this */
         atomic_store(&node->is_closed, true);
         (void)pthread_cond_broadcast(&node->loop->changed);

@@ -488,7 +488,7 @@ GB_TEST(engine, many_seeds_that_lead_nowhere_are_each_dialled_once_and_leave_roo
 {
     world_options options = {.node_count = 1};
     options.settings.reconnect_interval_us =
-        600 * WORLD_S; /* the turn of each does not come again */
+        6000 * WORLD_S; /* the turn of each does not come again */
     world *w = world_open(t, &options);
     world_start_with(w, 0, "node-0", 1, NULL, 0);
     world_run(w, WORLD_MS);
@@ -520,7 +520,7 @@ GB_TEST(engine, a_member_tries_its_seeds_in_turn)
 {
     enum { SEEDS = 6 };
     world_options options = {.node_count = 1};
-    options.settings.reconnect_interval_us = 20 * WORLD_S;
+    options.settings.reconnect_interval_us = 200 * WORLD_S; /* a missing seed every 20 s */
     world *w = world_open(t, &options);
     world_start_with(w, 0, "node-0", 1, NULL, 0);
     world_run(w, WORLD_MS);

@@ -135,3 +135,29 @@ GB_TEST(sync, a_synced_node_has_the_tags_of_a_member_that_restarted_meanwhile)
         world_close(w);
     }
 }
+
+GB_TEST(sync, waits_until_minimum_members_were_once_alive_and_says_so)
+{
+    caller c;
+    caller_open(&c, t, (world_options){.node_count = 3}, 0, 0);
+    world *w = c.world;
+    for (uint32_t i = 0; i < 3; i++) {
+        world_kill(w, i);
+        w->nodes[i].minimum_members = 3;
+    }
+    world_start(w, 0, 0);
+    expect_err(wait_synced(&c, 0, 10 * WORLD_S), GB_ETIMEDOUT);
+    world_start(w, 1, 0);
+    expect_err(wait_synced(&c, 1, 10 * WORLD_S), GB_ETIMEDOUT);
+    expect_int(strcmp(c.answer, "the node sees 2 of 3 members alive (MinimumMembers)"), 0);
+    caller_start(&c, 0, (gb_call){.kind = GB_CALL_SYNC});
+    world_start(w, 2, 0);
+    expect_ok(caller_wait(&c));
+    world_run(w, WORLD_S);
+    leave(w, 0);
+    leave(w, 2);
+    world_run(w, WORLD_S);
+    expect_uint(world_live_members(w, 1), 1);
+    expect_ok(wait_synced(&c, 1, WORLD_MS));
+    world_close(w);
+}

@@ -286,6 +286,16 @@ static void node_dial(world_node *node, const gb_effect *effect)
             target = i;
         }
     }
+    if (node->alias_target != 0 &&
+        gb_slice_equal(effect->host, gb_slice_from_str(w->nodes[WORLD_ALIAS].host))) {
+        target = node->alias_target - 1;
+        if (node->is_alias_dns && target == node->index) {
+            gb_engine_seed_is_own(node->engine, effect->link);
+        }
+    }
+    if (target != UINT32_MAX) {
+        w->nodes[target].dial_count++;
+    }
     uint32_t c = connection_add(w);
     w->connections[c].ends[0] =
         (world_end){.node = node->index, .life = node->life, .link = effect->link, .is_open = true};
@@ -608,6 +618,8 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
         .seed_count = seed_count,
         .hint_count = node->hint_count,
         .settings = w->options.settings,
+        .minimum_members = node->minimum_members,
+        .join_flags = node->join_flags,
     };
     gb_err err = gb_engine_open(&options, w->now, &node->engine, NULL);
     if (err != GB_OK) {

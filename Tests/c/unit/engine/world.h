@@ -17,6 +17,8 @@
 
 /* The size of the tests' own arrays. A world may have more nodes. */
 #define WORLD_NODES_MAX 80
+/* As the index of a seed: an address that is no node's own. See world_node.alias_target. */
+#define WORLD_ALIAS (WORLD_NODES_MAX - 1)
 #define WORLD_MS UINT64_C(1000)
 #define WORLD_S UINT64_C(1000000)
 
@@ -40,10 +42,16 @@ typedef struct world_node {
     bool is_relay_off;
     bool is_old;          /* takes no calls */
     size_t send_size_max; /* a larger send to or from it blocks that stream for good; 0: none */
+    /* Where its dials of WORLD_ALIAS lead: 1 + the index of a node; 0: nowhere. */
+    uint32_t alias_target;
+    bool is_alias_dns;   /* the alias resolves to that node's address; else it is a load balancer */
+    uint32_t dial_count; /* of its address, by any node and in any of its lives */
     /* For its next start: */
     uint8_t scope;                   /* of its address; 0: GB_SCOPE_LOCAL */
     uint8_t strict_scope;            /* see gb_engine_set_strict_scope */
     bool is_join_deferred;           /* gb_engine_join is not called */
+    uint32_t minimum_members;        /* as in gb_engine_options */
+    uint32_t join_flags;             /* as in gb_engine_options */
     uint32_t hint_count;             /* the last so many seeds are stored addresses */
     gb_cluster_ids stored_ids;       /* as if from a data directory */
     uint32_t recent_connections[32]; /* by link id modulo 32; saves searching in large worlds */

@@ -373,3 +373,48 @@ GB_TEST(start, a_null_node_is_an_error)
     expect_err(gb_node_start(config, NULL, NULL), GB_EINVAL);
     gb_config_free(config);
 }
+
+GB_TEST(start, stop_says_that_no_member_confirmed_the_leave)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = start(&k, "a", 0);
+    gb_config *config = configure(t, &k.memory.allocator, "b", gb_node_port(a));
+    expect_ok(gb_config_set(config, "Detector", "false", NULL)); /* so that a stays alive to it */
+    gb_node *b = NULL;
+    expect_ok(gb_node_start(config, &b, NULL));
+    gb_config_free(config);
+    kit_wait_members(&k, b, GB_STATUS_ALIVE, 2);
+    expect_ok(gb_node_close(a));
+    gb_err_info info;
+    expect_ok(gb_node_stop(b, &info));
+    expect_err(info.code, GB_EINCOMPLETE);
+    expect_ok(gb_node_stop(start(&k, "alone", 0), &info));
+    expect_ok(info.code);
+    kit_close(&k);
+}
+
+GB_TEST(start, is_seed_and_minimum_members_reach_the_engine)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *gone = start(&k, "gone", 0);
+    gb_config *config = configure(t, &k.memory.allocator, "a", gb_node_port(gone));
+    expect_ok(gb_node_close(gone));
+    expect_ok(gb_config_set(config, "IsSeed", "true", NULL));
+    expect_ok(gb_config_set(config, "MinimumMembers", "2", NULL));
+    gb_node *a = NULL;
+    expect_ok(gb_node_start(config, &a, NULL));
+    gb_config_free(config);
+    kit_expect_event(&k, a, GB_EVENT_JOINED);
+    uint64_t id;
+    gb_call call = {.size = sizeof call, .kind = GB_CALL_SYNC, .timeout_us = 1};
+    expect_ok(gb_node_call(a, &call, &id, NULL));
+    const gb_event *event = kit_event(&k, a, GB_EVENT_CALL_DONE);
+    expect_err(event->code, GB_ETIMEDOUT);
+    expect_true(gb_slice_equal(
+        event->payload, gb_slice_from_str("the node sees 1 of 2 members alive (MinimumMembers)")));
+    gb_event_release(a, event);
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}

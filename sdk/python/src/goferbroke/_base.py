@@ -353,7 +353,8 @@ class BaseNode:
             self._is_closed = True
             try:
                 self._detach()
-                self._handle.close(bool(leave))
+                if warning := self._handle.close(bool(leave)):
+                    log.warning("left without confirmation node=%r cause=%r", self.name, warning)
             finally:
                 error = error_for(ECLOSED, "the node is closed")
                 self._calls.fail_all(error)

@@ -57,7 +57,7 @@ class Node(BaseNode):
         self._close(leave)
 
     def leave(self) -> bool:
-        """Leaves the cluster; values can be read until close(). Returns False if no peer confirmed this node's last changes."""
+        """Leaves the cluster; values can be read until close(). Returns False if no member that stays confirmed the leave."""
         return self._begin_leave().wait()
 
     def wait_joined(self, timeout: float | None = None) -> None:
@@ -66,7 +66,7 @@ class Node(BaseNode):
         self._joined.wait(timeout)
 
     def wait_synced(self, timeout: float = 30) -> None:
-        """Waits until the node has joined and holds everything that its peers held then. Raises the errors of wait_joined."""
+        """Waits until the node has joined, has seen MinimumMembers, and holds what its peers held. Raises as wait_joined."""
         deadline = deadline_after(timeout)
         self.wait_joined(timeout)
         self._run(Call(SYNC, time_until(deadline)))
