@@ -40,6 +40,9 @@ type watcher struct {
 // Watch delivers the selected values, first the current ones and then their changes. Gossip may skip
 // intermediate values of a key, and a value may come twice. A consumer that falls 1,024 changes or
 // 64 MiB behind gets ChangeReset. The channel is closed when ctx ends or the node stops.
+//
+// When a member restarts with a data directory, only the values that differ are delivered. The
+// Generation and Version of a delivered value can therefore be older than those that Get returns.
 func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, error) {
 	const op = "watch"
 	if err := n.checkWait(ctx, op); err != nil {
@@ -155,6 +158,10 @@ func (s snapshot) covers(c Change) bool {
 	seen, ok := s[id]
 	if !ok {
 		return false
+	}
+	// The member restarted between the change and the snapshot.
+	if c.Generation < seen.generation {
+		return true
 	}
 	if c.Generation == seen.generation && (c.Version < seen.version || c.Version == seen.version && c.Kind == ChangeSet) {
 		return true
