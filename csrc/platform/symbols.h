@@ -242,6 +242,7 @@
 #define peer_find_live gb_internal_peer_find_live
 #define peer_forget_departed gb_internal_peer_forget_departed
 #define peer_free gb_internal_peer_free
+#define peer_has_returned gb_internal_peer_has_returned
 #define peer_hello gb_internal_peer_hello
 #define peer_is_former gb_internal_peer_is_former
 #define peer_is_live gb_internal_peer_is_live

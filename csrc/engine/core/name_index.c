@@ -8,6 +8,7 @@
 
 #include "engine/core/context.h"
 #include "engine/core/link.h"
+#include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "platform/alloc.h"
 #include "platform/list.h"
@@ -145,5 +146,5 @@ gb_participant *know_participant(const gb_engine *e, const gb_link *link, uint32
         return gb_map_at(e->map, link->names.rx[index] - 1u);
     }
     gb_participant *p = gb_map_at(e->map, loose->slot);
-    return p != NULL && loose_means(loose, p) ? p : NULL;
+    return p != NULL && loose_means(loose, p) && !peer_at(e, p->slot)->awaits_refutation ? p : NULL;
 }

@@ -46,6 +46,17 @@ static void tell_grave(gb_engine *e, gb_link *link, const gb_index_entry *held)
     }
 }
 
+/* Whether the sender knows only what our tombstone covers, of a member that others report back. */
+static bool is_before_refutation(const gb_engine *e, const gb_peer *peer,
+                                 const gb_index_entry *entry)
+{
+    uint64_t generation;
+    uint64_t incarnation;
+    return peer->awaits_refutation &&
+           gb_map_grave(e->map, entry->name, &generation, &incarnation) &&
+           entry->incarnation <= incarnation;
+}
+
 void know_index(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 {
     gb_index_entry entry;
@@ -70,6 +81,15 @@ void know_index(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         gb_peer *peer = peer_learn(e, entry.name, entry.generation, entry.incarnation, false);
         if (link->is_doomed || link->state != LINK_OPEN) {
             return; /* it told of a later life of itself */
+        }
+        if (peer != NULL && is_before_refutation(e, peer, &entry)) {
+            rx_set_loose(e, link, loose);
+            if (entry.departed <= e->settings.departed_retention_us / ENGINE_MS) {
+                tell_grave(e, link, &entry);
+            } else {
+                peer_note_departed(e, peer, link, &entry); /* a tombstone is never answered */
+            }
+            continue;
         }
         if (peer != NULL) {
             rx_set(link, entry.index, peer->slot);

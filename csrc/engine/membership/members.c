@@ -38,6 +38,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->is_link_lost = false;
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;
+    peer->awaits_refutation = false;
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     peer_put_status(e, peer, GB_STATUS_ALIVE);
     peer->departed_at = GB_NO_TIME;
@@ -92,7 +93,6 @@ static gb_peer *peer_add_unknown(gb_engine *e, gb_slice name, uint64_t generatio
         gb_map_remove(e->map, p);
         return NULL;
     }
-    know_rebind(e, p);
     return peer;
 }
 
@@ -165,14 +165,29 @@ gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t i
         return NULL;
     }
     gb_peer *peer = peer_add_unknown(e, name, generation);
+    if (peer == NULL) {
+        return NULL;
+    }
     /* Otherwise the tombstone stays, in case this entry is removed before its record arrives. */
-    if (peer != NULL && is_buried && generation < grave_generation) {
+    if (is_buried && generation < grave_generation) {
         gb_map_open_grave(e->map, name);
     }
-    if (peer != NULL) {
-        recount_accusations(e, peer);
+    /* The reported refutation may never arrive. Until it does, the tombstone still applies to peers
+     * that have not named a greater incarnation, or they would bring the old record back. */
+    peer->awaits_refutation = is_buried && generation == grave_generation && !is_answering;
+    if (!peer->awaits_refutation) {
+        know_rebind(e, peer_participant(e, peer));
     }
+    recount_accusations(e, peer);
     return peer;
+}
+
+void peer_has_returned(gb_engine *e, gb_peer *peer)
+{
+    if (peer->awaits_refutation) {
+        peer->awaits_refutation = false;
+        know_rebind(e, peer_participant(e, peer));
+    }
 }
 
 void peer_hello(gb_engine *e, gb_peer *peer, const gb_hello *hello)
@@ -181,6 +196,7 @@ void peer_hello(gb_engine *e, gb_peer *peer, const gb_hello *hello)
         peer_take_addresses(e, peer, hello->addresses, hello->address_count);
     }
     peer->instance = hello->instance;
+    peer_has_returned(e, peer);
     if (peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME; /* whoever held it for dead is wrong */
     }

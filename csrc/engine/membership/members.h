@@ -21,5 +21,7 @@ gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t i
 gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation);
 /* What HELLO or WELCOME says of its sender. */
 void peer_hello(gb_engine *e, gb_peer *peer, const gb_hello *hello);
+/* A member that was reaped has answered, or its record has arrived. */
+void peer_has_returned(gb_engine *e, gb_peer *peer);
 
 #endif

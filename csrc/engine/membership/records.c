@@ -14,6 +14,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/watch.h"
 #include "engine/membership/accusations.h"
+#include "engine/membership/members.h"
 #include "engine/membership/status.h"
 #include "platform/limits.h"
 #include "state/map.h"
@@ -47,6 +48,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
                            (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_TAKES_CALLS)) != 0;
     bool is_restart = peer->is_announced && !peer->has_record;
     peer->has_record = true;
+    peer_has_returned(e, peer);
     e->join.has_met_member = true;
     peer->instance = record.instance;
     peer->record_flags = record.flags & 7u;
@@ -57,7 +59,9 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     }
     if (is_later) {
         peer->is_forget_requested = false;
-        know_redefine(e, peer->slot);
+    }
+    if (is_other) {
+        know_redefine(e, peer->slot); /* our INDEX must not promise more than this record */
     }
     if (is_later) {
         incarnation_grew(e, peer);

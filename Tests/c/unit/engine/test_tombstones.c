@@ -111,3 +111,54 @@ GB_TEST(tombstones, a_member_that_is_forgotten_twice_keeps_the_greater_incarnati
     expect_uint(gone_status(&f), UINT8_MAX);
     foe_close(&f);
 }
+
+/* A peer names a greater incarnation, but forgets the member before it has sent the record. */
+static void open_with_reported_refutation(gb_test *t, foe *f)
+{
+    open_with_forgotten_member(t, f);
+    uint64_t observer_link = f->link;
+    greet(f, "informed", 1);
+    define_as(f, 1, GONE, 1, GONE_INCARNATION + 1, 0);
+    say(f);
+    f->link = observer_link;
+}
+
+GB_TEST(tombstones, a_reported_refutation_does_not_admit_the_record_from_before_it)
+{
+    foe f;
+    open_with_reported_refutation(t, &f);
+    greet(&f, "outdated", 1);
+    gossip_about_gone(&f);
+    expect_uint(gone_status(&f), UINT8_MAX);
+    foe_close(&f);
+}
+
+GB_TEST(tombstones, a_reported_refutation_does_not_revive_an_index_from_before_it)
+{
+    foe f;
+    open_with_reported_refutation(t, &f);
+    gb_node_record record = {.instance = 77, .incarnation = GONE_INCARNATION};
+    tell_node_record(&f, 1, &record);
+    say(&f);
+    expect_uint(gone_status(&f), UINT8_MAX);
+    foe_close(&f);
+}
+
+GB_TEST(tombstones, every_peer_counts_again_once_the_refutation_has_arrived)
+{
+    foe f;
+    open_with_reported_refutation(t, &f);
+    uint64_t observer_link = f.link;
+    greet(&f, "other", 1);
+    gb_node_record record = {.instance = 77, .incarnation = GONE_INCARNATION + 1};
+    define_as(&f, 1, GONE, 1, GONE_INCARNATION + 1, 0);
+    tell_node_record(&f, 1, &record);
+    say(&f);
+    expect_uint(gone_status(&f), GB_STATUS_ALIVE);
+    f.link = observer_link;
+    tell_delta(&f, 1, GB_LANE_USER, 0, 1, "g", gb_slice_from_str("k"), gb_slice_from_str("v"));
+    say(&f);
+    const gb_participant *p = gb_map_find(f.engine->map, gb_slice_from_str(GONE));
+    expect_uint(gb_map_version(p, GB_LANE_USER), 1);
+    foe_close(&f);
+}
