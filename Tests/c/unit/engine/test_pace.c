@@ -31,12 +31,16 @@ static void note_gap(uint64_t *longest, gb_time_us *last, gb_time_us now)
 static void count_heartbeats(world_node *node, const gb_event *event, void *user)
 {
     tally *seen = user;
-    if (event->kind != GB_EVENT_HEARTBEAT) {
+    if (event->kind != GB_EVENT_HEARTBEAT && event->kind != GB_EVENT_LINK_CLOSED) {
         return;
     }
     uint32_t of = 0;
     while (!gb_slice_equal(event->name, gb_slice_from_str(node->world->nodes[of].name))) {
         of++;
+    }
+    if (event->kind == GB_EVENT_LINK_CLOSED) {
+        seen->told_at[node->index][of] = 0; /* two visits to one member are not a gap on a link */
+        return;
     }
     note_gap(&seen->longest_gap, &seen->told_at[node->index][of], event->time_us);
     if ((event->flags & GB_HEARTBEAT_IS_ASSUMED) != 0) {
