@@ -9,7 +9,8 @@ extension Application {
         (self.processes[member.name] ?? []).filter { $0.generations.contains(member.generation) }
     }
 
-    /// A live member has the tags and the address that its generation started with.
+    /// A live member has the tags that its generation started with, and not the address of an earlier generation. It can have that of
+    /// a later one, because a HELLO brings the address before the record brings the generation.
     func checkIdentity(of member: Member, _ verb: String, at observer: ApplicationProcess) {
         guard member.status < .dead else { return }
         let candidates = self.processes(of: member)
@@ -18,8 +19,9 @@ extension Application {
             let tags = member.tags.map { "\($0.key)=\($0.value)" }.sorted()
             self.report(.tags, at: observer, "\(subject) with the tags \(tags), which are not those that it started with")
         }
-        if let address = member.address, !candidates.contains(where: { $0.address == address }) {
-            self.report(.address, at: observer, "\(subject) at \(address), which is not the address of that generation")
+        let since = (self.processes[member.name] ?? []).drop { $0 !== candidates.first }
+        if let address = member.address, !since.contains(where: { $0.address == address }) {
+            self.report(.address, at: observer, "\(subject) at \(address), which is a former address")
         }
     }
 
