@@ -15,6 +15,8 @@ struct ValueLedger {
     /// Writes with a smaller number were deleted, or lost in a restart without data.
     private var deletedBelow: [String: [DeltaLabel: UInt64]] = [:]
     private var lostBelow: [String: UInt64] = [:]
+    /// Writes with a smaller number were made before some node's clock jumped ahead. That node passes on a shorter TTL for them.
+    var jumpedBelow: UInt64 = 0
 
     mutating func add(_ key: DeltaLabel, of owner: String, end: UInt64?) -> UInt64 {
         defer { self.nextNumber += 1 }
@@ -134,7 +136,7 @@ extension Application {
         }
         // TTLs are rounded to milliseconds at each restart, and a busy or paced node reports a value late.
         let soon = self.simulation.now + 100_000
-        return place.clock(soon) >= end || process.place.clock(soon) >= expiry.lowerBound
+        return value.number < self.ledger.jumpedBelow || place.clock(soon) >= end || process.place.clock(soon) >= expiry.lowerBound
     }
 
     /// Under faults, a copy that a restarted owner sent before the expiry can arrive after it. That is a new value to the reader.

@@ -53,6 +53,7 @@ final class ClusterOperator {
     /// A fault starts only nodes that should run.
     func apply(_ fault: Fault, valueNumber: UInt64) {
         self.application.faults.note(fault, now: self.simulation.now)
+        if case .jump(_, let ahead, _) = fault, ahead > .zero { self.application.ledger.jumpedBelow = self.application.ledger.nextNumber }
         guard case .start(let node, let keepsData, let isMoved) = fault else {
             return self.simulation.apply(fault, valueNumber: valueNumber)
         }
