@@ -16,7 +16,7 @@ let swiftSettings: [SwiftSetting] =
         .enableUpcomingFeature("InternalImportsByDefault"),
         .enableUpcomingFeature("MemberImportVisibility"),
         .enableUpcomingFeature("ExistentialAny"),
-    ] + (treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : []) + (hasPlantedBugs ? [.define("GB_PLANTED_BUGS")] : [])
+    ] + (treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : [])
 
 let package = Package(
     name: "goferbroke",

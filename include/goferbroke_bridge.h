@@ -26,6 +26,11 @@ void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
  * would delay it), and as gb_node_set and gb_node_delete. After an error nothing has changed. */
 gb_err gb_bridge_write(gb_node *node, gb_delta *change);
 
+/* As gb_engine_use_config_file and gb_engine_set_config. They wait for the loop, and
+ * gb_node_read_config has the change on return. Further errors: GB_ECLOSED, GB_EBUSY, GB_EFULL. */
+gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
+gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
+
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */
 gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 # Folders from top to bottom. "" stands for the files directly in the layer's folder. A file may
 # use its own folder and the folders after it.
 ORDER = {
-    "engine": ["", "session", "messaging", "traversal", "membership", "replication", "overlay", "core"],
+    "engine": ["", "session", "messaging", "traversal", "membership", "shared", "replication", "overlay", "core"],
     "transport": ["", "api", "node", "client", "store", "handoff", "net", "tls", "loop"],
 }
 

@@ -67,8 +67,6 @@ public struct Member: Sendable, Hashable {
     /// Set only in member events: the member has restarted, and its address and tags have not arrived yet. Such an event is for the
     /// failure detector alone.
     package var isProvisional = false
-    /// The member runs the C library's built-in detector, and so keeps no cluster configuration although it has a detector.
-    var keepsNoConfiguration = false
 
     /// Makes a member.
     public init(

@@ -819,18 +819,16 @@ import Testing
 
     @Test func aConfigurationChangeReachesEverybodyAndIsAppliedLive() async throws {
         try await withCluster(of: 3) { cluster in
-            let told = Task { () -> ConfigurationChange? in
-                for await event in cluster.nodes[2].events {
-                    if case .configurationChanged(let change) = event, change.newText == "250ms" { return change }
-                }
-                return nil
-            }
+            var events = cluster.nodes[2].events.makeAsyncIterator()
             try await cluster.nodes[0].changeConfiguration("Cluster.GossipInterval", to: "250ms")
             #expect(cluster.nodes[0].configuration.gossipInterval == .milliseconds(250))
             for node in cluster.nodes {
                 try await eventually("\(node.name) has it") { node.configuration.gossipInterval == .milliseconds(250) }
             }
-            let change = try await within("the change is told") { await told.value }
+            var change: ConfigurationChange?
+            while change?.newText != "250ms", let event = await events.next() {
+                if case .configurationChanged(let next) = event { change = next }
+            }
             #expect(change?.isLive == true)
             let rounds = cluster.nodes[1].statistics.rounds
             let start = ContinuousClock.now

@@ -76,11 +76,11 @@ struct JoinAndListTests {
             try await node.set(group: "g", key: "old", type: .bytes, bytes: [])
             let watcher = Watcher(ChangeFilter(group: "g"), of: node)
             #expect(await watcher.next()?.key == "old")
-            node.handle.watch(.configuration)
+            node.handle.watch(.nothing)
             try await node.delete(group: "g", key: "old")
             try await node.set(group: "g", key: "new", type: .bytes, bytes: [])
             try await eventually("the change has a version") { node.delta(group: "g", key: "new")?.version ?? 0 > 0 }
-            node.hub.relist()
+            node.hub.lag(1)
             let changes = [await watcher.next(), await watcher.next()].compactMap { $0 }
             #expect(changes.map { "\($0.key) \($0.delta != nil)" }.sorted() == ["new true", "old false"])
             await node.shutdown()

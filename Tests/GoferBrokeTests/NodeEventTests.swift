@@ -54,8 +54,8 @@ import Testing
                     }
                     try await group.waitForAll()
                 }
-                let published = try #require(node.delta(group: ClusterState.group, key: DeltaLabel(key), lane: .config))
-                let inForce = node.logic.withLock { $0.cluster.replicated.entries[key] }
+                let published = try #require(node.delta(group: "config", key: DeltaLabel(key), lane: .config))
+                let inForce = node.logic.withLock { $0.cluster.entries[key] }
                 #expect(try StampedValue(decoding: published.bytes) == inForce, "round \(round)")
             }
         }

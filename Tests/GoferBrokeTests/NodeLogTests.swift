@@ -39,21 +39,6 @@ import Testing
         await node.shutdown()
     }
 
-    @Test func aNodeThatGoesDoesNotComplainThatItCannotPublish() async throws {
-        let lines = LogRecorder()
-        let node = try GossipNode(
-            configuration: .init(cluster: Unique.name("going"), name: "n1"),
-            logger: lines.logger(level: .debug)
-        )
-        try node.start()
-        try await within("it has joined") { try await node.waitUntilJoined() }
-        await node.leave()
-        let value = StampedValue(stamp: ConfigurationStamp(number: 1, writer: "n1"), text: "9.0")
-        let publication = ConfigurationPublication(key: "Cluster.PhiThreshold", value: value)
-        node.carryOut { _ in [.publishEntry(publication)] }
-        #expect(lines.with("cannot publish a configuration entry").map(\.level) == [.debug])
-    }
-
     @Test func aSuspicionIsLoggedWithWhoAccuses() async throws {
         let lines = LogRecorder()
         let node = try GossipNode(configuration: .init(cluster: Unique.name("suspect"), name: "n1"), logger: lines.logger(level: .debug))

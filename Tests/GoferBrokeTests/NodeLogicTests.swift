@@ -11,32 +11,14 @@ import Testing
     private struct SingleNode: NodeReader {
         func members() -> [GoferBroke.Member] { [.init(name: "a", generation: 1, isSelf: true)] }
         func deltas(of participant: String, lane: DeltaLane) -> [Delta]? { [] }
+        func configuration() -> ConfigurationSnapshot? { ConfigurationSnapshot(isSettled: true) }
     }
 
     private func joinedLogic() -> NodeLogic {
         let file = ParsedConfiguration(ClusterConfiguration(name: "logic"), givenKeys: [])
-        var logic = NodeLogic(name: "a", cluster: ClusterState(name: "a", file: file, own: []))
+        var logic = NodeLogic(name: "a", cluster: ClusterState(file: file))
         _ = logic.handle(.joined(memberCount: 1, isNewCluster: true), reading: SingleNode(), now: 0)
         return logic
-    }
-
-    private func publishedKeys(_ commands: [NodeCommand]) -> [String] {
-        commands.compactMap { if case .publishEntry(let publication) = $0 { publication.key } else { nil } }
-    }
-
-    @Test func anEntryIsPublishedAgainUntilItIsStored() throws {
-        let key = "Cluster.PhiThreshold"
-        var logic = self.joinedLogic()
-        func tick(atSecond second: UInt64) -> [String] {
-            self.publishedKeys(logic.handle(.fact(.tick, time: second * 1_000_000), reading: SingleNode(), now: 0))
-        }
-        let published = self.publishedKeys(try logic.changeConfiguration(key, to: "11"))
-        #expect(published == [key])
-        let isFirstFailure = logic.notePublication(of: key, isStored: false)
-        #expect(isFirstFailure)
-        #expect(tick(atSecond: 1) == [key])
-        logic.notePublication(of: key, isStored: true)
-        #expect(tick(atSecond: 2) == [])
     }
 
     @Test func eventsReuseTheCommandStorage() {

@@ -51,7 +51,7 @@ def expected_lines(name):
     return sorted(describe(group, kind, value) for (group, kind), value in values_of(name).items())
 
 
-class FourLanguageTests(unittest.TestCase):
+class FourLanguageCluster(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.place = Place()
@@ -112,6 +112,8 @@ class FourLanguageTests(unittest.TestCase):
         expected = dict.fromkeys(LANGUAGES, expected_lines(owner))
         wait_until(lambda: self.query(owner) == expected, lambda: f"all answer {expected_lines(owner)}: {self.query(owner)}")
 
+
+class FourLanguageTests(FourLanguageCluster):
     def test_each_answers_a_query_with_every_value_type_of_the_others(self):
         self.assertEqual(len(values_of("c")), 2 * 13)
         for owner in LANGUAGES:
@@ -129,3 +131,26 @@ class FourLanguageTests(unittest.TestCase):
         for name in ("c", "go", "python"):
             self.programs[name].expect(f"^dead {VICTIM}$")
             self.assertIsNone(self.programs[name].find(f"^dead (?!{VICTIM}$)"), self.programs[name].text)
+
+
+class ClusterConfigurationTests(FourLanguageCluster):
+    def configure(self, **settings):
+        for key, value in settings.items():
+            answer = request(self.swift, "config_set", key=f"Cluster.{key}", value=value)
+            self.assertNotIn("error", answer)
+
+    def accusers_of_victim(self):
+        return next(member for member in request(self.swift, "members")["members"] if member["name"] == VICTIM).get("accusers", 0)
+
+    def test_the_detectors_of_c_go_and_python_follow_changed_settings(self):
+        self.configure(FastCrashDetection="false", SuspicionTime="1h")
+        # The queries follow the changes on each link.
+        self.wait_for_values(VICTIM)
+        self.programs[VICTIM].kill()
+        wait_until(lambda: self.accusers_of_victim() == len(LANGUAGES), "all have reported the victim")
+        self.wait_for_values("swift")
+        for name in ("c", "go", "python"):
+            self.assertIsNone(self.programs[name].find("^dead"), f"{name} still detects crashes fast")
+        self.configure(SuspicionTime="100ms", NodeFaultyAfter="200ms")
+        for name in ("c", "go", "python"):
+            self.programs[name].expect(f"^dead {VICTIM}$")

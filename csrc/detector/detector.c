@@ -98,6 +98,7 @@ gb_err gb_detector_open(const gb_detector_options *options, const gb_engine_sett
     }
     d->allocator = allocator;
     d->options = full;
+    d->given = full;
     d->phi_limit = gb_phi_limit(full.phi_threshold);
     d->now = 1;
     gb_fd_table_init(d);

@@ -119,6 +119,7 @@ typedef struct gb_fd_group {
 struct gb_detector {
     const gb_allocator *allocator;
     gb_detector_options options; /* with defaults filled in */
+    gb_detector_options given;   /* the same, before the cluster configuration was applied */
     double phi_limit;
     uint64_t heartbeat_us;
     uint64_t probe_us;

@@ -23,6 +23,7 @@
 #include "engine/replication/flow.h"
 #include "engine/replication/trace.h"
 #include "engine/session/pace.h"
+#include "engine/shared/config.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "state/map.h"
@@ -168,9 +169,8 @@ void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)
     e->authorizer.user = user;
 }
 
-void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings *settings)
+void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
 {
-    engine_at(e, now);
     gb_engine_settings before = e->settings;
     e->settings = *settings;
     engine_fill_settings(&e->settings);
@@ -179,8 +179,6 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
                       e->settings.tombstone_grace_us);
     e->rounds.round_at = earlier(e->rounds.round_at, e->now + e->settings.gossip_interval_us);
     e->join.revive_at = earlier(e->join.revive_at, e->now + e->settings.reconnect_interval_us);
-    e->tick_us = e->settings.detector_tick_us;
-    e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
     e->retention.departed_check_at = e->now;
     e->stall_at = e->now;
     pace_alert(e);
@@ -198,6 +196,17 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     e->rings.is_ring_dirty = true;
 }
 
+void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings *settings)
+{
+    engine_at(e, now);
+    if (e->config != NULL) {
+        gb_cluster_settings_give(e->config, settings);
+    }
+    gb_engine_apply_settings(e, e->config != NULL ? &e->config->merged : settings);
+    e->tick_us = e->settings.detector_tick_us;
+    e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
+}
+
 void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
@@ -205,6 +214,9 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
         return;
     }
     admit_all(e); /* there is no later */
+    if (e->config != NULL) {
+        gb_cluster_config_hand_over(e);
+    }
     e->is_leaving = true;
     e->join.is_joining = false;
     e->leave_deadline = e->now + e->settings.leave_timeout_us;

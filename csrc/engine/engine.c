@@ -40,6 +40,7 @@
 #include "engine/session/leave.h"
 #include "engine/session/lifecycle.h"
 #include "engine/session/rounds.h"
+#include "engine/shared/config.h"
 #include "engine/traversal/punch.h"
 #include "engine/traversal/traversal.h"
 #include "engine/traversal/tunnel.h"
@@ -71,7 +72,7 @@ static bool is_unsettled(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed;
+    return e->table.has_doomed || (e->config != NULL && e->config->is_dirty);
 }
 
 void engine_settle(gb_engine *e)
@@ -280,6 +281,7 @@ void gb_engine_close(gb_engine *e)
     {
         link_free(e, link);
     }
+    gb_cluster_config_close(e);
     probe_deinit(e);
     join_deinit(e);
     effects_deinit(e);
@@ -473,6 +475,15 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     return at;
 }
 
+static gb_time_us config_due(gb_engine *e)
+{
+    bool has_lanes = gb_cluster_config_awaits_lanes(e) && gb_sync_has_config_lanes(e);
+    if (gb_cluster_config_work(e, has_lanes)) {
+        gb_engine_apply_settings(e, &e->config->merged);
+    }
+    return e->config->due_at;
+}
+
 /* What has become due, and what follows from it. */
 static void flush_work(gb_engine *e)
 {
@@ -493,6 +504,9 @@ static void flush_work(gb_engine *e)
     at = earlier(at, gossip_due(e));
     join_check(e);
     at = earlier(at, join_due(e));
+    if (e->config != NULL) {
+        at = earlier(at, config_due(e));
+    }
     if (e->now >= e->nat.due_at) {
         traversal_work(e);
     }

@@ -9,5 +9,7 @@
 
 /* What could not be done inside a callback of the map: refutations, conflicts, a new generation. */
 void engine_settle(gb_engine *e);
+/* commands.c. Puts settings into force, whether they come from the host or from the cluster. */
+void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings);
 
 #endif

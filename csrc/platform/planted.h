@@ -24,12 +24,14 @@ enum {
     GB_PLANTED_REFUTATION_LOST = 7,
     /* A grave ends at once. */
     GB_PLANTED_GRAVE_FORGOTTEN = 8,
-    /* Of two values of a cluster key the one that came last wins. In Swift. */
+    /* Of two values of a cluster key the one that came last wins. */
     GB_PLANTED_STAMP_IGNORED = 9,
     /* A range of deltas is applied although some before it are missing. */
     GB_PLANTED_GAP_APPLIED = 10,
     /* A restarted node does not state what it restored, so others drop its former values. */
     GB_PLANTED_NO_HANDOVER = 11,
+    /* A configuration entry has one publisher, which is replaced only after some seconds. */
+    GB_PLANTED_CONFIG_NOT_HELD = 12,
     /* A leave ends after any two acknowledgements, even from nodes that are leaving too. */
     GB_PLANTED_LEAVE_SWALLOWED = 13,
 };

@@ -44,6 +44,10 @@ GB_EXTERN gb_err gb_detector_open(const gb_detector_options *options,
 GB_EXTERN void gb_detector_close(gb_detector *detector);
 /* Call this after gb_engine_configure, with the same settings. */
 GB_EXTERN void gb_detector_configure(gb_detector *detector, const gb_engine_settings *settings);
+/* For an engine that keeps the cluster configuration (cluster_config.h): call this after each
+ * GB_EVENT_CONFIG, and in place of gb_detector_configure. The cluster's entries replace the options
+ * that the detector was opened with. */
+GB_EXTERN void gb_detector_follow_config(gb_detector *detector, const gb_engine *engine);
 /* Give it every event of an engine that was opened with has_detector, in order. */
 GB_EXTERN void gb_detector_handle(gb_detector *detector, const gb_event *event);
 /* Returns true, once, after a member was lost for lack of memory or GB_EVENT_LAGGED came. Then give

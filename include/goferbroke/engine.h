@@ -149,7 +149,7 @@ GB_EXTERN gb_time_us gb_engine_deadline(const gb_engine *engine);
 
 /* Publishes that this node relays the cluster configuration but never publishes it again. Members
  * assume that of every node without a detector, and the opposite of every other. Call it before
- * gb_engine_join. */
+ * gb_engine_join, unless you call gb_engine_keep_config (cluster_config.h). */
 GB_EXTERN void gb_engine_keep_no_config(gb_engine *engine);
 /* Begin to join: dial the seeds, for ever, until one answers. Without seeds it is joined at once.
  * Set tags and restored values first. Other members then replace those of the node's former
@@ -179,6 +179,8 @@ GB_EXTERN gb_err gb_engine_set_ordered(gb_engine *engine, gb_time_us now, gb_sli
                                        gb_slice key, uint8_t type, gb_slice value, uint32_t ttl_ms);
 /* A detector's answer. Unknown or outdated identities are ignored. */
 GB_EXTERN void gb_engine_act(gb_engine *engine, gb_time_us now, const gb_action *action);
+/* Replaces the host's settings. If the engine keeps the cluster configuration, a field that this
+ * call changes overrides the cluster's entry until a new one arrives. */
 GB_EXTERN void gb_engine_configure(gb_engine *engine, gb_time_us now,
                                    const gb_engine_settings *settings);
 /* Others can dial this node at these addresses from now on: copied, and told where they are not the

@@ -84,6 +84,15 @@ enum {
                              payload */
     GB_EVENT_CALL_DONE = 54, /* an own call has ended: call, code, count (members that succeeded);
                                 of a request also name, generation and payload */
+    /* --- the cluster configuration (cluster_config.h) --- */
+    GB_EVENT_CONFIG = 60, /* its entries have changed or are settled now: read them again. A host
+                             without a configuration file gets none while there are no entries */
+    GB_EVENT_CONFIG_CONFLICT = 61, /* text (the key): a change lost against a concurrent one. The
+                                      loser's writer, stamp and text are name, generation and
+                                      payload; the winner's are accuser, accuser_generation and
+                                      context */
+    GB_EVENT_CONFIG_REFUSED = 62,  /* name (the publisher), payload (the key), text (the reason): an
+                                      invalid entry was ignored */
 };
 
 /* gb_event.flags of GB_EVENT_JOINED */

@@ -35,6 +35,7 @@
 #include "goferbroke/engine.h"
 #include "goferbroke/traversal.h"
 #include "goferbroke/messaging.h"
+#include "goferbroke/cluster_config.h"
 
 /* Layer 4, detector. */
 #include "goferbroke/detector.h"

@@ -359,8 +359,10 @@ GB_EXTERN gb_err gb_client_frame_encode(gb_out *out, uint8_t frame_type, uint32_
 /* Key group "node", key "self": what a node says of itself. */
 #define GB_NODE_RECORD_HAS_DETECTOR 0x01u
 #define GB_NODE_RECORD_LEFT 0x02u
-#define GB_NODE_RECORD_TAKES_CALLS 0x04u     /* it offers GB_FEATURE_CALLS */
-#define GB_NODE_RECORD_KEEPS_NO_CONFIG 0x08u /* see gb_engine_keep_no_config */
+#define GB_NODE_RECORD_TAKES_CALLS 0x04u /* it offers GB_FEATURE_CALLS */
+/* If the cluster has no configuration entries, this node is no reason to use the defaults. */
+#define GB_NODE_RECORD_KEEPS_NO_CONFIG 0x08u
+#define GB_NODE_RECORD_HOLDS_CONFIG 0x10u /* see gb_engine_keep_config */
 typedef struct gb_node_record {
     uint8_t flags;
     uint64_t instance;

@@ -20,6 +20,7 @@
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 
+#include <goferbroke/cluster_config.h>
 #include <goferbroke/detector.h>
 #include <goferbroke/engine.h>
 #include <goferbroke/messaging.h>
@@ -143,8 +144,14 @@ GB_EXTERN gb_err gb_node_leave(gb_node *node);
  * first. Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */
 GB_EXTERN gb_err gb_node_forget(gb_node *node, gb_slice name);
 GB_EXTERN gb_err gb_node_act(gb_node *node, const gb_action *action);
+/* As gb_engine_configure, for an engine that keeps the cluster configuration. */
 GB_EXTERN gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings);
 GB_EXTERN gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count);
+
+/* As gb_engine_visit_config, from any thread. The entries are in force on this node, and at least
+ * as new as the last GB_EVENT_CONFIG. Before the first such event it visits nothing and returns
+ * false. `visit` must not block. */
+GB_EXTERN bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user);
 
 GB_EXTERN uint16_t gb_node_port(const gb_node *node);        /* bound port */
 GB_EXTERN uint16_t gb_node_client_port(const gb_node *node); /* 0: no such door */

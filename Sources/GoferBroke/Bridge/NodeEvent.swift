@@ -46,6 +46,8 @@ package enum NodeEvent: Sendable {
     case call(CallEvent)
     case traced(TraceArrival)
     case dialled(member: String, ProbeOutcome)
+    /// The cluster configuration has changed, and must be read again. Or there was a conflict or an invalid entry, which is the value.
+    case configuration(ConfigurationEvent?)
 }
 
 /// Deltas of which the core tells, in its terms: some more than asked for.
@@ -63,8 +65,7 @@ package struct WatchedDeltas: Sendable, Hashable {
         Self(bits: self.bits | other.bits)
     }
 
-    /// The cluster's configuration, which every node follows.
-    package static let configuration = Self.group(DeltaLabel(""), lane: .config)
+    package static let nothing = Self(bits: 0)
 }
 
 /// Who says which deltas are of interest.
@@ -161,6 +162,10 @@ extension NodeEvent {
         case GB_EVENT_CALL...GB_EVENT_CALL_DONE:
             guard let call = CallEvent(event, name: name) else { return nil }
             self = .call(call)
+        case GB_EVENT_CONFIG:
+            self = .configuration(nil)
+        case GB_EVENT_CONFIG_CONFLICT, GB_EVENT_CONFIG_REFUSED:
+            self = .configuration(ConfigurationEvent(event))
         case GB_EVENT_CLIENT_REQUEST:
             self = .client(.request(ClientRequest(event)))
         case GB_EVENT_CLIENT_CANCEL:
@@ -222,7 +227,6 @@ extension Member {
             isDiallable: flags & GB_MEMBER_IS_DIALLABLE != 0
         )
         self.readNetwork(flags: flags)
-        self.keepsNoConfiguration = flags & GB_MEMBER_KEEPS_NO_CONFIG != 0
     }
 }
 

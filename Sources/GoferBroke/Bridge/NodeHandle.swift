@@ -29,6 +29,8 @@ struct NodeOptions: Sendable {
     var security = SecurityOptions()
     var network = NetworkOptions()
     var tags: [String: String] = [:]
+    /// The shared keys that the cluster configuration file sets.
+    var sharedEntries: [(key: String, text: String)] = []
     /// The options from the fallback keys, if `security` replaces them because their files cannot be used.
     var unusableSecurity: (options: SecurityOptions, reason: String)?
 }
@@ -192,6 +194,14 @@ final class NodeHandle: @unchecked Sendable {
             withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
             throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
         }
+        do {
+            try withConfigurationEntries(options.sharedEntries, operation) {
+                gb_bridge_use_config_file(node, $0, UInt32(clamping: $0.count))
+            }
+        } catch {
+            withExtendedLifetime(events) { _ = gb_node_close_with_info(node, &info) }
+            throw error
+        }
         self.node = node
         self.loop = loop
         self.name = gb_node_name(node).text
@@ -328,7 +338,7 @@ final class NodeHandle: @unchecked Sendable {
     }
 
     /// Runs `body` with the node, which stays open meanwhile; throws where it was closed.
-    private func withNode<Result>(
+    func withNode<Result>(
         _ operation: @autoclosure () -> String,
         _ body: (OpaquePointer) throws(GoferBrokeError) -> Result
     ) throws(GoferBrokeError) -> Result {

@@ -114,7 +114,7 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientConfiguration() -> ConfigurationAnswer {
-        let (configuration, winners) = self.logic.withLock { ($0.cluster.configuration, $0.cluster.replicated.entries) }
+        let (configuration, winners) = self.logic.withLock { ($0.cluster.configuration, $0.cluster.entries) }
         let entries = configuration.entries.map { entry in
             ConfigurationAnswer.Entry(
                 key: entry.key.path,
@@ -143,7 +143,7 @@ extension GossipNode: ClientBackend {
         }
         let path = ConfigurationKeys.mainPath(of: key, in: .cluster) ?? key
         let (configuration, winner) = self.logic.withLock {
-            ($0.cluster.configuration, $0.cluster.replicated.entries[path]?.stamp.writer)
+            ($0.cluster.configuration, $0.cluster.entries[path]?.stamp.writer)
         }
         let value = try? configuration.value(forKey: path)
         if let winner, !winner.utf8.elementsEqual(self.name.utf8) {

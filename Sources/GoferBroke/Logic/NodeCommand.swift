@@ -12,11 +12,7 @@ package enum NodeCommand: Sendable {
     case detect(DetectorInput, time: UInt64?)
     /// Events were dropped: bring the failure detector in line with these members.
     case resynchroniseDetector([Member], isAgain: Bool)
-    /// Set an entry of the node's own config lane, and pass the result to ``NodeLogic/notePublication(of:isStored:)``.
-    case publishEntry(ConfigurationPublication)
-    /// Delete an entry of the node's own config lane.
-    case withdrawEntry(String)
-    /// Give the configuration in force to the core and the failure detector.
+    /// Give the configuration in force to the failure detector. The core has applied it already.
     case applySettings
 
     // For the application.
@@ -51,16 +47,5 @@ extension Member {
         member.accuserCount = report?.accusers.count ?? 0
         member.hasSoleJudge = report?.hasSoleJudge ?? false
         return member
-    }
-}
-
-extension ConfigurationPublication {
-    /// The value to store in the config lane.
-    package func laneBytes() throws(GoferBrokeError) -> [UInt8] {
-        do {
-            return try self.value.encoded()
-        } catch {
-            throw GoferBrokeError(code: .configuration, operation: "publish \(self.key)", reason: "\(error)")
-        }
     }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides what a node does with each event of the core. GossipNode and the simulator both run this code.
 
-package import GoferBrokeConfiguration
+internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 
 /// Read access to the core's state, as the application would see it.
@@ -10,6 +10,8 @@ package protocol NodeReader {
     func members() -> [Member]
     /// The visible values in a participant's lane; nil if the participant is unknown.
     func deltas(of participant: String, lane: DeltaLane) -> [Delta]?
+    /// Nil if the node has stopped.
+    func configuration() -> ConfigurationSnapshot?
 }
 
 /// The event logic of a node: an event goes in and commands come out. It has no I/O, clock or lock.
@@ -21,18 +23,15 @@ package struct NodeLogic: Sendable {
 
     package private(set) var cluster: ClusterState
     private let name: String
-    private let followsConfiguration: Bool
     /// By the core's clock.
     private var nextHousekeeping: UInt64 = 0
     /// The last value that was reported.
     private var localHealth = 0
     private var commands: [NodeCommand] = []
 
-    /// Simulations that measure the protocol alone turn `followsConfiguration` off, so that no node republishes configuration entries.
-    package init(name: String, cluster: ClusterState, followsConfiguration: Bool = true) {
+    package init(name: String, cluster: ClusterState) {
         self.name = name
         self.cluster = cluster
-        self.followsConfiguration = followsConfiguration
     }
 
     // MARK: Inputs
@@ -48,12 +47,14 @@ package struct NodeLogic: Sendable {
             case .selfAccused(let accuser): self.commands.append(.emit(.accused(by: accuser)))
             default: break
             }
-        case .delta(let news): self.onDelta(news)
+        case .delta(let news): self.commands.append(.deltaChanged(news))
         case .member(let member, let news, let time): self.onMember(member, news, time: time, core)
-        case .joined(let memberCount, let isNewCluster):
-            let members = self.followsConfiguration ? core.members() : []
-            self.add(self.cluster.joined(memberCount: memberCount, isNewCluster: isNewCluster, members: members, time: now()))
+        case .joined(let memberCount, _):
+            // A node that starts a cluster is settled at once, and its application may rely on that when it hears of the join.
+            self.readConfiguration(core)
             self.commands.append(.emit(.joined(memberCount: memberCount)))
+        case .configuration(nil): self.readConfiguration(core)
+        case .configuration(let event?): self.commands.append(.configurationEvent(event))
         case .generation(let generation):
             self.commands.append(.detect(.selfUpdated(name: self.name, generation: generation), time: nil))
             self.commands.append(.emit(.generationChanged(generation)))
@@ -87,21 +88,11 @@ package struct NodeLogic: Sendable {
         return self.commands
     }
 
-    /// Changes a key of the cluster configuration through this node.
-    package mutating func changeConfiguration(_ key: String, to text: String) throws(ConfigurationError) -> [NodeCommand] {
+    /// Reads the configuration after a change through this node, so that the change is in force before its event arrives.
+    package mutating func refreshConfiguration(reading core: some NodeReader) -> [NodeCommand] {
         self.commands.removeAll(keepingCapacity: true)
-        self.add(try self.cluster.change(key, to: text))
+        self.readConfiguration(core)
         return self.commands
-    }
-
-    /// Takes the result of ``NodeCommand/publishEntry(_:)``. An entry that was not stored is tried again each second.
-    ///
-    /// - Returns: Whether this is the entry's first failure since it was last stored.
-    @discardableResult
-    package mutating func notePublication(of key: String, isStored: Bool) -> Bool {
-        guard isStored else { return self.cluster.failedToPublish(key) }
-        self.cluster.hasPublished(key)
-        return false
     }
 
     // MARK: Members and values
@@ -115,9 +106,6 @@ package struct NodeLogic: Sendable {
         }
         let input: DetectorInput = news == .forgotten ? .memberForgotten(name: member.name) : .memberUpdated(.init(member))
         self.commands.append(.detect(input, time: time))
-        if self.followsConfiguration {
-            self.followConfiguration(of: member, news, core)
-        }
         guard !member.isProvisional else { return }
         if news == .forgotten {
             self.commands.append(.forgetValues(owner: member.name))
@@ -129,72 +117,24 @@ package struct NodeLogic: Sendable {
         }
     }
 
-    private mutating func onDelta(_ news: DeltaNews) {
-        if news.lane == .config {
-            self.add(self.cluster.handle(news))
-        }
-        self.commands.append(.deltaChanged(news))
-    }
-
     /// Rebuilds everything that is derived from events.
     private mutating func readAgain(_ core: some NodeReader, isAgain: Bool) {
         let members = core.members().filter { !$0.isSelf }
         self.commands.append(.resynchroniseDetector(members, isAgain: isAgain))
-        guard self.followsConfiguration else { return }
-        for member in members {
-            self.readConfiguration(of: member.name, core)
-        }
+        self.readConfiguration(core)
     }
 
-    // MARK: Configuration
-
-    private mutating func followConfiguration(of member: Member, _ news: MemberNews, _ core: some NodeReader) {
-        if news == .forgotten || member.isProvisional || member.status >= .dead {
-            self.cluster.departed(member.name)
-        } else if news == .status {
-            // The member may have been considered dead, in which case its entries count again.
-            self.readConfiguration(of: member.name, core)
-        } else {
-            self.cluster.membersChanged()
-        }
-    }
-
-    private mutating func readConfiguration(of name: String, _ core: some NodeReader) {
-        self.add(self.cluster.handle(core.deltas(of: name, lane: .config) ?? [], of: name))
-    }
-
-    private mutating func add(_ outcome: ClusterState.Outcome) {
-        for publication in outcome.publish {
-            self.commands.append(.publishEntry(publication))
-        }
-        for key in outcome.withdraw {
-            self.commands.append(.withdrawEntry(key))
-        }
-        if !outcome.events.changedKeys.isEmpty {
-            self.commands.append(.applySettings)
-        }
-        for event in outcome.events {
-            self.commands.append(.configurationEvent(event))
-        }
-        for difference in outcome.differences {
-            self.commands.append(.configurationDiffers(difference))
-        }
-        if outcome.isNewlySettled {
-            self.commands.append(.configurationSettled)
+    private mutating func readConfiguration(_ core: some NodeReader) {
+        if let snapshot = core.configuration() {
+            self.commands += self.cluster.update(snapshot)
         }
     }
 
     // MARK: Time
 
     private mutating func onTick(time: UInt64, _ core: some NodeReader) {
-        if self.followsConfiguration, !self.cluster.isSettled {
-            self.add(self.cluster.settleIfDue(time: time))
-        }
         guard time >= self.nextHousekeeping else { return }
         self.nextHousekeeping = time + Self.housekeepingInterval
-        if self.followsConfiguration {
-            self.add(self.cluster.tick(time: time) { core.members().filter { $0.status < .dead }.map(\.name) })
-        }
         self.commands.append(.housekeeping(time: time))
     }
 }

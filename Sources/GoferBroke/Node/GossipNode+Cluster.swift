@@ -93,8 +93,8 @@ extension GossipNode {
     ///   - key: The path, such as `Cluster.PhiThreshold`.
     ///   - text: The value as it stands in a file.
     /// - Throws: ``GoferBrokeError`` with code `configuration`: an unknown key (the nearest is named), a wrong value, a key that
-    ///   counts only from the start; `closed` and `cancelled`. For any other the change is in force here, and the others are told as
-    ///   soon as there is room for it: `queueFull`, `tooManyKeys`.
+    ///   counts only from the start; `closed` and `cancelled`. `queueFull` or `tooManyKeys` if there is no room. After an error
+    ///   nothing has changed.
     public func changeConfiguration(_ key: String, to text: String) async throws(GoferBrokeError) {
         let operation = "set \(key) of the cluster configuration"
         guard !self.hasStopped else { throw GoferBrokeError.closed(operation) }
@@ -104,13 +104,14 @@ extension GossipNode {
             }
             throw GoferBrokeError.closed(operation)
         }
-        let failure: GoferBrokeError?
-        do throws(ConfigurationError) {
-            failure = try self.carryOut { logic throws(ConfigurationError) in try logic.changeConfiguration(key, to: text) }
+        let entry: (key: String, text: String)
+        do {
+            entry = try self.configuration.sharedEntry(key, text: text)
         } catch {
             throw GoferBrokeError(error, operation: operation)
         }
-        if let failure { throw failure }
+        try self.handle.setConfiguration(entry, operation: operation)
+        self.carryOut { $0.refreshConfiguration(reading: self.handle) }
     }
 
     // MARK: Clients

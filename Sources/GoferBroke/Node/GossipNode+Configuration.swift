@@ -112,6 +112,7 @@ extension GossipNode {
             )
             options.tags = self.node.tags
             options.minimumMembers = UInt32(clamping: self.node.minimumMembers)
+            options.sharedEntries = self.givenCluster.sharedEntries
             options.advertised = self.node.advertiseAddresses
             options.network = NetworkOptions(node: self.node, cluster: cluster)
             options.seeds = try GossipNode.checked(self.effectiveSeeds)

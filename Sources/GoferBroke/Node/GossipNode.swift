@@ -113,8 +113,8 @@ public final class GossipNode: Service {
     let handingOnSeeds = Mutex(())
     let state: Mutex<State>
     let logic: Mutex<NodeLogic>
-    /// Held from a decision until the core has it, so that of two the later one is the one that stays: what the node publishes of the
-    /// configuration, its settings, and what the detector answers.
+    /// Held from a decision until the core has it, so that of two the later one is the one that stays: the node's settings, and what the
+    /// detector answers.
     let applying = Mutex(())
     /// Held while `update` compares and sets a value. No other lock is taken inside it.
     let updating = Mutex(())
@@ -160,9 +160,7 @@ public final class GossipNode: Service {
         self.seedProvider = configuration.seedProvider
         let discoveries = Self.discoveries(for: configuration.node.seedSources)
         self.state = Mutex(State(leaveTimeout: configuration.node.leaveTimeout, seeds: options.seeds, discoveries: discoveries))
-        let own = handle.deltas(of: handle.name, lane: .config) ?? []
-        let clusterState = ClusterState(name: handle.name, file: configuration.givenCluster, own: own)
-        self.logic = Mutex(NodeLogic(name: handle.name, cluster: clusterState))
+        self.logic = Mutex(NodeLogic(name: handle.name, cluster: ClusterState(file: configuration.givenCluster)))
         let settings = DetectorSettings(configuration.cluster.configuration)
         let seed = UInt64.random(in: .min ... .max)
         self.detector = DetectorBox(detector: configuration.detector(handle.name, handle.generation, settings, seed))
@@ -296,8 +294,12 @@ public final class GossipNode: Service {
         } catch {
             throw GoferBrokeError(error, operation: "set the leave timeout")
         }
-        self.state.withLock { $0.leaveTimeout = timeout }
-        try self.applySettings()
+        try self.applying.withLock { _ throws(GoferBrokeError) in
+            self.state.withLock { $0.leaveTimeout = timeout }
+            // With the other settings as they were at the start, the core keeps the cluster's values for them.
+            let file = self.logic.withLock { $0.cluster.file.configuration }
+            try self.handle.configure(EngineSettings(file, leaveTimeout: timeout))
+        }
     }
 
     /// Says good-bye to the others and stops. Returns when that is done, as a rule within the `LeaveTimeout` of the node.

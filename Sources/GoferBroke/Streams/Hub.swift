@@ -74,7 +74,7 @@ final class Hub: Sendable {
         var isFinished = false
 
         private func tellWatched() {
-            self.onWatched?(self.filters.reduce(.configuration) { $0.union(.group($1.group, lane: $1.lane)) })
+            self.onWatched?(self.filters.reduce(.nothing) { $0.union(.group($1.group, lane: $1.lane)) })
         }
     }
 

@@ -56,9 +56,6 @@ public struct StampedValue: Sendable, Hashable {
     /// Whether this wins over another value of the same key. Texts decide only if a writer used one stamp twice, which a node
     /// can do that lost its memory in a partition: all nodes still agree.
     func wins(over other: StampedValue) -> Bool {
-        #if GB_PLANTED_BUGS
-            if PlantedBug.isStampIgnored { return true }
-        #endif
         if stamp != other.stamp { return stamp > other.stamp }
         return other.text.isLessByBytes(than: text)
     }

@@ -70,6 +70,8 @@ public struct ConfigurationDuty: Sendable, Hashable {
 
 /// The cluster configuration as state of the cluster.
 ///
+/// Nodes do not use this type, because the C core merges and keeps their configuration. It remains for programs that merge entries themselves.
+///
 /// It keeps what each publisher has in its lane until ``withdrawn(publisher:key:)`` or ``forget(publisher:)``; its size is bounded
 /// by the members of the cluster and by ``keyCountMax``.
 public struct ReplicatedConfiguration: Sendable {
@@ -109,16 +111,8 @@ public struct ReplicatedConfiguration: Sendable {
     public init(selfName: String, file: ParsedConfiguration<ClusterConfiguration>) {
         self.selfName = selfName
         self.configuration = file.configuration
-        var base = ClusterConfiguration()
-        for setting in ClusterConfiguration.settings where !setting.key.isReplicated && setting.key.aliasOf == nil {
-            setting.write(&base, setting.read(file.configuration))
-        }
-        self.base = base
-        var texts: [String: String] = [:]
-        for entry in file.configuration.entries where entry.key.isReplicated && file.givenKeys.contains(entry.key.path) {
-            texts[entry.key.path] = entry.text
-        }
-        self.fileTexts = texts
+        self.base = file.configuration.withSharedDefaults
+        self.fileTexts = Dictionary(file.sharedEntries) { first, _ in first }
     }
 
     /// The winning entry of every key that has one.
@@ -272,21 +266,7 @@ public struct ReplicatedConfiguration: Sendable {
         _ key: String,
         to text: String
     ) throws(ConfigurationError) -> (publish: ConfigurationPublication, events: [ConfigurationEvent]) {
-        let setting = try ClusterConfiguration.meaningfulSetting(key)
-        let path = setting.key.aliasOf ?? setting.key.path
-        // Released nodes read only the documented path and the canonical text.
-        let isOwn = ConfigurationKey.securityOfTheNode.contains(path)
-        let canonical = try configuration.setting(key: key, to: text, isRunning: !isOwn).value(forKey: path)
-        guard ConfigurationKeys.key(path, in: .cluster)?.isReplicated == true else {
-            throw ConfigurationError(
-                .fixedKey,
-                key: path,
-                summary: "\(path) is not shared between nodes",
-                expected: "a key that all nodes share",
-                found: "a key that each node reads from its own file",
-                hint: "change it in each node's file and \(isOwn ? "restart the node" : "send SIGHUP to `gofer node`")"
-            )
-        }
+        let (path, canonical) = try configuration.sharedEntry(key, text: text)
         guard !isFromFile else {
             throw ConfigurationError(
                 .fixedKey,

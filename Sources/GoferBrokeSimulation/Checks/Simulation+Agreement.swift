@@ -19,20 +19,16 @@ extension Simulation {
     func disagreement() -> Violation? {
         let running = self.running
         guard let first = running.first, let hash = first.engine?.mapHash else { return nil }
-        let informed = running.first(where: \.keepsConfiguration)
         for place in running {
             guard let engine = place.engine else { continue }
             if engine.mapHash != hash {
                 let text = "knows other things than \(first.name): \(self.difference(engine, first.engine))"
                 return Violation(kind: .disagreement, observer: place.name, text: text)
             }
-            // Only nodes of the Swift layer keep the configuration.
-            if self.options.hasConfiguration, place.keepsConfiguration, let informed,
-                place.configuration.configuration != informed.configuration.configuration
-            {
-                let differences = place.configuration.configuration.differences(from: informed.configuration.configuration)
+            if self.options.hasConfiguration, place.configuration.configuration != first.configuration.configuration {
+                let differences = place.configuration.configuration.differences(from: first.configuration.configuration)
                 let words = differences.map { "\($0.key.path) \($0.text) instead of \($0.otherText)" }.joined(separator: ", ")
-                let text = "has another cluster configuration than \(informed.name): \(words)"
+                let text = "has another cluster configuration than \(first.name): \(words)"
                 return Violation(kind: .disagreement, observer: place.name, text: text)
             }
             if let violation = self.membershipViolation(at: place, engine, running) {

@@ -66,7 +66,6 @@ public final class SimulatedNode: ClusterNode {
     ///
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `configuration` for an unknown key, a wrong value, and a key that counts only from the
     ///   start; `closed` where no process runs; `busy` while it is frozen or does not know the cluster's configuration yet.
-    ///   After any other error the change is in force on this node, which tries to publish it again each second.
     public func changeConfiguration(_ key: String, to text: String) async throws(GoferBrokeError) {
         let operation = "set \(key) of the cluster configuration"
         try self.core.withHost { host throws(GoferBrokeError) in

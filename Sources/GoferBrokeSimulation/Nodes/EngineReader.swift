@@ -17,6 +17,10 @@ struct EngineReader: NodeReader {
         self.engine.shownDeltas(of: participant, lane: lane, now: self.now)
     }
 
+    func configuration() -> ConfigurationSnapshot? {
+        self.engine.configuration
+    }
+
     func delta(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel, from participant: String) -> Delta? {
         self.engine.shownDelta(lane: lane, group: group, key: key, from: participant, now: self.now)
     }

@@ -57,7 +57,8 @@ final class NodePlace {
     var hasDetector = true
     /// A node of the C library: it runs the built-in detector instead of `detector` and `logic`.
     var isBuiltIn = false
-    var keepsConfiguration: Bool { self.hasDetector && !self.isBuiltIn }
+    /// Swift nodes have one. All nodes keep the configuration, but only a file can start it.
+    var hasConfigurationFile: Bool { self.hasDetector && !self.isBuiltIn }
     var isJoined = false
     var isLeaving = false
     /// The engine ended this life: why.
@@ -116,7 +117,7 @@ final class NodePlace {
 
     /// Has the engine tell of what somebody wants to hear of, and of nothing else.
     func watch() {
-        self.engine?.watch(self.watchedGroups.reduce(.configuration) { $0.union(.group($1, lane: .user)) })
+        self.engine?.watch(self.watchedGroups.reduce(.nothing) { $0.union(.group($1, lane: .user)) })
     }
 
     init(slot: Int32, name: String, detector: any FailureDetector, logic: NodeLogic) {

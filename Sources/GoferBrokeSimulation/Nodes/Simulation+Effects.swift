@@ -40,7 +40,6 @@ extension Simulation: EngineDriver {
     }
 
     func isWatched(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel) -> Bool {
-        if lane == .config { return self.options.hasConfiguration }
         guard lane == .user, let place = self.current else { return false }
         return place.watchedGroups.contains(group)
     }
@@ -53,6 +52,12 @@ extension Simulation {
         let local = place.clock(self.now)
         if !place.isBuiltIn {
             self.carryOut(place.logic.handle(event, reading: EngineReader(engine: engine, now: local), now: local), at: place, engine)
+        } else if case .configuration(nil) = event {
+            // The built-in detector follows the configuration by itself. The logic only parses it for the checks.
+            for case .configurationEvent(let change) in place.logic.refreshConfiguration(reading: EngineReader(engine: engine, now: local))
+            {
+                self.checkStamps([change], at: place)
+            }
         }
         if case .member(let member, let news, _) = event, !member.isSelf {
             // Who first hears of a member as dead repeats what another declared, who was looked at then: it joined after the death, or
@@ -89,33 +94,21 @@ extension Simulation {
             self.tell { "\(place.name) left" }
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
-        case .linkStalled, .call, .traced, .dialled: break
+        case .linkStalled, .call, .traced, .dialled, .configuration: break
         }
     }
 
     /// Carries out the commands of a node's logic.
-    ///
-    /// - Returns: Why a configuration entry could not be published.
-    @discardableResult
-    func carryOut(_ commands: [NodeCommand], at place: NodePlace, _ engine: EngineHandle) -> GoferBrokeError? {
+    func carryOut(_ commands: [NodeCommand], at place: NodePlace, _ engine: EngineHandle) {
         let local = place.clock(self.now)
-        var firstFailure: GoferBrokeError?
         for command in commands {
             switch command {
             case .detect(let input, let time): self.judge(input, time: time ?? local, at: place, engine)
             case .resynchroniseDetector:
                 // There is no event queue here that could overflow, and a run that lost events could not be repeated.
                 self.violate(.stopped, at: place, "the engine dropped events because the simulator ran out of memory")
-            case .publishEntry(let publication):
-                let failure = self.publish(publication, at: place, engine)
-                firstFailure = firstFailure ?? failure
-            case .withdrawEntry(let key):
-                self.tell { "\(place.name) withdraws \(key)" }
-                // The entry is missing if this process never published it.
-                try? engine.delete(lane: .config, group: ClusterState.group, key: DeltaLabel(key), now: local)
             case .applySettings:
                 let configuration = place.configuration.configuration
-                engine.configure(EngineSettings(configuration, leaveTimeout: Self.leaveTimeout), now: local)
                 self.judge(.settingsChanged(DetectorSettings(configuration)), time: local, at: place, engine)
             case .configurationEvent(let event):
                 if case .changed(let change) = event {
@@ -129,7 +122,6 @@ extension Simulation {
                 self.onCommand?(place, command)
             }
         }
-        return firstFailure
     }
 
     func judge(_ input: DetectorInput, time: UInt64, at place: NodePlace, _ engine: EngineHandle) {
@@ -173,26 +165,5 @@ extension Simulation {
             }
         case .restarted, .updated, .status: break
         }
-    }
-
-    private func publish(_ publication: ConfigurationPublication, at place: NodePlace, _ engine: EngineHandle) -> GoferBrokeError? {
-        let stamp = publication.value.stamp
-        self.tell { "\(place.name) publishes \(publication.key) = \(publication.value.text) (\(stamp.number), \(stamp.writer))" }
-        var failure: GoferBrokeError?
-        do throws(GoferBrokeError) {
-            try engine.set(
-                lane: .config,
-                group: ClusterState.group,
-                key: DeltaLabel(publication.key),
-                type: .bytes,
-                bytes: try publication.laneBytes(),
-                timeToLive: 0,
-                now: place.clock(self.now)
-            )
-        } catch {
-            failure = error
-        }
-        place.logic.notePublication(of: publication.key, isStored: failure == nil)
-        return failure
     }
 }

@@ -20,7 +20,7 @@ extension Simulation {
             slot: slot,
             name: name,
             detector: self.options.makeDetector(name, 1, DetectorSettings(self.options.cluster), 0),
-            logic: self.freshLogic(name, own: [])
+            logic: self.freshLogic(name)
         )
         // No two hosts were switched on at once.
         place.clockAhead = self.roll { $0.below(UInt64(1_000_000)) }
@@ -46,12 +46,11 @@ extension Simulation {
         self.placeByHost[place.host] = place.slot
     }
 
-    private func freshLogic(_ name: String, own: [Delta]) -> NodeLogic {
+    private func freshLogic(_ name: String) -> NodeLogic {
         // As if a file gave what is not the default: the founder publishes that, and all others take it over.
         let cluster = self.options.cluster
         let given = cluster.differences(from: ClusterConfiguration()).map(\.key.path)
-        let state = ClusterState(name: name, file: ParsedConfiguration(cluster, givenKeys: given), own: own)
-        return NodeLogic(name: name, cluster: state, followsConfiguration: self.options.hasConfiguration)
+        return NodeLogic(name: name, cluster: ClusterState(file: ParsedConfiguration(cluster, givenKeys: given)))
     }
 
     // MARK: Lives
@@ -114,7 +113,7 @@ extension Simulation {
         place.forgotten = [:]
         let detectorSeed = self.roll { $0.next() }
         place.detector = self.options.makeDetector(place.name, generation, DetectorSettings(self.options.cluster), detectorSeed)
-        place.logic = self.freshLogic(place.name, own: deltas.filter { $0.lane == .config })
+        place.logic = self.freshLogic(place.name)
         place.stamps = [:]
         self.open(place, start, deltas: deltas)
     }
@@ -142,6 +141,9 @@ extension Simulation {
             place.engine = engine
             if self.trace != nil {
                 engine.traceDetector = { [weak self, name = place.name] text in self?.tell { "\(name) \(text)" } }
+            }
+            if self.options.hasConfiguration {
+                try engine.keepConfiguration(file: place.hasConfigurationFile ? place.configuration.file.sharedEntries : nil)
             }
             place.watch()
             self.history.begin(place)
@@ -200,7 +202,7 @@ extension Simulation {
     /// The process ends.
     func end(_ place: NodePlace, as kind: StreamPiece.Kind) {
         guard let engine = place.engine else { return }
-        place.keptDeltas = [DeltaLane.config, .user].flatMap { engine.ownDeltas(lane: $0, name: place.name) }
+        place.keptDeltas = engine.ownDeltas(lane: .user, name: place.name)
         place.keptGeneration = max(place.keptGeneration, place.generation)
         if self.options.areAddressesKept {
             let others = engine.members.filter { !$0.isSelf && $0.status < .dead }.compactMap(\.address)
@@ -295,15 +297,19 @@ extension Simulation {
 
     /// Changes a key of the cluster configuration through a node.
     ///
-    /// - Returns: Why the entry could not be published. The node tries it again each second.
+    /// - Returns: Why the core refused the change.
     @discardableResult
     func changeConfiguration(_ key: String, to text: String, through place: NodePlace) throws(ConfigurationError) -> GoferBrokeError? {
         guard let engine = place.engine, !place.isBuiltIn, place.configuration.isSettled else { return nil }
-        let commands = try place.logic.changeConfiguration(key, to: text)
+        let entry = try place.configuration.configuration.sharedEntry(key, text: text)
         self.tell { "\(place.name) sets \(key) of the cluster configuration to \(text)" }
-        let failure = self.carryOut(commands, at: place, engine)
+        do {
+            try engine.setConfiguration(entry, now: place.clock(self.now))
+        } catch {
+            return error
+        }
         self.settle(place)
-        return failure
+        return nil
     }
 
     /// Closes one connection of a node, as a flaky middlebox does: both ends are reset.

@@ -35,7 +35,7 @@ struct ConfigurationLedger {
 }
 
 extension Application {
-    /// The revision in force at a Swift node.
+    /// The revision in force at a node.
     private func revision(at place: NodePlace) -> Int? {
         self.configuration.revision(of: place.configuration.configuration)
     }
@@ -43,7 +43,7 @@ extension Application {
     /// A change through a node that lacks the latest revision could rightly lose against it, so that node makes none.
     func configure(through process: ApplicationProcess) {
         let place = process.place
-        guard process.isStaying, !place.isFrozen, place.keepsConfiguration, self.revision(at: place) == self.configuration.latest
+        guard process.isStaying, !place.isFrozen, place.hasConfigurationFile, self.revision(at: place) == self.configuration.latest
         else { return }
         let next = self.configuration.latest + 1
         // A node that has not joined refuses the change.
@@ -53,16 +53,10 @@ extension Application {
         process.revision = next
     }
 
-    /// A Swift node must keep the revision that it has. A C node must keep that of a Swift node whose whole state it has.
+    /// A node must keep the revision that it has.
     func noteRevisions(of processes: [ApplicationProcess]) {
-        var byState: [UInt64: Int] = [:]
-        for process in processes where process.place.keepsConfiguration && process.place.configuration.isSettled {
-            guard let revision = self.revision(at: process.place), let state = process.place.engine?.mapHash else { continue }
-            process.revision = max(process.revision ?? 0, revision)
-            byState[state] = min(byState[state] ?? revision, revision)
-        }
-        for process in processes where process.place.isBuiltIn {
-            guard let state = process.place.engine?.mapHash, let revision = byState[state] else { continue }
+        for process in processes where process.place.configuration.isSettled {
+            guard let revision = self.revision(at: process.place) else { continue }
             process.revision = max(process.revision ?? 0, revision)
         }
     }
@@ -85,7 +79,7 @@ extension Application {
     }
 
     func checkConfiguration(of process: ApplicationProcess, _ verb: String) {
-        guard process.place.keepsConfiguration, let least = process.revision else { return }
+        guard let least = process.revision else { return }
         let revision = self.revision(at: process.place)
         guard revision ?? -1 < least else { return }
         let found = revision.map { "revision \($0)" } ?? "the defaults"

@@ -90,7 +90,7 @@ extension Scenario {
             if bytesAtMembers == nil, statistics.membersAlive == run.nodeCount + 1 {
                 bytesAtMembers = Double(statistics.bulkBytesReceived)
             }
-            if bytesAtConfiguration == nil, joiner.configuration.replicated.entries.count > 0 {
+            if bytesAtConfiguration == nil, joiner.configuration.entries.count > 0 {
                 bytesAtConfiguration = Double(statistics.bulkBytesReceived)
             }
             return statistics.mapHash == simulation.places[0].engine?.mapHash

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <goferbroke/cluster_config.h>
 #include <goferbroke/messaging.h>
 #include <goferbroke/traversal.h>
 
@@ -630,6 +631,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     gb_out_init(&s.out, gb_allocator_default());
     gb_engine_enable_traversal(s.engine, (data[0] & 8) == 0);
     GB_ASSERT(gb_engine_serve(s.engine, gb_slice_from_str("g"), true) == GB_OK);
+    GB_ASSERT(gb_engine_keep_config(s.engine) == GB_OK);
     gb_engine_join(s.engine, s.now);
     fuzz_bytes hello = {data, 0};
     accept_link(&s, &hello);

@@ -310,6 +310,9 @@ struct gb_engine {
         uint32_t goals_met; /* all slots below it */
     } sync;
 
+    /* shared/config.c. NULL: the engine only relays the cluster configuration. */
+    struct gb_cluster_config *config;
+
     /* session/stalls.c */
     gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];
 

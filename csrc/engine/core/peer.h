@@ -38,12 +38,13 @@ typedef struct gb_peer {
                                Differences to it count, since it may lie before our clock began */
     gb_list_node accuser_node;    /* in engine->members.accusers while accuse_count > 0 */
     uint64_t accused_most;        /* no accusation that is counted names a greater incarnation */
-    uint32_t accuse_count : 21;   /* accusations in its membership lane, not taken back */
+    uint32_t accuse_count : 20;   /* accusations in its membership lane, not taken back */
     uint32_t shown_status : 2;    /* in the latest event that was meant for the application */
     bool is_generation_shown : 1; /* that event was about this generation */
     bool is_transfer_open : 1;    /* its user lane is held, and the latest frame of it lacked END */
     bool is_handover_fresh : 1;   /* it began to wait after e->handover_at was set */
     bool keeps_no_config : 1;     /* that flag of its record, for which record_flags has no room */
+    bool holds_config : 1;        /* likewise */
     bool may_have_tags : 1;       /* a tag of it was seen */
     bool awaits_refutation : 1;   /* it is back on a third party's report; see peer_learn */
     /* The next three: while this node leaves; see session/leave.c. */
@@ -75,6 +76,8 @@ typedef struct gb_peer {
                             */
 } gb_peer;
 _Static_assert(sizeof(gb_peer) <= 128, "a simulation holds millions of them");
+_Static_assert(GB_KEYS_PER_PARTICIPANT_MAX + GB_PARTICIPANTS_MAX < 1 << 20,
+               "accuse_count can count a full membership lane");
 _Static_assert(GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 3, "they fit their bits");
 
 static inline gb_peer *peer_at(const gb_engine *e, uint32_t slot)

@@ -30,6 +30,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->incarnation = 0;
     peer->record_flags = 0;
     peer->keeps_no_config = false;
+    peer->holds_config = false;
     peer->has_record = false;
     peer->is_generation_shown = false;
     peer->is_transfer_open = false;

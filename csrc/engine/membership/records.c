@@ -16,6 +16,7 @@
 #include "engine/membership/accusations.h"
 #include "engine/membership/members.h"
 #include "engine/membership/status.h"
+#include "engine/shared/config.h"
 #include "platform/limits.h"
 #include "state/map.h"
 
@@ -37,9 +38,10 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
         return; /* its owner's mistake; what was known of it stays */
     }
     bool keeps_no_config = (record.flags & GB_NODE_RECORD_KEEPS_NO_CONFIG) != 0;
+    bool holds_config = (record.flags & GB_NODE_RECORD_HOLDS_CONFIG) != 0;
     bool is_changed = !peer->has_record || peer->record_flags != (record.flags & 7u) ||
                       peer->keeps_no_config != keeps_no_config ||
-                      peer->incarnation != record.incarnation;
+                      peer->holds_config != holds_config || peer->incarnation != record.incarnation;
     is_changed = peer_adopt_addresses(e, peer, before, &record) || is_changed;
     bool is_later = record.incarnation > peer->incarnation;
     bool is_other = record.incarnation != peer->incarnation;
@@ -53,6 +55,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     peer->instance = record.instance;
     peer->record_flags = record.flags & 7u;
     peer->keeps_no_config = keeps_no_config;
+    peer->holds_config = holds_config;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && concerns_rings) {
         e->rings.is_ring_dirty = true;
@@ -132,6 +135,9 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     gb_engine *e = user;
     gb_peer *peer = peer_at(e, participant->slot);
     if (lane != GB_LANE_MEMBERSHIP) {
+        if (lane == GB_LANE_CONFIG && e->config != NULL) {
+            gb_cluster_config_note(e, participant, after);
+        }
         if (!is_watched(e, lane, after != NULL ? after : before)) {
             return;
         }

@@ -32,6 +32,7 @@ gb_err engine_publish_self(gb_engine *e)
         .flags =
             (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
                       (e->keeps_no_config ? GB_NODE_RECORD_KEEPS_NO_CONFIG : 0) |
+                      (e->config != NULL ? GB_NODE_RECORD_HOLDS_CONFIG : 0) |
                       (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
                       ((e->features & GB_FEATURE_CALLS) != 0 ? GB_NODE_RECORD_TAKES_CALLS : 0)),
         .instance = e->instance,

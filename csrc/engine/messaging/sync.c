@@ -3,6 +3,7 @@
 
 #include "engine/core/peer_versions.h"
 #include "engine/replication/handover.h"
+#include "engine/shared/config.h"
 #include "platform/alloc.h"
 
 #include <stdio.h>
@@ -73,11 +74,12 @@ static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lan
     return false;
 }
 
-static bool is_met(const gb_engine *e, uint32_t slot)
+/* For the first `lane_count` lanes. */
+static bool is_met(const gb_engine *e, uint32_t slot, int lane_count)
 {
     const gb_sync_goal *goal = &e->sync.goals[slot];
     const gb_participant *p = gb_map_at(e->map, slot);
-    for (int lane = 0; p != NULL && p->generation == goal->generation && lane < GB_LANE_COUNT;
+    for (int lane = 0; p != NULL && p->generation == goal->generation && lane < lane_count;
          lane++) {
         /* Until a transfer ends, a key that was overwritten after the goal may be missing. */
         if (gb_map_version(p, (gb_lane)lane) < goal->version[lane] ||
@@ -100,8 +102,8 @@ static bool awaits_neighbour(const gb_engine *e)
     return e->rings.is_ring_dirty;
 }
 
-/* Whether this node holds everything that the linked members held when their links opened. */
-static bool has_met_goals(gb_engine *e)
+/* Whether the goals include what each linked member held when its link opened. */
+static bool has_goals(gb_engine *e)
 {
     bool is_waiting = false;
     GB_LIST_EACH(node, &e->table.links)
@@ -113,12 +115,33 @@ static bool has_met_goals(gb_engine *e)
             is_waiting = !(is_known && add_goals(e, link)) || is_waiting;
         }
     }
-    while (e->sync.goals_met < e->sync.goal_count && is_met(e, e->sync.goals_met)) {
+    /* The last member of a cluster has nobody to catch up with. */
+    return !is_waiting && (e->sync.goals != NULL || e->rings.alive_count == 0);
+}
+
+static bool has_met_goals(gb_engine *e)
+{
+    bool are_known = has_goals(e);
+    while (e->sync.goals_met < e->sync.goal_count && is_met(e, e->sync.goals_met, GB_LANE_COUNT)) {
         e->sync.goals_met++;
     }
-    /* The last member of a cluster has nobody to catch up with. */
-    bool has_source = e->sync.goals != NULL || e->rings.alive_count == 0;
-    return !is_waiting && has_source && e->sync.goals_met == e->sync.goal_count;
+    return are_known && e->sync.goals_met == e->sync.goal_count;
+}
+
+bool gb_sync_has_config_lanes(gb_engine *e)
+{
+    if (e->sync.is_synced) {
+        return true;
+    }
+    if (!e->join.is_joined || !has_goals(e)) {
+        return false;
+    }
+    for (uint32_t slot = e->sync.goals_met; slot < e->sync.goal_count; slot++) {
+        if (!is_met(e, slot, GB_LANE_CONFIG + 1)) {
+            return false;
+        }
+    }
+    return !awaits_neighbour(e);
 }
 
 static bool is_record_offered(const gb_engine *e, const gb_peer *peer)
@@ -166,6 +189,9 @@ static bool awaits_minimum(gb_engine *e)
 static bool has_caught_up(gb_engine *e)
 {
     if (awaits_minimum(e) || !e->join.is_joined || !has_met_goals(e)) {
+        return false;
+    }
+    if (e->config != NULL && !gb_cluster_config_is_complete(e)) {
         return false;
     }
     if (awaits_neighbour(e) || awaits_member(e)) {

@@ -6,7 +6,7 @@
 #include "platform/assert.h"
 #include "platform/err_info.h"
 #include "platform/utf8.h"
-#include "transport/api/forms.h"
+#include "platform/forms.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -16,39 +16,6 @@ static gb_err refuse(gb_err_info *info, const char *expected, gb_slice found)
     char shown[GB_SHOWN_SIZE];
     return gb_err_info_set(info, GB_EINVAL, 0, "expected %s, found \"%s\"", expected,
                            gb_form_show(found, shown));
-}
-
-static void store_integer(void *field, size_t size, uint64_t value)
-{
-    switch (size) {
-    case sizeof(uint8_t):
-        *(uint8_t *)field = (uint8_t)value;
-        break;
-    case sizeof(uint16_t):
-        *(uint16_t *)field = (uint16_t)value;
-        break;
-    case sizeof(uint32_t):
-        *(uint32_t *)field = (uint32_t)value;
-        break;
-    default:
-        *(uint64_t *)field = value;
-        break;
-    }
-}
-
-/* A double holds every integer within the ranges of the keys exactly. */
-static bool read_number(gb_key_form form, gb_slice text, double *out)
-{
-    if (form == GB_FORM_FLOAT || form == GB_FORM_MILLIONTHS) {
-        return gb_form_float(text, out);
-    }
-    uint64_t value = 0;
-    bool is_read = form == GB_FORM_SIZE ? gb_form_size(text, &value)
-                   : form == GB_FORM_DURATION || form == GB_FORM_MILLISECONDS
-                       ? gb_form_duration(text, form == GB_FORM_MILLISECONDS, &value)
-                       : gb_form_integer(text, &value);
-    *out = (double)value;
-    return is_read;
 }
 
 static gb_err refuse_number(const gb_config_key *key, gb_slice text, gb_err_info *info)
@@ -71,24 +38,18 @@ static gb_err refuse_number(const gb_config_key *key, gb_slice text, gb_err_info
     return refuse(info, expected, text);
 }
 
-static gb_err set_number(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
+static gb_err set_scalar(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
 {
     double value;
-    double min;
-    double max;
-    if (!read_number(key->form, text, &value) ||
-        !read_number(key->form, gb_slice_from_str(key->min), &min) ||
-        !read_number(key->form, gb_slice_from_str(key->max), &max) || value < min || value > max) {
-        return refuse_number(key, text, info);
+    if (gb_key_read(key, text, &value)) {
+        gb_key_store(key, field, value);
+        return GB_OK;
     }
-    if (key->form == GB_FORM_FLOAT) {
-        *(double *)field = value;
-    } else if (key->form == GB_FORM_MILLIONTHS) {
-        store_integer(field, key->size, ((uint64_t)(value * 2e6) + 1) / 2);
-    } else {
-        store_integer(field, key->size, (uint64_t)value);
+    if (key->form == GB_FORM_BOOLEAN || key->form == GB_FORM_NEGATED) {
+        return refuse(info, "true or false", text);
     }
-    return GB_OK;
+    return key->form == GB_FORM_CHOICE ? refuse(info, key->min, text)
+                                       : refuse_number(key, text, info);
 }
 
 static gb_err set_string(const gb_config_key *key, char *field, gb_slice text, gb_err_info *info)
@@ -102,26 +63,6 @@ static gb_err set_string(const gb_config_key *key, char *field, gb_slice text, g
     }
     memcpy(field, text.base, text.len);
     field[text.len] = '\0';
-    return GB_OK;
-}
-
-static gb_err set_boolean(const gb_config_key *key, bool *field, gb_slice text, gb_err_info *info)
-{
-    bool value;
-    if (!gb_form_boolean(text, &value)) {
-        return refuse(info, "true or false", text);
-    }
-    *field = key->form == GB_FORM_NEGATED ? !value : value;
-    return GB_OK;
-}
-
-static gb_err set_choice(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
-{
-    int index = gb_form_word(text, key->min);
-    if (index < 0) {
-        return refuse(info, key->min, text);
-    }
-    store_integer(field, key->size, (uint64_t)index);
     return GB_OK;
 }
 
@@ -171,9 +112,7 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
         return set_list(key, field, typed, info);
     case GB_FORM_BOOLEAN:
     case GB_FORM_NEGATED:
-        return set_boolean(key, field, text, info);
     case GB_FORM_CHOICE:
-        return set_choice(key, field, text, info);
     case GB_FORM_PORT:
     case GB_FORM_INTEGER:
     case GB_FORM_SIZE:
@@ -183,7 +122,7 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
     case GB_FORM_MILLIONTHS:
         break;
     }
-    return set_number(key, field, text, info);
+    return set_scalar(key, field, text, info);
 }
 
 gb_config *gb_config_new_with(const gb_allocator *allocator)

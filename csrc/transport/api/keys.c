@@ -2,8 +2,9 @@
 /* keys.c: the table of keys. A test holds it to docs/C-API.md and docs/CONFIGURATION.md. */
 #include "transport/api/keys.h"
 
+#include "engine/shared/config_keys.h"
 #include "platform/err_info.h"
-#include "transport/api/forms.h"
+#include "platform/forms.h"
 
 #define FIELD(name) offsetof(gb_config, name), sizeof(((gb_config *)NULL)->name)
 #define SETTING(name) FIELD(node.settings.name)
@@ -47,54 +48,12 @@ const gb_config_key gb_config_keys[] = {
     {"TLS.MaxHandshakes", GB_FORM_INTEGER, FIELD(security.handshake_count_max), "256", "1", "4096"},
     {"TLS.MaxHandshakesPerAddress", GB_FORM_INTEGER,
      FIELD(security.handshake_count_per_address_max), "64", "1", "4096"},
-    {"Cluster.GossipInterval", GB_FORM_DURATION, SETTING(gossip_interval_us), "1s", "10ms", "1h"},
-    {"Cluster.NodeSelectionPerGossipRound", GB_FORM_INTEGER, SETTING(exchanges_per_round), "1", "1",
-     "255"},
-    {"Cluster.GossipRoundTimeout", GB_FORM_MILLISECONDS, SETTING(pull_stall_us), "1s", "10ms",
-     "10m"},
-    {"Cluster.EagerPush", GB_FORM_NEGATED, SETTING(is_push_disabled), "true", NULL, NULL},
-    {"Cluster.GossipMode", GB_FORM_CHOICE, SETTING(gossip_mode), "PUSH", "PUSH|PAPER", NULL},
-    {"Cluster.DeltaLimit", GB_FORM_INTEGER, SETTING(delta_limit), "100", "1", "1000000"},
-    {"Cluster.DeltaOrder", GB_FORM_CHOICE, SETTING(delta_order), "DEPTH", "DEPTH|BREADTH", NULL},
-    {"Cluster.FlowControl", GB_FORM_NEGATED, SETTING(is_flow_disabled), "true", NULL, NULL},
-    {"Cluster.FlowRateMax", GB_FORM_INTEGER, SETTING(flow_rate_max), "1000000", "1", "10000000"},
-    {"Cluster.FlowDecrease", GB_FORM_MILLIONTHS, SETTING(flow_decrease_ppm), "0.75", "0.01",
-     "0.99"},
-    {"Cluster.FlowIncrease", GB_FORM_MILLIONTHS, SETTING(flow_increase_ppm), "0.25", "0.001",
-     "1.0"},
-    {"Cluster.FlowStep", GB_FORM_MILLIONTHS, SETTING(flow_step_micro), "0.2", "0.001", "1000000.0"},
-    {"Cluster.FlowOverCount", GB_FORM_INTEGER, SETTING(flow_over_count), "4", "1", "1000000"},
-    {"Cluster.FlowUnderCount", GB_FORM_INTEGER, SETTING(flow_under_count), "10", "1", "1000000"},
-    {"Cluster.HeartbeatInterval", GB_FORM_DURATION, SETTING(heartbeat_interval_us), "2s", "10ms",
-     "1h"},
-    {"Cluster.PhiThreshold", GB_FORM_FLOAT, FIELD(detector.phi_threshold), "8.0", "1.0", "100.0"},
-    {"Cluster.PhiMinimumDeviation", GB_FORM_DURATION, FIELD(detector.deviation_min_us), "50ms",
-     "1ms", "1m"},
-    {"Cluster.PhiAcceptablePause", GB_FORM_DURATION, FIELD(detector.acceptable_pause_us), "1s",
-     "0s", "10m"},
-    {"Cluster.FailureKNodesToProbe", GB_FORM_INTEGER, FIELD(detector.helper_count), "3", "0", "8"},
-    {"Cluster.FailureProbeTimeout", GB_FORM_MILLISECONDS, SETTING(probe_timeout_us), "300ms",
-     "10ms", "1m"},
     {"Cluster.ProbeTimeout", GB_FORM_MILLISECONDS, SETTING(probe_timeout_us), "300ms", "10ms",
      "1m"},
-    {"Cluster.SuspicionTime", GB_FORM_DURATION, FIELD(detector.suspicion_min_us), "2s", "10ms",
-     "1h"},
-    {"Cluster.NodeFaultyAfter", GB_FORM_MILLISECONDS, FIELD(detector.suspicion_max_us), "10s",
-     "10ms", "1h"},
-    {"Cluster.FastCrashDetection", GB_FORM_BOOLEAN, FIELD(has_fast_crash_detection), "true", NULL,
-     NULL},
-    {"Cluster.TombstoneGrace", GB_FORM_DURATION, SETTING(tombstone_grace_us), "1h", "1s", "30d"},
-    {"Cluster.DeadMemberRetention", GB_FORM_DURATION, SETTING(departed_retention_us), "1d", "1s",
-     "365d"},
-    {"Cluster.ReconnectInterval", GB_FORM_DURATION, SETTING(reconnect_interval_us), "10s", "100ms",
-     "1h"},
     {"Cluster.MaxNumberOfNodes", GB_FORM_INTEGER, FIELD(node.participant_count_max), "16384", "1",
      "16384"},
-    {"Cluster.MaxKeysPerParticipant", GB_FORM_INTEGER, SETTING(key_count_max), "1000000", "128",
-     "1000000"},
-    {"Cluster.MaxValueSize", GB_FORM_SIZE, SETTING(value_size_max), "4MiB", "1KiB", "4MiB"},
-    {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, SETTING(link_queue_max), "4MiB", "64KiB", "4MiB"},
     {"Cluster.MaxConnections", GB_FORM_INTEGER, FIELD(node.link_count_max), "1024", "64", "1024"},
+    GB_CLUSTER_KEYS(SETTING, FIELD),
     {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
 };
 

@@ -5,6 +5,7 @@
 
 #include <goferbroke/config.h>
 
+#include "platform/key.h"
 #include "transport/api/lists.h"
 
 #define GB_CONFIG_PATH_MAX 4096
@@ -41,35 +42,6 @@ struct gb_config {
     gb_endpoint_list advertised;
     gb_tag_list tags;
 };
-
-typedef enum gb_key_form {
-    GB_FORM_STRING, /* may be empty */
-    GB_FORM_NAME,   /* must not be empty */
-    GB_FORM_HOST,
-    GB_FORM_PORT,
-    GB_FORM_SEEDS,
-    GB_FORM_ADDRESSES,
-    GB_FORM_TAGS,
-    GB_FORM_BOOLEAN,
-    GB_FORM_NEGATED, /* a boolean whose field holds the opposite */
-    GB_FORM_CHOICE,  /* the field holds the position of the word */
-    GB_FORM_INTEGER,
-    GB_FORM_SIZE,
-    GB_FORM_DURATION,
-    GB_FORM_MILLISECONDS, /* a duration whose unit is optional */
-    GB_FORM_FLOAT,
-    GB_FORM_MILLIONTHS, /* a float whose field is an integer */
-} gb_key_form;
-
-typedef struct gb_config_key {
-    const char *name;
-    gb_key_form form;
-    size_t offset; /* of its field in gb_config */
-    size_t size;
-    const char *initial; /* the default */
-    const char *min;     /* of a choice: its words, separated by '|' */
-    const char *max;
-} gb_config_key;
 
 /* The last entry has no name. */
 extern const gb_config_key gb_config_keys[];

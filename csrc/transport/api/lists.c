@@ -3,7 +3,7 @@
 #include "transport/api/lists.h"
 
 #include "platform/err_info.h"
-#include "transport/api/forms.h"
+#include "platform/forms.h"
 
 /* Generous, because spaces around the key and the value are dropped only later. */
 #define TAG_TEXT_MAX 1024

@@ -174,7 +174,11 @@ gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
         return GB_ENOMEM;
     }
     command->as.settings = *settings;
-    gb_node_set_limits(node, settings);
+    /* Otherwise the cluster may have set the limits, and the loop decides. */
+    if (atomic_load(&node->config) == NULL) {
+        gb_node_set_limits(node, settings);
+    }
+    atomic_store(&node->leave_timeout_us, settings->leave_timeout_us);
     return gb_command_post(node, command);
 }
 

@@ -16,6 +16,7 @@
  *   security.c    credentials in force, their status, and refusals
  *   authorize.c   what a connection's credentials allow
  *   traversal.c   hole punches and tunnels
+ *   cluster_config.c  following and reading the cluster configuration
  *   persist.c     what the node keeps in its data directory
  *   sync.c        waiting until own changes are on disk
  *   socket_folder.c  the folder of the client socket
@@ -226,6 +227,7 @@ struct gb_node {
     bool owns_loop;                    /* set by gb_node_start: closing the node closes its loop */
     gb_epoch epoch;
     _Atomic(gb_members *) members;
+    _Atomic(struct gb_config_snapshot *) config; /* NULL until the first GB_EVENT_CONFIG */
     gb_event_queue events;
     gb_pending pending;
     pthread_mutex_t command_mutex; /* `commands`; the loop only tries it */
@@ -267,6 +269,7 @@ struct gb_node {
     gb_time_us stats_at;
     gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */
     gb_time_us reclaim_at;   /* retired objects that readers may see; UINT64_MAX: none */
+    gb_time_us config_at;    /* there was no memory for `config`; UINT64_MAX: it is current */
     gb_time_us addresses_at; /* known addresses are stored next */
     gb_time_us own_at;       /* our own addresses are looked at next; UINT64_MAX: on loopback */
     gb_time_us socket_at; /* whether the client socket is still there; UINT64_MAX: there is none */
@@ -339,6 +342,11 @@ gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_e
 bool gb_node_detect(gb_node *node, const gb_event *event);
 /* Carries out the actions of node->detector, and returns whether there were any. */
 bool gb_node_run_detector(gb_node *node, gb_time_us now);
+
+/* cluster_config.c. Loop thread. Gives the engine's settings to the node's limits and detector. */
+void gb_node_follow_settings(gb_node *node);
+/* The same, and replaces what gb_node_read_config returns. */
+void gb_node_follow_config(gb_node *node, gb_time_us now);
 
 /* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
 void gb_node_advance_sync(gb_node *node);

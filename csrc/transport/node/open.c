@@ -96,6 +96,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     uint32_t most = links < 4 ? 1 : links / 4;
     node->client_count_max = node->client_count_max < most ? node->client_count_max : most;
     node->retry_at = UINT64_MAX;
+    node->config_at = UINT64_MAX;
     node->reclaim_at = UINT64_MAX;
     node->addresses_at = UINT64_MAX;
     node->own_at = UINT64_MAX;
@@ -161,6 +162,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_engine_close(node->engine);
     gb_detector_close(node->detector);
     gb_members_release(node->allocator, atomic_load(&node->members));
+    gb_free(node->allocator, atomic_load(&node->config));
     gb_epoch_deinit(&node->epoch);
     gb_event_queue_deinit(&node->events);
     gb_pending_deinit(&node->pending);
@@ -380,9 +382,6 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     gb_free(node->allocator, lists);
     if (err == GB_OK) {
         node->map = gb_engine_map(node->engine);
-        if (node->detector != NULL) {
-            gb_engine_keep_no_config(node->engine);
-        }
         gb_node_secure_engine(node);
         gb_engine_set_strict_scope(node->engine, node->network.strict_scope);
         if (node->store != NULL) {
@@ -510,6 +509,13 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     }
     if (err == GB_OK && node->store != NULL) {
         err = node_restore(node, options, info);
+    }
+    if (err == GB_OK) {
+        err = gb_engine_keep_config(node->engine);
+    }
+    if (err == GB_OK) {
+        /* The engine has only the clamped limits, and the node enforces those that were given. */
+        gb_engine_configure(node->engine, gb_now(), &options->settings);
     }
     return err == GB_OK ? node_publish_first(node) : err;
 }

@@ -136,9 +136,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         break;
     case GB_COMMAND_CONFIGURE:
         gb_engine_configure(node->engine, now, &command->as.settings);
-        if (node->detector != NULL) {
-            gb_detector_configure(node->detector, &command->as.settings);
-        }
+        gb_node_follow_settings(node);
         break;
     case GB_COMMAND_SET_SEEDS:
         node->seeds_are_own = true;
@@ -364,6 +362,10 @@ void gb_node_notify(gb_node *node, const gb_event *event)
         }
         return;
     }
+    /* Before the host can see the event. A lost event may have been GB_EVENT_CONFIG. */
+    if (event->kind == GB_EVENT_CONFIG || event->kind == GB_EVENT_LAGGED) {
+        gb_node_follow_config(node, event->time_us);
+    }
     uint64_t close_link = 0;
     if (node->detector == NULL || !gb_node_detect(node, event)) {
         node_queue_event(node, event, &close_link);
@@ -492,6 +494,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->retry_at);
     at = earlier(at, node->reclaim_at);
     at = earlier(at, node->own_at);
+    at = earlier(at, node->config_at);
     at = earlier(at, node->socket_at);
     if (node->is_stats_dirty) {
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
@@ -553,6 +556,9 @@ static void node_on_timer(gb_timer *timer, gb_time_us now)
     }
     if (node->store != NULL && now >= node->addresses_at) {
         gb_node_store_addresses(node, now);
+    }
+    if (now >= node->config_at) {
+        gb_node_notify(node, &(gb_event){.kind = GB_EVENT_CONFIG, .time_us = now});
     }
     if (now >= node->own_at) {
         gb_node_follow_addresses(node, now);

@@ -33,9 +33,9 @@ final class BuiltInDetector {
         gb_detector_close(self.detector)
     }
 
-    func configure(_ settings: EngineSettings) {
-        var c = settings.c
-        gb_detector_configure(self.detector, &c)
+    /// Takes the engine's settings and the cluster configuration.
+    func follow(_ engine: OpaquePointer) {
+        gb_detector_follow_config(self.detector, engine)
     }
 
     func handle(_ event: UnsafePointer<gb_event>) {

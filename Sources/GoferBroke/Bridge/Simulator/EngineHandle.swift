@@ -16,7 +16,7 @@ package struct EngineOptions: Sendable {
     /// Of all randomness of the engine.
     package var seed: UInt64
     package var hasDetector = true
-    /// If set, the engine runs the C library's detector with these settings, and keeps no cluster configuration.
+    /// If set, the engine runs the C library's detector with these settings.
     package var builtInDetector: DetectorSettings?
     /// Where others can dial this node; empty where nobody can.
     package var addresses: [Endpoint] = []
@@ -131,7 +131,6 @@ package final class EngineHandle {
         try GoferBrokeError.check(err, info, operation)
         guard let engine else { throw GoferBrokeError(GB_EBROKEN, operation: operation) }
         self.engine = engine
-        if options.builtInDetector != nil { gb_engine_keep_no_config(engine) }
     }
 
     deinit {
@@ -221,7 +220,24 @@ package final class EngineHandle {
     package func configure(_ settings: EngineSettings, now: UInt64) {
         var c = settings.c
         gb_engine_configure(self.engine, now, &c)
-        self.builtInDetector?.configure(settings)
+        self.builtInDetector?.follow(self.engine)
+    }
+
+    /// Makes the engine keep and follow the cluster configuration. `file` is nil for a node of the C library, which has none.
+    package func keepConfiguration(file: [(key: String, text: String)]?) throws(GoferBrokeError) {
+        try withConfigurationEntries(file ?? [], "keep the cluster configuration") {
+            file == nil ? gb_engine_keep_config(self.engine) : gb_engine_use_config_file(self.engine, $0, UInt32(clamping: $0.count))
+        }
+    }
+
+    package func setConfiguration(_ entry: (key: String, text: String), now: UInt64) throws(GoferBrokeError) {
+        try withConfigurationEntries([entry], "set \(entry.key) of the cluster configuration") {
+            gb_engine_set_config(self.engine, now, $0[0].key, $0[0].text)
+        }
+    }
+
+    package var configuration: ConfigurationSnapshot {
+        ConfigurationSnapshot { gb_engine_visit_config(self.engine, $0, $1) }
     }
 
     package func set(
@@ -296,7 +312,10 @@ package final class EngineHandle {
             case GB_EFFECT_CLOSE:
                 driver.engineCloses(effect.link)
             default:
-                if let detector = self.builtInDetector, let event = effect.event { detector.handle(event) }
+                if let detector = self.builtInDetector, let event = effect.event {
+                    if Int(event.pointee.kind) == GB_EVENT_CONFIG { detector.follow(self.engine) }
+                    detector.handle(event)
+                }
                 if let event = effect.event, var copy = NodeEvent(event.pointee, watcher: driver) {
                     if Int(event.pointee.kind) == GB_EVENT_MEMBER {
                         copy.addTags(flags: event.pointee.flags, self.tags)

@@ -10,41 +10,26 @@ extension GossipNode {
     ///
     /// Commands for the core run under `applying`, so that the core gets decisions in the order in which they were made. The other
     /// commands run afterwards, because they call the logger and the metrics backend.
-    ///
-    /// - Returns: Why a configuration entry could not be published. The logic tries it again each second.
-    @discardableResult
-    func carryOut<Failure: Error>(_ decide: (inout NodeLogic) throws(Failure) -> [NodeCommand]) throws(Failure) -> GoferBrokeError? {
-        let (commands, refusals) = try self.applying.withLock { _ throws(Failure) -> ([NodeCommand], [Refusal]) in
-            let commands = try self.logic.withLock { logic throws(Failure) in try decide(&logic) }
-            var refusals: [Refusal] = []
+    func carryOut(_ decide: (inout NodeLogic) -> [NodeCommand]) {
+        let commands = self.applying.withLock { _ in
+            let commands = self.logic.withLock { decide(&$0) }
             for command in commands {
-                self.apply(command, refusals: &refusals)
+                self.apply(command)
             }
-            return (commands, refusals)
-        }
-        for refusal in refusals {
-            self.log(refusal)
+            return commands
         }
         for command in commands {
             self.report(command)
         }
-        return refusals.first?.error
     }
 
     /// The caller holds `applying`. Errors of the core are ignored where they only mean that the node is closing.
-    private func apply(_ command: NodeCommand, refusals: inout [Refusal]) {
+    private func apply(_ command: NodeCommand) {
         switch command {
         case .detect(let input, let time): try? self.handle.act(self.detector.handle(input, time: time))
         case .resynchroniseDetector(let members, let isAgain): try? self.resynchroniseDetector(with: members, isAgain: isAgain)
-        case .publishEntry(let publication):
-            if let refusal = self.publish(publication) {
-                refusals.append(refusal)
-            }
-        case .withdrawEntry(let key):
-            // The entry is missing if this process never published it.
-            try? self.handle.delete(lane: .config, group: ClusterState.group, key: DeltaLabel(key))
         case .applySettings:
-            try? self.handOnSettings()
+            self.handOnSettings()
             self.state.withLock { $0.facts.settingsChanged() }
         case .configurationEvent(let event):
             // Sent under the lock, so that consumers see changes from different threads in the order in which they took effect.
@@ -73,7 +58,7 @@ extension GossipNode {
             self.warnOfNetwork()
             self.settled.update { $0.set(()) }
         case .housekeeping(let time): self.doHousekeeping(time: time)
-        case .detect, .resynchroniseDetector, .publishEntry, .withdrawEntry, .applySettings: break
+        case .detect, .resynchroniseDetector, .applySettings: break
         }
     }
 }

@@ -1,42 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishes, applies and logs changes of the cluster configuration.
+// Applies and logs changes of the cluster configuration.
 
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 internal import Logging
 
 extension GossipNode {
-    /// An entry that could not be published.
-    typealias Refusal = (key: String, error: GoferBrokeError, isNew: Bool)
-
-    /// Sets an entry of the node's own config lane. The caller holds `applying`.
-    func publish(_ publication: ConfigurationPublication) -> Refusal? {
-        var failure: GoferBrokeError?
-        do throws(GoferBrokeError) {
-            try self.handle.set(
-                lane: .config,
-                group: ClusterState.group,
-                key: DeltaLabel(publication.key),
-                type: .bytes,
-                bytes: try publication.laneBytes(),
-                timeToLive: 0
-            )
-        } catch {
-            failure = error
-        }
-        let isNew = self.logic.withLock { [failure] in $0.notePublication(of: publication.key, isStored: failure == nil) }
-        return failure.map { (publication.key, $0, isNew) }
-    }
-
-    func log(_ refusal: Refusal) {
-        // A node that goes owes the cluster nothing: the next by name publishes it.
-        self.logger.log(
-            level: self.isGoing || !refusal.isNew ? .debug : .error,
-            "cannot publish a configuration entry",
-            metadata: ["key": "\(refusal.key)", "error": "\(refusal.error)"]
-        )
-    }
-
     func log(_ difference: ConfigurationDifference) {
         self.logger.notice(
             "the cluster's setting differs from the file; using the cluster's",
@@ -54,22 +23,11 @@ extension GossipNode {
         }
     }
 
-    /// Whether the node leaves, or has stopped.
-    private var isGoing: Bool {
-        self.state.withLock { $0.isLeaving || $0.end != nil }
-    }
-
-    /// Hands the settings in force to the core and the detector.
-    func applySettings() throws(GoferBrokeError) {
-        try self.applying.withLock { _ throws(GoferBrokeError) in try self.handOnSettings() }
-    }
-
-    /// As ``applySettings()``, for who holds `applying`.
-    func handOnSettings() throws(GoferBrokeError) {
+    /// Gives the configuration in force to the detector and to readers. The caller holds `applying`.
+    func handOnSettings() {
         let configuration = self.logic.withLock { $0.cluster.configuration }
-        let leaveTimeout = self.state.withLock { $0.leaveTimeout }
-        try self.handle.configure(EngineSettings(configuration, leaveTimeout: leaveTimeout))
-        try self.handle.act(self.detector.handle(.settingsChanged(DetectorSettings(configuration)), time: nil))
+        // The core refuses only if the node is closing.
+        try? self.handle.act(self.detector.handle(.settingsChanged(DetectorSettings(configuration)), time: nil))
         self.inForce.withLock { $0 = SettingsInForce(configuration) }
     }
 

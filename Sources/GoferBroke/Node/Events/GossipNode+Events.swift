@@ -8,7 +8,7 @@ internal import Logging
 
 extension GossipNode: NodeEventSink {
     package func isWatched(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel) -> Bool {
-        lane == .config || self.hub.isWatched(lane: lane, group: group, key: key)
+        self.hub.isWatched(lane: lane, group: group, key: key)
     }
 
     func handle(_ event: NodeEvent) {
@@ -67,7 +67,7 @@ extension GossipNode: NodeEventSink {
         case .member: self.networkState.withLock { $0.membersCheckedFor = nil }
         case .traced(let arrival): self.inspector.note(arrival)
         case .dialled(let member, let outcome): self.inspector.note(outcome, ofDialTo: member)
-        case .delta, .fact, .call: break
+        case .delta, .fact, .call, .configuration: break
         }
     }
 

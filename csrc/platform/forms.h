@@ -3,8 +3,8 @@
  *
  * Each reader takes text without surrounding spaces. It returns false for text of another form, and
  * leaves `out` unchanged then. */
-#ifndef GB_TRANSPORT_API_FORMS_H
-#define GB_TRANSPORT_API_FORMS_H
+#ifndef GB_PLATFORM_FORMS_H
+#define GB_PLATFORM_FORMS_H
 
 #include <goferbroke/types.h>
 

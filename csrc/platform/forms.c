@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* forms.c: booleans, numbers, durations and sizes. Quantity.swift reads the same forms. */
-#include "transport/api/forms.h"
+#include "platform/forms.h"
 
 #include "platform/utf8.h"
 

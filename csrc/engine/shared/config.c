@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* config.c: merges the entries of the cluster configuration, and reports them to the host. */
+#include "engine/shared/config.h"
+
+#include "engine/core/effects.h"
+#include "engine/core/peer.h"
+#include "engine/replication/admission.h"
+#include "engine/shared/config_keys.h"
+#include "engine/shared/holders.h"
+#include "platform/alloc.h"
+#include "platform/hash.h"
+
+/* A change that replaces one of ours within this time may have been made without knowing ours. */
+#define CONFIG_FRESH_TIME (10 * ENGINE_S)
+
+static bool holds_config(const gb_peer *peer)
+{
+    return peer->holds_config;
+}
+
+gb_err gb_engine_keep_config(gb_engine *e)
+{
+    if (e->config != NULL) {
+        return GB_OK;
+    }
+    gb_cluster_config *c = gb_alloc(e->allocator, sizeof *c);
+    if (c == NULL) {
+        return GB_ENOMEM;
+    }
+    *c = (gb_cluster_config){
+        .table = {.allocator = e->allocator,
+                  .lane = GB_LANE_CONFIG,
+                  .group = gb_slice_from_str(GB_GROUP_CONFIG),
+                  .count_max = GB_CONFIG_KEYS_MAX,
+                  .can_hold = holds_config},
+        .needs_rescan = true,
+        .founding_since = GB_NO_TIME,
+        .released_since = GB_NO_TIME,
+        .given = e->settings,
+    };
+    c->merged = c->given;
+    e->config = c;
+    e->keeps_no_config = true;
+    e->own.is_publish_due = true;
+    return GB_OK;
+}
+
+void gb_cluster_config_close(gb_engine *e)
+{
+    if (e->config != NULL) {
+        gb_founding_release_file(e);
+        gb_shared_deinit(&e->config->table);
+        gb_free(e->allocator, e->config);
+        e->config = NULL;
+    }
+}
+
+/* ---- Merging --------------------------------------------------------------------------------- */
+
+static void report_refusal(gb_engine *e, const gb_participant *publisher, gb_slice key,
+                           const char *reason)
+{
+    if (reason[0] != '\0' && !publisher->is_self && e->output.effect_count < GB_EVENTS_MAX) {
+        gb_event event = event_make(e, GB_EVENT_CONFIG_REFUSED);
+        event.name = gb_participant_name(publisher);
+        event.payload = key;
+        event.text = gb_slice_from_str(reason);
+        effect_notify(e, &event);
+    }
+}
+
+/* Two changes are concurrent if they have the same stamp. A writer that has seen our change uses
+ * the next stamp, so a greater one soon after ours is suspicious too. */
+static void report_conflict(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
+                            const gb_stamped *value)
+{
+    int order = gb_stamped_compare(value, &entry->winner);
+    bool is_concurrent = order != 0 && value->stamp == entry->winner.stamp && value->stamp > 0;
+    bool is_overruled = e->now < entry->fresh_until && value->stamp > entry->winner.stamp + 1 &&
+                        !gb_slice_equal(value->writer, engine_name(e));
+    if (!(is_concurrent || is_overruled) || !e->config->is_settled ||
+        entry == gb_founding_mark(e->config) || e->output.effect_count >= GB_EVENTS_MAX) {
+        return;
+    }
+    /* The loser arrives once for each of its holders. */
+    uint64_t hash = gb_hash_bytes(0, gb_record_value(order > 0 ? entry->record : record));
+    if (hash == entry->loser_hash) {
+        return;
+    }
+    entry->loser_hash = hash;
+    const gb_stamped *loser = order > 0 ? &entry->winner : value;
+    const gb_stamped *winner = order > 0 ? value : &entry->winner;
+    gb_event event = event_make(e, GB_EVENT_CONFIG_CONFLICT);
+    event.text = gb_record_key(record);
+    event.name = loser->writer;
+    event.generation = loser->stamp;
+    event.payload = loser->value;
+    event.accuser = winner->writer;
+    event.accuser_generation = winner->stamp;
+    event.context = winner->value;
+    effect_notify(e, &event);
+}
+
+static void merge(gb_engine *e, const gb_participant *publisher, const gb_record *record)
+{
+    gb_cluster_config *c = e->config;
+    gb_slice key = gb_record_key(record);
+    gb_stamped value;
+    const char *refusal = gb_stamped_decode(gb_record_value(record), &value)
+                              ? gb_cluster_key_refusal(key, value.value)
+                              : "the entry is not a stamped value of form 1";
+    if (refusal != NULL) {
+        report_refusal(e, publisher, key, refusal);
+        return;
+    }
+    if (value.stamp == 0 && gb_founding_mark(c) != NULL) {
+        return;
+    }
+    gb_shared_entry *entry = gb_shared_find(&c->table, key);
+    if (entry != NULL) {
+        report_conflict(e, entry, record, &value);
+    }
+    /* Setting the mark gives the same values a new stamp. */
+    bool is_new_text = entry == NULL || !gb_slice_equal(entry->winner.value, value.value);
+    gb_err err = gb_shared_merge(&c->table, record, &value);
+    if (err == GB_OK) {
+        c->has_changed = true;
+        c->has_file_entries = c->has_file_entries || value.stamp == 0;
+        if (is_new_text || value.stamp > 1) {
+            gb_cluster_settings_end_override(c, key);
+        }
+    } else if (err == GB_EKEYS) {
+        report_refusal(e, publisher, key, "the limit of 1000 configuration keys is reached");
+    } else if (err == GB_ENOMEM) {
+        c->needs_rescan = true;
+    }
+}
+
+void gb_cluster_config_note(gb_engine *e, const gb_participant *publisher, const gb_record *after)
+{
+    e->config->is_dirty = true;
+    if (after != NULL && gb_shared_covers(&e->config->table, after)) {
+        merge(e, publisher, after);
+    }
+}
+
+static void rescan(gb_engine *e)
+{
+    e->config->needs_rescan = false;
+    for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        const gb_record *first = p != NULL ? gb_map_first(p, GB_LANE_CONFIG) : NULL;
+        for (const gb_record *r = first; r != NULL; r = r->newer) {
+            gb_cluster_config_note(e, p, r);
+        }
+    }
+}
+
+/* ---- Publishing ------------------------------------------------------------------------------ */
+
+gb_err gb_cluster_config_publish(gb_engine *e, gb_slice key, const gb_stamped *value)
+{
+    /* Both are copied, because they may belong to the winner that the new entry replaces. */
+    uint8_t key_copy[GB_CONFIG_KEY_SIZE_MAX];
+    uint8_t bytes[GB_STAMPED_HEADER_SIZE + GB_NAME_SIZE_MAX + GB_CONFIG_TEXT_SIZE_MAX];
+    memcpy(key_copy, key.base, key.len);
+    return self_set(e, GB_LANE_CONFIG, e->config->table.group, gb_slice_make(key_copy, key.len),
+                    GB_VALUE_BYTES, gb_stamped_encode(value, bytes), 0);
+}
+
+gb_err gb_engine_set_config(gb_engine *e, gb_time_us now, gb_slice key, gb_slice text)
+{
+    engine_at(e, now);
+    gb_cluster_config *c = e->config;
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    if (c == NULL || gb_cluster_key_refusal(key, text) != NULL ||
+        gb_slice_equal(key, gb_slice_from_str(CONFIG_MARK))) {
+        return GB_EINVAL;
+    }
+    if (!c->is_settled) {
+        return GB_EAGAIN;
+    }
+    if (c->needs_rescan || e->own.kept != NULL) {
+        return GB_ENOMEM; /* an earlier allocation has failed, and is not made up for yet */
+    }
+    if (c->table.stamp_seen == GB_STAMP_MAX) {
+        return GB_EFULL;
+    }
+    if (c->table.count == c->table.count_max && gb_shared_find(&c->table, key) == NULL) {
+        return GB_EKEYS;
+    }
+    /* Stamps 0 and 1 belong to the values that the cluster began with. */
+    uint64_t stamp = c->table.stamp_seen < 2 ? 2 : c->table.stamp_seen + 1;
+    gb_err err = gb_cluster_config_publish(e, key, &(gb_stamped){stamp, engine_name(e), text});
+    gb_shared_entry *entry = gb_shared_find(&c->table, key);
+    if (err == GB_OK && entry != NULL) {
+        entry->fresh_until = e->now + CONFIG_FRESH_TIME;
+    }
+    return err;
+}
+
+void gb_cluster_config_hand_over(gb_engine *e)
+{
+    if (e->own.kept == NULL) {
+        gb_holders_hand_over(e, &e->config->table);
+    }
+}
+
+/* ---- Each flush ------------------------------------------------------------------------------ */
+
+bool gb_cluster_config_awaits_lanes(const gb_engine *e)
+{
+    const gb_cluster_config *c = e->config;
+    return !c->is_settled || (c->has_file_entries && gb_founding_mark(c) != NULL);
+}
+
+static gb_time_us keep_published(gb_engine *e, bool has_lanes)
+{
+    gb_cluster_config *c = e->config;
+    if (c->needs_rescan) {
+        rescan(e);
+    }
+    c->is_dirty = false;
+    if (!e->join.is_joined || e->is_leaving) {
+        return GB_NO_TIME;
+    }
+    /* During a change of generation, the former lane is still being published again. */
+    if (c->needs_rescan || e->own.kept != NULL) {
+        return e->now + ENGINE_RETRY;
+    }
+    gb_holders_count(e, &c->table);
+    gb_time_us at = gb_founding_work(e, has_lanes);
+    /* What was just published needs a new count, which the next pass of the flush makes. */
+    return c->is_settled && !c->is_dirty ? earlier(at, gb_holders_act(e, &c->table)) : at;
+}
+
+bool gb_cluster_config_work(gb_engine *e, bool has_lanes)
+{
+    gb_cluster_config *c = e->config;
+    bool may_settle = !c->is_settled && e->join.is_joined && !e->join.has_met_cluster;
+    if (c->is_dirty || has_lanes || may_settle || c->epoch != e->calls.epoch ||
+        e->now >= c->due_at) {
+        c->epoch = e->calls.epoch;
+        c->due_at = keep_published(e, has_lanes);
+    }
+    if (!c->has_changed) {
+        return false;
+    }
+    c->has_changed = false;
+    gb_event event = event_make(e, GB_EVENT_CONFIG);
+    effect_notify(e, &event);
+    return gb_cluster_settings_merge(c);
+}
+
+bool gb_cluster_config_is_complete(const gb_engine *e)
+{
+    const gb_cluster_config *c = e->config;
+    return !gb_cluster_config_awaits_lanes(e) && !c->needs_rescan && c->released_until == 0;
+}
+
+bool gb_engine_visit_config(const gb_engine *e, gb_config_visitor *visit, void *user)
+{
+    const gb_cluster_config *c = e->config;
+    for (uint32_t i = 0; c != NULL && i < c->table.count; i++) {
+        const gb_shared_entry *entry = &c->table.entries[i];
+        const gb_config_entry shown = {.key = gb_record_key(entry->record),
+                                       .text = entry->winner.value,
+                                       .stamp = entry->winner.stamp,
+                                       .writer = entry->winner.writer};
+        if (!visit(user, &shown)) {
+            break;
+        }
+    }
+    return c != NULL && c->is_settled;
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* config.h: the cluster configuration, which is a shared table with rules of its own.
+ *
+ *   config.c           merges entries, and does what is due in each flush
+ *   config_founding.c  when files count, when a node is settled, and the Established mark
+ *   config_settings.c  from entries to the engine's settings
+ *   config_keys.c      which entries are valid */
+#ifndef GB_ENGINE_SHARED_CONFIG_H
+#define GB_ENGINE_SHARED_CONFIG_H
+
+#include <goferbroke/cluster_config.h>
+
+#include "engine/core/context.h"
+#include "engine/shared/table.h"
+
+/* Once this key has an entry, entries with stamp 0 do not count. */
+#define CONFIG_MARK "Established"
+
+typedef struct gb_cluster_config {
+    gb_shared_table table;
+    bool is_dirty;     /* a config lane has changed */
+    bool has_changed;  /* a winner has changed, and is not applied and reported yet */
+    bool needs_rescan; /* the table may lack entries that are in the map */
+    uint64_t epoch;    /* gb_engine.calls.epoch when the members were last looked at */
+    gb_time_us due_at;
+
+    /* config_founding.c */
+    bool has_file;
+    bool is_founder; /* its file counts */
+    bool is_settled;
+    bool has_file_entries; /* the table may have entries with stamp 0 */
+    gb_record **file;      /* its entries, until the configuration is settled */
+    uint32_t file_count;
+    gb_time_us founding_since; /* GB_NO_TIME: this node is not waiting to set the mark */
+    gb_time_us released_since; /* when it first had to wait for a released node, or GB_NO_TIME */
+    gb_time_us released_until; /* the end of that wait; 0: it is not waiting */
+
+    /* config_settings.c */
+    gb_engine_settings given;  /* by the host */
+    gb_engine_settings merged; /* with the entries applied */
+    uint64_t overridden;       /* a bit for each known key that the host changed after its entry */
+} gb_cluster_config;
+
+/* All functions below except the first need e->config. */
+void gb_cluster_config_close(gb_engine *e);
+/* A record of a config lane has changed. Called inside the map, so it publishes nothing. */
+void gb_cluster_config_note(gb_engine *e, const gb_participant *publisher, const gb_record *after);
+/* Whether gb_cluster_config_work would use `has_lanes`, which takes time to find out. */
+bool gb_cluster_config_awaits_lanes(const gb_engine *e);
+/* `has_lanes`: this node has caught up with the cluster's config lanes. Returns true if the
+ * caller must put e->config->merged into force. */
+bool gb_cluster_config_work(gb_engine *e, bool has_lanes);
+/* The configuration's part of being synced. */
+bool gb_cluster_config_is_complete(const gb_engine *e);
+void gb_cluster_config_hand_over(gb_engine *e);
+/* Publishes an entry in this node's lane, from where it is merged. Errors: as gb_engine_set. */
+gb_err gb_cluster_config_publish(gb_engine *e, gb_slice key, const gb_stamped *value);
+
+/* config_founding.c */
+const gb_shared_entry *gb_founding_mark(const gb_cluster_config *c);
+/* After gb_holders_count. Returns when to call it again if nothing changes before. */
+gb_time_us gb_founding_work(gb_engine *e, bool has_lanes);
+void gb_founding_release_file(gb_engine *e);
+
+/* config_settings.c. Computes c->merged, and returns whether it has changed. */
+bool gb_cluster_settings_merge(gb_cluster_config *c);
+/* Takes the host's new settings, and computes c->merged. */
+void gb_cluster_settings_give(gb_cluster_config *c, const gb_engine_settings *given);
+/* The winner of a key has changed, so it counts again. */
+void gb_cluster_settings_end_override(gb_cluster_config *c, gb_slice key);
+
+#endif

@@ -1,0 +1,273 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* config_founding.c: where the cluster configuration comes from.
+ *
+ * The nodes that start a cluster publish their files with stamp 0. Once they have had time to meet,
+ * one member gives the winners stamp 1 and sets the mark, after which no file counts. A node that
+ * joins adopts the entries that it finds. */
+#include "engine/core/peer.h"
+#include "engine/replication/admission.h"
+#include "engine/shared/config.h"
+#include "engine/shared/config_keys.h"
+#include "platform/alloc.h"
+
+/* The first member by name sets the mark this long after it met a second one. Each later member
+ * waits as long again, in case those before it fail. */
+#define FOUNDING_TURN (5 * ENGINE_S)
+#define FOUNDING_TURNS_MAX 7u
+/* A node of an earlier release publishes a lost entry again after one of its rounds, plus one for
+ * each member before it by name. */
+#define RELEASED_ROUND (1100 * ENGINE_MS)
+#define RELEASED_ROUNDS_MAX 31u
+#define RELEASED_MARGIN (500 * ENGINE_MS)
+
+const gb_shared_entry *gb_founding_mark(const gb_cluster_config *c)
+{
+    return gb_shared_find(&c->table, gb_slice_from_str(CONFIG_MARK));
+}
+
+/* ---- The file -------------------------------------------------------------------------------- */
+
+void gb_founding_release_file(gb_engine *e)
+{
+    gb_cluster_config *c = e->config;
+    for (uint32_t i = 0; i < c->file_count; i++) {
+        gb_record_release(e->allocator, c->file[i]);
+    }
+    gb_free(e->allocator, c->file);
+    c->file = NULL;
+    c->file_count = 0;
+}
+
+static gb_err copy_file(gb_engine *e, const gb_config_entry *entries, uint32_t count)
+{
+    gb_cluster_config *c = e->config;
+    c->file = gb_alloc_array(e->allocator, count + 1, sizeof(gb_record *));
+    gb_err err = c->file == NULL ? GB_ENOMEM : GB_OK;
+    for (uint32_t i = 0; err == GB_OK && i < count; i++) {
+        const gb_delta delta = {.type = GB_VALUE_BYTES,
+                                .group = c->table.group,
+                                .key = entries[i].key,
+                                .value = entries[i].text};
+        err = gb_record_open(e->allocator, &delta, &c->file[i]);
+        c->file_count += err == GB_OK ? 1 : 0;
+    }
+    if (err != GB_OK) {
+        gb_founding_release_file(e);
+    }
+    return err;
+}
+
+gb_err gb_engine_use_config_file(gb_engine *e, const gb_config_entry *entries, uint32_t count)
+{
+    if (count >= GB_CONFIG_KEYS_MAX ||
+        (e->config != NULL && (e->config->has_file || e->config->is_settled))) {
+        return GB_EINVAL;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (gb_cluster_key_refusal(entries[i].key, entries[i].text) != NULL ||
+            gb_slice_equal(entries[i].key, gb_slice_from_str(CONFIG_MARK))) {
+            return GB_EINVAL;
+        }
+    }
+    gb_err err = gb_engine_keep_config(e);
+    if (err == GB_OK) {
+        err = copy_file(e, entries, count);
+    }
+    if (err == GB_OK) {
+        e->config->has_file = true;
+        e->keeps_no_config = count > 0;
+        e->own.is_publish_due = true;
+    }
+    return err;
+}
+
+static gb_err publish_file(gb_engine *e)
+{
+    const gb_cluster_config *c = e->config;
+    for (uint32_t i = 0; i < c->file_count; i++) {
+        gb_slice key = gb_record_key(c->file[i]);
+        const gb_stamped value = {0, engine_name(e), gb_record_value(c->file[i])};
+        const gb_shared_entry *entry = gb_shared_find(&c->table, key);
+        bool wins = entry == NULL || gb_stamped_compare(&value, &entry->winner) > 0;
+        if (wins && gb_cluster_config_publish(e, key, &value) == GB_ENOMEM) {
+            return GB_ENOMEM;
+        }
+    }
+    return GB_OK;
+}
+
+static gb_err drop_file_entries(gb_engine *e)
+{
+    gb_cluster_config *c = e->config;
+    for (uint32_t i = c->table.count; i > 0; i--) {
+        gb_shared_entry *entry = &c->table.entries[i - 1];
+        if (entry->winner.stamp > 0 || entry == gb_founding_mark(c)) {
+            continue;
+        }
+        if (self_delete(e, GB_LANE_CONFIG, c->table.group, gb_record_key(entry->record)) ==
+            GB_ENOMEM) {
+            return GB_ENOMEM;
+        }
+        gb_shared_remove(&c->table, entry);
+        c->has_changed = true;
+    }
+    c->has_file_entries = false;
+    return GB_OK;
+}
+
+/* ---- Other members --------------------------------------------------------------------------- */
+
+/* A member that may have started the cluster with a file that sets nothing. */
+static bool stands_for_defaults(const gb_peer *peer)
+{
+    return (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0 && !peer->keeps_no_config;
+}
+
+static bool is_released_keeper(const gb_peer *peer)
+{
+    return stands_for_defaults(peer) && !peer->holds_config;
+}
+
+static bool keeps_entries(const gb_peer *peer)
+{
+    return stands_for_defaults(peer) || peer->holds_config;
+}
+
+static bool is_any(const gb_peer *peer)
+{
+    return peer != NULL;
+}
+
+static bool is_other_member(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && peer->is_announced && peer_is_live(peer) && !peer_is_self(e, peer);
+}
+
+/* The least name of the other live members that match; empty if there is none. */
+static gb_slice first_name(const gb_engine *e, bool (*matches)(const gb_peer *))
+{
+    gb_slice first = gb_slice_make(NULL, 0);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (is_other_member(e, peer) && matches(peer) &&
+            (first.len == 0 || gb_slice_compare(peer_name(e, peer), first) < 0)) {
+            first = peer_name(e, peer);
+        }
+    }
+    return first;
+}
+
+/* The other live members that match and sort before `name`, counted up to `most`. */
+static uint32_t count_before(const gb_engine *e, gb_slice name, bool (*matches)(const gb_peer *),
+                             uint32_t most)
+{
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count && count < most; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (is_other_member(e, peer) && matches(peer) &&
+            gb_slice_compare(peer_name(e, peer), name) < 0) {
+            count++;
+        }
+    }
+    return count;
+}
+
+/* Nodes of earlier releases may know entries that nobody publishes at the moment, and nothing on
+ * the wire shows that. So the first node of this release to join them gives them time. Returns the
+ * end of that time, or 0 if there is no need to wait. */
+static gb_time_us wait_for_released(gb_engine *e)
+{
+    gb_cluster_config *c = e->config;
+    const gb_shared_entry *mark = gb_founding_mark(c);
+    if (e->sync.is_synced || !e->join.has_met_cluster || (mark != NULL && mark->holders > 0)) {
+        return 0;
+    }
+    gb_slice first = first_name(e, is_released_keeper);
+    if (first.len == 0) {
+        return 0;
+    }
+    c->released_since = earlier(c->released_since, e->now);
+    uint32_t rounds = 1 + count_before(e, first, is_any, RELEASED_ROUNDS_MAX) +
+                      (gb_slice_compare(engine_name(e), first) < 0 ? 1 : 0);
+    gb_time_us until =
+        c->released_since + earlier(rounds, RELEASED_ROUNDS_MAX) * RELEASED_ROUND + RELEASED_MARGIN;
+    return until > e->now ? until : 0;
+}
+
+/* ---- Settling and the mark ------------------------------------------------------------------- */
+
+static gb_err settle(gb_engine *e, bool has_lanes)
+{
+    gb_cluster_config *c = e->config;
+    bool is_empty = c->table.count == 0;
+    if (!c->is_founder && !e->join.has_met_cluster) {
+        c->is_founder = true;
+    } else if (!c->is_founder) {
+        if (!has_lanes || (is_empty && c->released_until != 0)) {
+            return GB_OK;
+        }
+        /* If no member could have started the configuration, this node's file does. */
+        c->is_founder = is_empty && first_name(e, stands_for_defaults).len == 0;
+    }
+    if (c->is_founder && gb_founding_mark(c) == NULL && publish_file(e) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_founding_release_file(e);
+    c->is_settled = true;
+    c->has_changed = c->has_changed || c->has_file || !is_empty;
+    return GB_OK;
+}
+
+static gb_err set_mark(gb_engine *e)
+{
+    gb_shared_table *table = &e->config->table;
+    for (uint32_t i = 0; i < table->count; i++) {
+        gb_stamped value = table->entries[i].winner;
+        if (value.stamp > 0) {
+            continue;
+        }
+        value.stamp = 1;
+        gb_err err = gb_cluster_config_publish(e, gb_record_key(table->entries[i].record), &value);
+        if (err != GB_OK) {
+            return err;
+        }
+    }
+    const gb_stamped mark = {1, engine_name(e), gb_slice_from_str("yes")};
+    return gb_cluster_config_publish(e, gb_slice_from_str(CONFIG_MARK), &mark);
+}
+
+static gb_time_us establish(gb_engine *e)
+{
+    gb_cluster_config *c = e->config;
+    bool is_empty = c->table.count == 0;
+    /* Among nodes without files the mark would shut out the first file that comes. */
+    if (gb_founding_mark(c) != NULL || e->rings.alive_count == 0 ||
+        (is_empty && e->keeps_no_config) || c->table.count == c->table.count_max) {
+        c->founding_since = GB_NO_TIME;
+        return GB_NO_TIME;
+    }
+    c->founding_since = earlier(c->founding_since, e->now);
+    uint32_t before = count_before(
+        e, engine_name(e), is_empty ? stands_for_defaults : keeps_entries, FOUNDING_TURNS_MAX - 1);
+    gb_time_us at = c->founding_since + (1 + before) * FOUNDING_TURN;
+    if (at > e->now) {
+        return at;
+    }
+    return set_mark(e) == GB_OK ? GB_NO_TIME : e->now + ENGINE_S;
+}
+
+gb_time_us gb_founding_work(gb_engine *e, bool has_lanes)
+{
+    gb_cluster_config *c = e->config;
+    c->released_until = wait_for_released(e);
+    gb_err err = c->is_settled ? GB_OK : settle(e, has_lanes);
+    /* Until the lanes are here, the cluster's value of such a key may still be on its way. */
+    if (err == GB_OK && has_lanes && c->has_file_entries && gb_founding_mark(c) != NULL) {
+        err = drop_file_entries(e);
+    }
+    if (err != GB_OK) {
+        return e->now + ENGINE_RETRY;
+    }
+    gb_time_us at = c->released_until != 0 ? c->released_until : GB_NO_TIME;
+    return c->is_settled ? earlier(at, establish(e)) : at;
+}
