@@ -215,10 +215,12 @@ static gb_err records_open(const gb_map *map, const gb_deltas *deltas, gb_time_u
     for (gb_delta delta; gb_delta_next(&cursor, &delta);) {
         gb_err err = entry_check(map, deltas, &delta, previous);
         previous = delta.version;
-        /* No node sets one there, and the engine counts on those records until they are replaced.
-         */
-        delta.ttl_ms = deltas->lane == GB_LANE_MEMBERSHIP ? 0 : delta.ttl_ms;
         if (err == GB_OK && delta.version > plan->version) {
+            if (delta.ttl_ms != 0) {
+                /* The engine counts on membership records until they are replaced. */
+                delta.ttl_ms = deltas->lane == GB_LANE_MEMBERSHIP ? 0 : delta.ttl_ms;
+                plan->ttl_count++;
+            }
             err = record_open(map, &delta, now, link);
         }
         if (err != GB_OK) {
@@ -230,7 +232,6 @@ static gb_err records_open(const gb_map *map, const gb_deltas *deltas, gb_time_u
                 gb_table_prefetch(&target->table, (*link)->hash);
             }
             plan->has_tombstones = plan->has_tombstones || delta.type == GB_VALUE_TOMBSTONE;
-            plan->ttl_count += (*link)->has_ttl;
             link = &(*link)->newer;
         }
     }
