@@ -60,7 +60,7 @@ stage_sdks() {
     check "Go tests" go_in sdk/go test -race -count=1 ./... || status=1
     check "Python tests" timeout 600 "$python" -m unittest discover -s sdk/python/tests || status=1
     C_MEMBER=$sdk_scratch/c-member GO_MEMBER=$sdk_scratch/go-member SDK_PYTHON=$python \
-        timeout 600 python3 Tests/integration/run.py test_sdks || status=1
+        timeout 600 python3 Tests/integration/run.py test_sdks test_rolling_restart || status=1
     return $status
 }
 
