@@ -1,0 +1,9 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The parts of test_soak.py.
+
+cluster      the members, their processes, and how they start and stop
+writes, reads, calls, admin    the clients of each process, which check every answer
+model        what was written, and what a reader may see of it
+faults, operations             what happens to the cluster in a round
+convergence  what must hold after each round
+"""

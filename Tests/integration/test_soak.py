@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real nodes with TLS, data directories and HTTP go through operations and random faults, under client load.
+
+The guarantees of docs/GUIDE.md must hold throughout, and the cluster must converge after each round. A cycle has each operation once,
+three rounds of faults, and two operations among faults. GB_TEST_SEED fixes the choices, but not the timing.
+
+SOAK_CYCLES    the number of cycles (default: 1, which takes about four minutes)
+SOAK_ROUNDS    these rounds instead, separated by commas: "faults", "replace_all", "replace_all+faults" and so on
+SOAK_PROFILE   "tight" for small queues and a short TombstoneGrace, or "paper" for GossipMode PAPER
+SOAK_KEEP      a folder for the history and the logs of a failed run
+"""
+
+import asyncio
+import dataclasses
+import os
+import pathlib
+import random
+import unittest
+
+import test_hosts
+from soak.cluster import HOSTS, SIZE, Cluster
+from soak.convergence import settle
+from soak.faults import Faults
+from soak.model import Model, View
+from soak.operations import OPERATIONS
+from soak.report import Report
+from support import SEED
+
+FAULT_SECONDS = 20
+
+
+@dataclasses.dataclass
+class Profile:
+    settings: dict = dataclasses.field(default_factory=dict)
+    live_settings: dict = dataclasses.field(default_factory=dict)
+    send_buffer: str | None = None
+    # The share of written values that have several kilobytes.
+    large_share: float = 0.02
+
+
+PROFILES = {
+    "": Profile(),
+    "tight": Profile({"Cluster.MaxLinkQueueSize": "64KiB", "Cluster.TombstoneGrace": "3s"}, send_buffer="4096 8192 16384", large_share=0.1),
+    "paper": Profile(
+        {"Cluster.GossipMode": "PAPER", "Cluster.FlowStep": 10, "Cluster.FlowUnderCount": 2, "Cluster.DeltaLimit": 400},
+        live_settings={"Cluster.GossipMode": ["PAPER", "PAPER", "PUSH"]},
+    ),
+}
+OPERATIONS_BY_NAME = {operation.__name__: operation for operation in OPERATIONS}
+
+
+def plan_rounds():
+    if os.environ.get("SOAK_ROUNDS"):
+        return os.environ["SOAK_ROUNDS"].split(",")
+    choices, names, rounds = random.Random(SEED), list(OPERATIONS_BY_NAME), []
+    for _ in range(int(os.environ.get("SOAK_CYCLES", "1"))):
+        cycle = [*names, *["faults"] * 3, *(f"{name}+faults" for name in choices.sample(names, 2))]
+        rounds += choices.sample(cycle, len(cycle))
+    return rounds
+
+
+async def run_round(cluster, number, name):
+    cluster.report.say(f"round {number}: {name}")
+    parts = name.split("+")
+    cluster.is_loaded, cluster.has_faults = True, "faults" in parts
+    # The round begins with writes under way, and with watchers that have fallen behind.
+    await asyncio.sleep(2)
+    async with asyncio.TaskGroup() as group:
+        for part in parts:
+            choices = random.Random(f"{SEED} {number} {part}")
+            is_faults = part == "faults"
+            group.create_task(Faults(cluster, choices, FAULT_SECONDS).run() if is_faults else OPERATIONS_BY_NAME[part](cluster, choices))
+    cluster.is_loaded = False
+
+
+async def soak(cluster):
+    async with cluster.tasks:
+        await cluster.grow(SIZE)
+        rounds = enumerate(plan_rounds(), 1)
+        while await settle(cluster) and (following := next(rounds, None)):
+            await run_round(cluster, *following)
+        for process in cluster.running:
+            for task in process.tasks:
+                task.cancel()
+
+
+class SoakTests(test_hosts.HostsCase):
+    count = HOSTS
+
+    def test_the_guarantees_hold_through_operations_and_faults(self):
+        profile, report = PROFILES[os.environ.get("SOAK_PROFILE", "")], Report()
+        cluster = Cluster(self.place, self.network, report, SEED, profile)
+        for host in self.network.hosts if profile.send_buffer else ():
+            command = f"echo {profile.send_buffer} >/proc/sys/net/ipv4/tcp_wmem"
+            self.assertEqual(self.place.run([*self.network.inside(host), "sh", "-c", command]).end(), 0)
+        try:
+            with asyncio.Runner() as runner:
+                # An exception in a callback would otherwise only be logged.
+                runner.get_loop().set_exception_handler(lambda _, context: report.violation("exception", repr(context)))
+                try:
+                    runner.run(soak(cluster))
+                finally:
+                    for process in cluster.processes:
+                        for connection in process.connections:
+                            connection.close()
+            self.assertFalse(report.violations, "\n" + "\n".join(report.first_violations))
+        except Exception:
+            self.keep(cluster)
+            raise
+        finally:
+            print(dict(sorted(report.counts.items())))
+        print(f"soak: {report.counts['rounds'] - 1} rounds, {len(cluster.processes)} processes, {report.counts['requests']} requests")
+
+    def keep(self, cluster):
+        if os.environ.get("SOAK_KEEP"):
+            folder = pathlib.Path(os.environ["SOAK_KEEP"])
+            folder.mkdir(parents=True, exist_ok=True)
+            cluster.report.write_history(folder / "history")
+            for process in cluster.processes:
+                (folder / f"{process}.log").write_text(process.node.text)
+
+
+class ModelTests(unittest.TestCase):
+    """The checks of what a reader sees can fail."""
+
+    key = ("n1", "g", "k")
+
+    def setUp(self):
+        self.model = Model(Report())
+        self.model.report.say = lambda _: None
+        self.view = View(self.model, "reader", is_watcher=True)
+
+    def write(self, size=1, ttl_ms=None):
+        return self.model.add("n1.1", self.key, size, ttl_ms)
+
+    def see(self, change, generation=1):
+        self.view.see({"node": "n1", "group": "g", "key": "k", "value": change.value, "generation": generation, "version": change.number})
+
+    def assert_found(self, *kinds):
+        self.model.judge_setbacks()
+        self.assertEqual(tuple(self.model.report.violations), kinds)
+
+    def test_an_older_value(self):
+        first, second = self.write(), self.write()
+        self.see(second)
+        self.see(first)
+        self.assert_found("goes-back")
+
+    def test_a_deleted_value_that_returns(self):
+        change = self.write()
+        self.see(change)
+        self.write(size=None)
+        self.view.see_absent(self.key)
+        self.see(change)
+        self.assert_found("deleted-returns")
+
+    def test_an_expired_value_that_returns(self):
+        change = self.write(ttl_ms=1)
+        self.see(change)
+        self.view.see_absent(self.key)
+        self.see(change)
+        self.assert_found("expired-returns")
+
+    def test_a_stored_value_that_a_restart_deletes(self):
+        change = self.write()
+        self.see(change)
+        self.view.see_absent(self.key)
+        self.model.restored(self.key, change)
+        self.assert_found("false-deletion")
+
+    def test_a_stored_value_that_a_restart_repeats(self):
+        change = self.write()
+        self.see(change)
+        self.see(change, generation=2)
+        self.assert_found("repeated")
+
+    def test_a_value_that_a_crash_has_lost_may_go(self):
+        self.see(self.write())
+        self.view.see_absent(self.key)
+        self.model.restored(self.key, None)
+        self.assert_found()
