@@ -8,8 +8,6 @@ internal import GoferBrokeMembership
 package protocol NodeReader {
     /// All members, self included.
     func members() -> [Member]
-    /// The visible values in a participant's lane; nil if the participant is unknown.
-    func deltas(of participant: String, lane: DeltaLane) -> [Delta]?
     /// Nil if the node has stopped.
     func configuration() -> ConfigurationSnapshot?
 }
@@ -36,19 +34,19 @@ package struct NodeLogic: Sendable {
 
     // MARK: Inputs
 
-    /// Handles an event of the core. `now` is the core's time, for events that carry none.
-    package mutating func handle(_ event: NodeEvent, reading core: some NodeReader, now: @autoclosure () -> UInt64) -> [NodeCommand] {
+    /// Handles an event of the core.
+    package mutating func handle(_ event: NodeEvent, reading core: some NodeReader) -> [NodeCommand] {
         self.commands.removeAll(keepingCapacity: true)
         switch event {
         case .fact(let input, let time):
             self.commands.append(.detect(input, time: time))
             switch input {
-            case .tick: self.onTick(time: time, core)
+            case .tick: self.onTick(time: time)
             case .selfAccused(let accuser): self.commands.append(.emit(.accused(by: accuser)))
             default: break
             }
         case .delta(let news): self.commands.append(.deltaChanged(news))
-        case .member(let member, let news, let time): self.onMember(member, news, time: time, core)
+        case .member(let member, let news, let time): self.onMember(member, news, time: time)
         case .joined(let memberCount, _):
             // A node that starts a cluster is settled at once, and its application may rely on that when it hears of the join.
             self.readConfiguration(core)
@@ -97,7 +95,7 @@ package struct NodeLogic: Sendable {
 
     // MARK: Members and values
 
-    private mutating func onMember(_ member: Member, _ news: MemberNews, time: UInt64, _ core: some NodeReader) {
+    private mutating func onMember(_ member: Member, _ news: MemberNews, time: UInt64) {
         guard !member.isSelf else {
             if news == .updated {
                 self.commands.append(.emit(.memberUpdated(member)))
@@ -132,7 +130,7 @@ package struct NodeLogic: Sendable {
 
     // MARK: Time
 
-    private mutating func onTick(time: UInt64, _ core: some NodeReader) {
+    private mutating func onTick(time: UInt64) {
         guard time >= self.nextHousekeeping else { return }
         self.nextHousekeeping = time + Self.housekeepingInterval
         self.commands.append(.housekeeping(time: time))

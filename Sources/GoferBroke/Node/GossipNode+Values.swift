@@ -126,7 +126,7 @@ extension GossipNode {
 
     /// All deltas of a participant's lane, in no particular order; nil if the participant is not known.
     public func deltas(of participant: String, lane: DeltaLane = .user) -> [Delta]? {
-        self.handle.deltas(of: participant, lane: lane)
+        self.handle.deltas(of: participant, lane: lane, group: nil)
     }
 
     /// All deltas of all participants that a filter matches, with all that events have told by now; nil where the node has stopped: that

@@ -51,7 +51,7 @@ extension Simulation {
         self.observe(event, at: place)
         let local = place.clock(self.now)
         if !place.isBuiltIn {
-            self.carryOut(place.logic.handle(event, reading: EngineReader(engine: engine, now: local), now: local), at: place, engine)
+            self.carryOut(place.logic.handle(event, reading: EngineReader(engine: engine, now: local)), at: place, engine)
         } else if case .configuration(nil) = event {
             // The built-in detector follows the configuration by itself. The logic only parses it for the checks.
             for case .configurationEvent(let change) in place.logic.refreshConfiguration(reading: EngineReader(engine: engine, now: local))

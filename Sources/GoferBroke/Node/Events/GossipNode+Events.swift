@@ -14,7 +14,7 @@ extension GossipNode: NodeEventSink {
     func handle(_ event: NodeEvent) {
         if case .call(let call) = event { return self.callBackend.deliver(call, to: self.messenger) }
         self.observe(event)
-        self.carryOut { $0.handle(event, reading: self.handle, now: self.detector.time) }
+        self.carryOut { $0.handle(event, reading: self.handle) }
         switch event {
         case .joined: self.joined.update { $0.set(.success(())) }
         case .fact(.tick, _): self.resynchroniseIfDue()
@@ -92,8 +92,4 @@ extension GossipNode: NodeEventSink {
     }
 }
 
-extension NodeHandle: NodeReader {
-    func deltas(of participant: String, lane: DeltaLane) -> [Delta]? {
-        self.deltas(of: participant, lane: lane, group: nil)
-    }
-}
+extension NodeHandle: NodeReader {}
