@@ -105,9 +105,11 @@ enum {
 /* gb_event.flags of GB_EVENT_SEED_FAILED */
 #define GB_SEED_OTHERS_UNTRIED 0x01u /* of another one it is not known yet whether it answers */
 
-/* gb_event.flags of GB_EVENT_LEFT. Other members were alive or suspect, but none that stays
- * confirmed within leave_timeout_us that it has the leave and all of this node's changes. One
- * confirmation is enough, because that member passes them on. */
+/* gb_event.flags of GB_EVENT_LEFT. No member that stays confirmed within leave_timeout_us that it
+ * has the leave and all of this node's changes, and one may be running: it is alive or suspect, or
+ * the last member to go fell silent. One confirmation is enough, because that member passes them
+ * on.
+ */
 #define GB_LEFT_UNDELIVERED 0x01u
 
 /* gb_event.flags of GB_EVENT_REFUSED */
@@ -145,7 +147,8 @@ enum {
 #define GB_MEMBER_IS_RELAYED 0x80u    /* this node's link to it goes through another member */
 /* If this is clear, the member has no tags, and a reader need not list its membership lane. */
 #define GB_MEMBER_MAY_HAVE_TAGS 0x100u
-/* A restarted member whose record and tags have not arrived yet. GB_CHANGE_RESTARTED follows. */
+/* A restarted member whose record and tags have not arrived yet. GB_CHANGE_RESTARTED follows,
+ * unless the member has left or is dead by then. */
 #define GB_MEMBER_AWAITS_RECORD 0x200u
 /* It has a detector, but keeps no cluster configuration; see gb_engine_keep_no_config. */
 #define GB_MEMBER_KEEPS_NO_CONFIG 0x400u

@@ -5,8 +5,9 @@
 public struct LeaveReport: Sendable, Hashable {
     /// Whether a member that stays confirmed that it has the leave and all of this node's changes, which it then passes on to the rest.
     ///
-    /// It is also true if all other members have left or are dead. It is false if no confirmation arrived within `LeaveTimeout`, or if the
-    /// node stopped for another reason. Other members may then lack the latest changes, and may mark the node dead instead of left.
+    /// It is also true if all other members have left or crashed. It is false if no confirmation arrived within `LeaveTimeout`, if the
+    /// last other member fell silent as in a partition, or if the node stopped for another reason. Other members may then lack the latest
+    /// changes, and may mark the node dead instead of left.
     public var isDelivered: Bool
     /// The node's ``GossipNode/storageFailure``.
     public var storageFailure: GoferBrokeError?

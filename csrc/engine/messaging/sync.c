@@ -177,9 +177,23 @@ static bool awaits_member(const gb_engine *e)
     return false;
 }
 
+/* A node without a detector lists a dead member as alive until it has checked the verdict. */
+static uint32_t count_alive(const gb_engine *e)
+{
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        count += peer != NULL && peer->is_announced && peer->status == GB_STATUS_ALIVE &&
+                 peer->departed_at == GB_NO_TIME;
+    }
+    return count;
+}
+
 static bool awaits_minimum(gb_engine *e)
 {
-    if (e->members.member_counts[GB_STATUS_ALIVE] >= e->sync.awaited_members) {
+    uint32_t awaited = e->sync.awaited_members;
+    if (awaited > 0 && e->members.member_counts[GB_STATUS_ALIVE] >= awaited &&
+        count_alive(e) >= awaited) {
         e->sync.awaited_members = 0;
     }
     return e->sync.awaited_members > 0;
@@ -226,7 +240,6 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
         return gb_slice_from_str("the node has not caught up with its peers");
     }
     (void)snprintf(text, SYNC_TEXT_SIZE, "the node sees %u of %u members alive (MinimumMembers)",
-                   (unsigned)e->members.member_counts[GB_STATUS_ALIVE],
-                   (unsigned)e->sync.awaited_members);
+                   (unsigned)count_alive(e), (unsigned)e->sync.awaited_members);
     return gb_slice_from_str(text);
 }

@@ -12,6 +12,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/membership/own_accusations.h"
 #include "engine/overlay/dial.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/send_queue.h"
@@ -233,6 +234,22 @@ static gb_time_us planted_next_look(const gb_engine *e)
     return acknowledged < links && acknowledged < 2 ? e->leave_deadline : GB_NO_TIME;
 }
 
+/* Whether the last member to go fell silent, which is also how a partition looks from this side. */
+static bool may_be_cut_off(const gb_engine *e)
+{
+    const gb_peer *last = NULL;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (is_other(e, peer) && peer->is_announced && !peer_is_live(peer) &&
+            (last == NULL || e->now - peer->departed_at < e->now - last->departed_at)) {
+            last = peer;
+        }
+    }
+    gb_accusation own;
+    return last != NULL && last->status == GB_STATUS_DEAD &&
+           own_accusation(e, peer_name(e, last), &own) && own.reason != GB_ACCUSE_CRASHED;
+}
+
 gb_time_us leave_check(gb_engine *e)
 {
     if (e->is_stopped) {
@@ -256,6 +273,7 @@ gb_time_us leave_check(gb_engine *e)
     }
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
+    is_undelivered = is_undelivered || (acknowledged == 0 && may_be_cut_off(e));
     event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
     effect_notify(e, &event);
     engine_stop(e);

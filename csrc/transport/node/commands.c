@@ -174,11 +174,16 @@ gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
         return GB_ENOMEM;
     }
     command->as.settings = *settings;
-    /* Otherwise the cluster may have set the limits, and the loop decides. */
-    if (atomic_load(&node->config) == NULL) {
-        gb_node_set_limits(node, settings);
+    /* A changed limit counts at once. An unchanged one may have been replaced by the cluster. */
+    gb_engine_settings limits = *settings;
+    if (atomic_exchange(&node->given_key_count_max, limits.key_count_max) == limits.key_count_max) {
+        limits.key_count_max = atomic_load(&node->key_count_max);
     }
-    atomic_store(&node->leave_timeout_us, settings->leave_timeout_us);
+    if (atomic_exchange(&node->given_value_size_max, limits.value_size_max) ==
+        limits.value_size_max) {
+        limits.value_size_max = atomic_load(&node->value_size_max);
+    }
+    gb_node_set_limits(node, &limits);
     return gb_command_post(node, command);
 }
 

@@ -223,6 +223,9 @@ struct gb_node {
     atomic_bool should_close;         /* gb_node_close */
     _Atomic uint32_t key_count_max;
     _Atomic uint32_t value_size_max;
+    /* The limits that the host gave last, which the cluster configuration may have replaced. */
+    _Atomic uint32_t given_key_count_max;
+    _Atomic uint32_t given_value_size_max;
     _Atomic uint64_t leave_timeout_us; /* for gb_node_stop */
     bool owns_loop;                    /* set by gb_node_start: closing the node closes its loop */
     gb_epoch epoch;

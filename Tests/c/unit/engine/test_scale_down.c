@@ -179,3 +179,24 @@ GB_TEST(scale_down, a_leaver_hands_on_the_leave_that_it_acknowledged)
     expect_left(&s, 2);
     world_close(w);
 }
+
+/* Silence may mean that the leaver is cut off, but a refused dial shows that nobody is there. */
+GB_TEST(scale_down, a_node_that_considers_the_others_dead_says_so_unless_they_crashed)
+{
+    for (uint32_t is_cut_off = 0; is_cut_off < 2; is_cut_off++) {
+        scale_down s;
+        world *w = open_cluster(&s, t, 2, 0, 200);
+        if (is_cut_off) {
+            w->nodes[1].part = 1;
+        } else {
+            world_kill(w, 0);
+        }
+        world_run(w, 120 * WORLD_S);
+        expect_uint(world_live_members(w, 1), 1);
+        leave(&s, 1);
+        run(&s, WORLD_S);
+        expect_true(s.has_left[1]);
+        expect_uint(s.undelivered_count, is_cut_off);
+        world_close(w);
+    }
+}

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_sync.c: when a node is synced. */
 #include "caller.h"
+#include "watcher.h"
+
+#include "engine/core/context.h"
 
 #include "engine/core/context.h"
 
@@ -159,5 +162,26 @@ GB_TEST(sync, waits_until_minimum_members_were_once_alive_and_says_so)
     world_run(w, WORLD_S);
     expect_uint(world_live_members(w, 1), 1);
     expect_ok(wait_synced(&c, 1, WORLD_MS));
+    world_close(w);
+}
+
+GB_TEST(sync, dead_members_do_not_count_for_a_node_without_a_detector)
+{
+    world *w = world_open(
+        t, &(world_options){.node_count = 4, .has_detector = true, .on_event = watcher_on_event});
+    for (uint32_t i = 0; i < 3; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 5 * WORLD_S);
+    for (uint32_t i = 1; i < 3; i++) {
+        w->nodes[i].part = i;
+        world_run(w, 60 * WORLD_S);
+    }
+    expect_uint(world_live_members(w, 0), 1);
+    w->nodes[3].is_blind = true;
+    w->nodes[3].minimum_members = 3;
+    world_start(w, 3, 0);
+    world_run(w, 30 * WORLD_S);
+    expect_false(w->nodes[3].engine->sync.is_synced);
     world_close(w);
 }

@@ -48,6 +48,10 @@ GB_TEST(cluster_config, a_node_enforces_the_clusters_limit_also_after_it_is_conf
     expect_ok(gb_node_set_tag(b, TEXT("waits"), TEXT("for the loop")));
     expect_err(kit_set(b, "k", value), GB_EVALUE_SIZE);
     expect_ok(kit_set(b, "k", value + 1));
+    /* A limit that the host changes counts as soon as the call returns. */
+    options.settings.value_size_max = 8192;
+    expect_ok(gb_node_configure(b, &options.settings));
+    expect_ok(kit_set(b, "k", value));
     expect_ok(gb_node_close(b));
     expect_ok(gb_node_close(a));
     kit_close(&k);
