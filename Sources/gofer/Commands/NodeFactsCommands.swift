@@ -207,7 +207,8 @@ struct LeaveCommand: ParsableCommand {
         commandName: "leave",
         abstract: "Makes a node leave the cluster and stop.",
         discussion: """
-            The other members mark it as left, not dead. The command waits up to 30s for the node to stop.
+            The other members mark it as left, not dead. The command waits up to 30s for the node to stop. If no member \
+            that stays could be reached, the node logs a warning.
 
             Examples:
 

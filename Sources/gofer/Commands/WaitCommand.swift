@@ -59,7 +59,7 @@ struct WaitCommand: AsyncParsableCommand {
     }
 
     /// Prints the outcome and returns nil if the wait is over. Otherwise it returns what is missing.
-    private func check(within timeout: Duration) throws -> String? {
+    private func check(within timeout: Duration, hasSynced: Bool = false) throws -> String? {
         let answer: MembersAnswer
         do throws(CommandFailure) {
             answer = try self.client.session(timeout: timeout).ask(ClientRequestMessage(.members), MembersAnswer.self).answer
@@ -73,8 +73,10 @@ struct WaitCommand: AsyncParsableCommand {
             return "\(answer.selfName) has not joined: \(cause)"
         }
         guard alive >= self.members else { return "\(answer.selfName) sees \(alive) of \(self.members) members alive" }
-        if self.synced, let cause = try self.syncObstacle(within: timeout) {
-            return "\(answer.selfName) has joined but is not synced: \(cause)"
+        if self.synced, !hasSynced {
+            if let cause = try self.syncObstacle(within: timeout) { return "\(answer.selfName) has joined but is not synced: \(cause)" }
+            // The members may have changed during the wait.
+            return try self.check(within: timeout, hasSynced: true)
         }
         let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive, synced: self.synced ? true : nil)
         try self.client.print(try ClientJSON.encode(outcome)) { _ in
@@ -96,7 +98,7 @@ struct WaitCommand: AsyncParsableCommand {
         } catch {
             // The node may be restarting.
             guard error.status == .noNode || [.timedOut, .closed].contains(error.failure.code) else { throw error }
-            return error.failure.message
+            return String(error.failure.message.trimmingPrefix("wait until the node is synced: "))
         }
     }
 

@@ -56,6 +56,7 @@ typedef struct gb_seed {
     bool is_refused; /* it said last that its cluster or its protocol is another */
     bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
     gb_time_us dial_at;
+    gb_time_us reported_at; /* of the latest GB_EVENT_SEED_FAILED */
     uint32_t failures;
     uint32_t refusals;       /* in a row */
     uint32_t self_answers;   /* so many times it was us, since another one answered */

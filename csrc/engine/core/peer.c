@@ -92,6 +92,10 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
     gb_member member;
     peer_fill_member(e, peer, &member);
     engine_look_at_calls(e);
+    if (change == GB_CHANGE_FORGOTTEN) {
+        member.flags &=
+            ~GB_MEMBER_AWAITS_RECORD; /* none will come, and the application must hear */
+    }
     if (!gb_member_is_provisional(member.flags, member.status)) {
         peer->shown_status = peer->status;
         peer->is_generation_shown = true;

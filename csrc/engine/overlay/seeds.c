@@ -169,12 +169,18 @@ static void sweep_end(gb_engine *e, gb_seed *seed)
     seed->sweep = NULL;
 }
 
-static void report_failure(gb_engine *e, const gb_seed *seed, gb_err code, gb_slice text)
+static void report_failure(gb_engine *e, gb_seed *seed, gb_err code, gb_slice text)
 {
     /* Nobody named an address that is only remembered: to a member its silence is no news. */
     if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->join.is_joined)) {
         return;
     }
+    /* A member dials a missing seed every second, which would flood the host's events. */
+    if (e->join.is_joined && seed->failures > 1 &&
+        e->now < seed->reported_at + e->settings.reconnect_interval_us) {
+        return;
+    }
+    seed->reported_at = e->now;
     bool is_sweeping = seed->sweep != NULL;
     gb_event event = event_make(e, GB_EVENT_SEED_FAILED);
     event.host = gb_slice_from_str(seed->host);

@@ -534,9 +534,11 @@ GB_TEST(engine, a_member_tries_its_seeds_in_turn)
     expect_ok(gb_engine_set_seeds(e, w->now, seeds, SEEDS));
     world_flush(w, 0);
     /* Once at the beginning, and then one each time. */
-    while (w->nodes[0].events[GB_EVENT_SEED_FAILED] < 10 * SEEDS) {
+    while (e->stats.dials_failed < 10 * SEEDS) {
         world_run(w, WORLD_S);
     }
+    /* Failures are reported at the pace of ReconnectInterval, not of the dials. */
+    expect_true(w->nodes[0].events[GB_EVENT_SEED_FAILED] < 8 * SEEDS);
     for (uint32_t i = 0; i < SEEDS; i++) {
         expect_uint(e->join.seeds[i].failures, 10);
     }

@@ -159,3 +159,22 @@ GB_TEST(room, a_newcomer_takes_nobody_for_dead_who_has_refuted)
     expect_uint(member.status, GB_STATUS_DEAD);
     foe_close(&f);
 }
+
+GB_TEST(room, a_restarted_member_that_is_reaped_before_its_record_arrives_is_reported)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "teller", 1);
+    define(&f, 0, "gone", 1);
+    tell_record(&f, 0, 0, 0);
+    say(&f);
+    uint64_t before = f.events[GB_EVENT_MEMBER];
+    define_as(&f, 0, "gone", 2, 0, UINT32_MAX);
+    say(&f);
+    f.now += WORLD_S;
+    gb_engine_tick(f.engine, f.now);
+    drain(&f);
+    expect_null(gb_map_find(gb_engine_map(f.engine), gb_slice_from_str("gone")));
+    expect_uint(f.events[GB_EVENT_MEMBER], before + 1);
+    foe_close(&f);
+}
