@@ -26,8 +26,8 @@ static void count_lane(gb_shared_table *table, const gb_participant *p, bool can
             gb_shared_covers(table, r) ? gb_shared_find(table, gb_record_key(r)) : NULL;
         if (entry != NULL && is_copy(entry, r)) {
             entry->has_copy = true;
-            entry->holders += can_hold ? 1 : 0;
-            entry->holders_before += is_before ? 1 : 0;
+            entry->holders = (uint16_t)(entry->holders + can_hold);
+            entry->holders_before = (uint16_t)(entry->holders_before + is_before);
         }
     }
 }
