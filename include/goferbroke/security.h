@@ -129,6 +129,20 @@ typedef struct gb_security_status {
     uint32_t plain_links;
 } gb_security_status;
 
+/* The revocation lists in force. A list of a CA that is no longer trusted, or that a newer list
+ * replaces, does not count. The caller sets `size`, and the library fills that many bytes. */
+typedef struct gb_revocation_status {
+    size_t size; /* sizeof(gb_revocation_status) */
+    /* Seconds since 1970, of the list whose next update is due first; 0 if no list has one. */
+    int64_t this_update;
+    int64_t next_update;
+    uint32_t list_count;
+    uint32_t revoked_count; /* certificates in those lists */
+    /* A fingerprint (8 hexadecimal digits) of the set of revoked certificates. It does not change
+     * when a list is reissued with the same entries. Empty if nothing is revoked. */
+    char revoked_id[16];
+} gb_revocation_status;
+
 /* False if the library was built without TLS. Then options with a key, a certificate or a TLS mode
  * are refused with GB_ETLS. */
 GB_EXTERN bool gb_tls_is_available(void);
@@ -140,9 +154,19 @@ GB_EXTERN bool gb_tls_is_available(void);
 GB_EXTERN gb_err gb_security_check(const gb_security_options *options, const char *cluster,
                                    const char *name, gb_security_status *status, gb_err_info *info);
 
+/* Reads PEM text as a node reads its credential files, for a tool that parses the blocks itself.
+ * Writes all blocks to `out` in the strict layout of RFC 7468, and sets `*size`. A `capacity` of
+ * 2 * text.len + 2 is always enough. `info` may be NULL.
+ * Errors: GB_ETLS (no block, a damaged block, or another format; `info` says what to change),
+ * GB_EINVAL (`capacity` is too small). */
+GB_EXTERN gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t capacity,
+                                           size_t *size, gb_err_info *info);
+
 /* Each node with TLS publishes one string delta in GB_LANE_MEMBERSHIP under this group and key. It
  * has lines "NAME=VALUE": mode (accept, prefer, require), proof (shared-key, ca, identity), trusted
- * and own (as in gb_security_status), and with a certificate issuer, not_before and not_after.
+ * and own (as in gb_security_status). With a certificate it also has issuer, not_before, not_after
+ * and ca_not_after; crl_count and revoked_count (as in gb_revocation_status); crl_next_update and
+ * revoked_id, unless they are 0 or empty; and serials, which is for gb_node_is_revoked.
  * Readers must ignore unknown names. A node that turns TLS off publishes "mode=off". */
 #define GB_GROUP_TLS "tls"
 #define GB_KEY_TLS_STATUS "status"
