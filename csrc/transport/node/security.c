@@ -2,12 +2,15 @@
 /* security.c: puts a node's credentials in force, and reports their state and its refusals. */
 #include "transport/node/node.h"
 
+#include <goferbroke/diagnostics.h>
+
 #include "engine/driver.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
 #include "transport/net/guard.h"
+#include "transport/tls/loaded.h"
+#include "transport/tls/published.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -50,32 +53,15 @@ void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
 
 /* ---- Publishing ------------------------------------------------------------------------------ */
 
-static size_t format_status(const gb_security_status *status, char *out, size_t size)
-{
-    static const char *const modes[] = {"", "off", "accept", "prefer", "require"};
-    static const char *const proofs[] = {"none", "shared-key", "ca", "identity"};
-    if (status->mode == GB_TLS_MODE_OFF) {
-        return (size_t)snprintf(out, size, "mode=off\n");
-    }
-    int used = snprintf(out, size, "mode=%s\nproof=%s\ntrusted=%s\nown=%s\n", modes[status->mode],
-                        proofs[status->proof], status->trusted_ids, status->own_id);
-    if (status->has_certificate) {
-        used += snprintf(out + used, size - (size_t)used,
-                         "issuer=%s\nnot_before=%" PRId64 "\nnot_after=%" PRId64 "\n",
-                         status->issuer, status->not_before, status->not_after);
-    }
-    return (size_t)used;
-}
-
 static void publish_status(gb_node *node)
 {
-    gb_security_status status = {.size = sizeof status};
-    gb_security_describe(node->net.security, &status);
-    if (status.mode == GB_TLS_MODE_OFF && !node->security.has_published) {
+    const gb_security *security = node->net.security;
+    if (gb_security_get_policy(security)->mode == GB_TLS_MODE_OFF &&
+        !node->security.has_published) {
         return;
     }
-    char text[sizeof status.issuer + sizeof status.trusted_ids + sizeof status.own_id + 160];
-    size_t size = format_status(&status, text, sizeof text);
+    char text[GB_PUBLISHED_SIZE_MAX];
+    size_t size = gb_published_format(security, text);
     gb_err err =
         gb_engine_set_fact(node->engine, gb_now(), gb_slice_from_str(GB_GROUP_TLS),
                            gb_slice_from_str(GB_KEY_TLS_STATUS), gb_slice_make(text, size));
@@ -197,4 +183,29 @@ gb_err gb_node_read_security(gb_node *node, gb_security_status *out)
     memset(out, 0, size);
     memcpy(out, &status, size < sizeof status ? size : sizeof status);
     return GB_OK;
+}
+
+gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out)
+{
+    if (out == NULL || out->size < GB_SIZE_THROUGH(gb_revocation_status, revoked_id) ||
+        out->size > GB_OPTIONS_SIZE_MAX) {
+        return GB_EINVAL;
+    }
+    size_t size = out->size;
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    memset(out, 0, size);
+    memcpy(out, &state.security->revocations, size < sizeof *out ? size : sizeof *out);
+    out->size = size;
+    gb_security_release(state.security);
+    return GB_OK;
+}
+
+bool gb_node_is_revoked(gb_node *node, gb_slice status)
+{
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    bool is_revoked = gb_security_is_revoked(state.security, gb_published_find(status, "serials="));
+    gb_security_release(state.security);
+    return is_revoked;
 }

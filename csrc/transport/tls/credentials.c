@@ -4,6 +4,7 @@
 
 #include "transport/tls/credentials.h"
 
+#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/sha.h>
 #include <stdio.h>
@@ -14,10 +15,13 @@
 #include "transport/tls/describe.h"
 #include "transport/tls/handshake.h"
 #include "transport/tls/pem.h"
+#include "transport/tls/revocation.h"
 #include "transport/tls/verify.h"
 
 #define KEY_ID_LABEL "goferbroke key id"
 #define TRUSTED_IDS_MAX 16
+/* RFC 8446 allows 2^24.5 records under one AES-GCM key. The margin covers a late update. */
+#define RECORDS_PER_KEY (UINT32_C(1) << 23)
 
 bool gb_tls_is_available(void)
 {
@@ -37,22 +41,6 @@ static gb_err fail_openssl(gb_err_info *info)
                            openssl_reason());
 }
 
-static void format_id(const uint8_t *digest, char *out)
-{
-    (void)snprintf(out, GB_SHORT_ID_SIZE, "%02x%02x%02x%02x", digest[0], digest[1], digest[2],
-                   digest[3]);
-}
-
-static bool certificate_id(const X509 *certificate, char *out)
-{
-    uint8_t digest[SHA256_DIGEST_LENGTH];
-    if (X509_digest(certificate, EVP_sha256(), digest, NULL) != 1) {
-        return false;
-    }
-    format_id(digest, out);
-    return true;
-}
-
 static bool shared_key_id(const uint8_t *key, char *out)
 {
     uint8_t input[sizeof KEY_ID_LABEL - 1 + GB_SHARED_KEY_SIZE] = KEY_ID_LABEL;
@@ -61,16 +49,9 @@ static bool shared_key_id(const uint8_t *key, char *out)
     bool is_done = EVP_Digest(input, sizeof input, digest, NULL, EVP_sha256(), NULL) == 1;
     gb_wipe(input, sizeof input);
     if (is_done) {
-        format_id(digest, out);
+        gb_short_id_format(digest, out);
     }
     return is_done;
-}
-
-static void add_trusted_id(gb_security_status *status, const char *id)
-{
-    size_t len = strlen(status->trusted_ids);
-    (void)snprintf(status->trusted_ids + len, sizeof status->trusted_ids - len, "%s%s",
-                   len > 0 ? "," : "", id);
 }
 
 static gb_err load_shared_keys(gb_security *security, const gb_sources *sources, gb_err_info *info)
@@ -94,7 +75,7 @@ static gb_err load_shared_keys(gb_security *security, const gb_sources *sources,
                                        "two keys have the id %s; replace the newer one", id);
             }
         }
-        add_trusted_id(&security->status, id);
+        (void)gb_ids_append(security->status.trusted_ids, sizeof security->status.trusted_ids, id);
     }
     memcpy(security->status.own_id, credentials->key_ids[0], GB_SHORT_ID_SIZE);
     return GB_OK;
@@ -125,72 +106,12 @@ static gb_err load_cas(gb_security *security, const gb_sources *sources, gb_err_
     }
     for (int i = 0; i < sk_X509_num(credentials->cas) && i < TRUSTED_IDS_MAX; i++) {
         char id[GB_SHORT_ID_SIZE];
-        if (!certificate_id(sk_X509_value(credentials->cas, i), id)) {
+        if (!gb_x509_id(sk_X509_value(credentials->cas, i), id)) {
             return fail_openssl(info);
         }
-        add_trusted_id(&security->status, id);
+        (void)gb_ids_append(security->status.trusted_ids, sizeof security->status.trusted_ids, id);
     }
     return GB_OK;
-}
-
-/* A CRL under another name may be from an intermediate CA that only a peer presents. Its signature
- * is checked when it lists a certificate. */
-static bool is_crl_forged(STACK_OF(X509) * cas, X509_CRL *crl)
-{
-    bool is_name_known = false;
-    for (int i = 0; i < sk_X509_num(cas); i++) {
-        const X509 *ca = sk_X509_value(cas, i);
-        if (X509_NAME_cmp(X509_get_subject_name(ca), X509_CRL_get_issuer(crl)) == 0) {
-            if (X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1) {
-                return false;
-            }
-            is_name_known = true;
-        }
-    }
-    return is_name_known;
-}
-
-static gb_err load_crls(gb_credentials *credentials, const gb_sources *sources, gb_err_info *info)
-{
-    gb_err err = gb_pem_read_crls(sources, &credentials->crls, info);
-    for (int i = 0; err == GB_OK && i < sk_X509_CRL_num(credentials->crls); i++) {
-        X509_CRL *crl = sk_X509_CRL_value(credentials->crls, i);
-        if (is_crl_forged(credentials->cas, crl)) {
-            char issuer[64];
-            gb_x509_describe_name(X509_CRL_get_issuer(crl), issuer, sizeof issuer);
-            err = gb_sources_fail(sources, GB_SOURCE_CRL, info,
-                                  "the CRL of %s is not signed by the trusted CA of that name; "
-                                  "use that CA's current CRL",
-                                  issuer);
-        }
-    }
-    return err;
-}
-
-static bool has_crl_of_any(STACK_OF(X509_CRL) * crls, STACK_OF(X509) * cas)
-{
-    for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
-        for (int j = 0; j < sk_X509_num(cas); j++) {
-            if (X509_NAME_cmp(X509_CRL_get_issuer(sk_X509_CRL_value(crls, i)),
-                              X509_get_subject_name(sk_X509_value(cas, j))) == 0) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* Another CA's file, such as one left over from a rotation, would silently revoke nothing. */
-static gb_err check_crls_apply(const gb_credentials *credentials, const gb_sources *sources,
-                               STACK_OF(X509) * intermediates, gb_err_info *info)
-{
-    if (sk_X509_CRL_num(credentials->crls) <= 0 ||
-        has_crl_of_any(credentials->crls, credentials->cas) ||
-        has_crl_of_any(credentials->crls, intermediates)) {
-        return GB_OK;
-    }
-    return gb_sources_fail(sources, GB_SOURCE_CRL, info,
-                           "none of its CRLs is from a trusted CA; use the current CA's CRL");
 }
 
 static bool can_sign_in_tls13(const EVP_PKEY *key)
@@ -232,6 +153,22 @@ static gb_err check_key(const gb_sources *sources, X509 *leaf, STACK_OF(X509) * 
                            "certificate was issued for");
 }
 
+/* Lists the ids of the keys from index `first` on, each once, and ends with "..." if some are left.
+ */
+static bool list_keys(STACK_OF(X509) * certificates, int first, char *out, size_t capacity)
+{
+    for (int i = first; i < sk_X509_num(certificates); i++) {
+        char id[GB_SHORT_ID_SIZE];
+        if (!gb_x509_key_id(sk_X509_value(certificates, i), id)) {
+            return false;
+        }
+        if (strstr(out, id) == NULL && !gb_ids_append(out, capacity - strlen(",..."), id)) {
+            return gb_ids_append(out, capacity, "...");
+        }
+    }
+    return true;
+}
+
 static bool describe_chain(gb_security *security, STACK_OF(X509) * chain)
 {
     gb_security_status *status = &security->status;
@@ -244,8 +181,14 @@ static bool describe_chain(gb_security *security, STACK_OF(X509) * chain)
     status->ca_not_after = gb_x509_seconds(X509_get0_notAfter(ca));
     gb_x509_describe_subject(leaf, status->subject, sizeof status->subject);
     gb_x509_describe_name(X509_get_issuer_name(leaf), status->issuer, sizeof status->issuer);
-    return security->credentials->shared.count > 0 ||
-           certificate_id(sk_X509_value(chain, top), status->own_id);
+    if (security->credentials->shared.count > 0) {
+        return true;
+    }
+    gb_revocation_format_serials(chain, security->serials, sizeof security->serials);
+    return gb_x509_id(sk_X509_value(chain, top), status->own_id) &&
+           list_keys(chain, top > 0 ? 1 : 0, security->chain_keys, sizeof security->chain_keys) &&
+           list_keys(security->credentials->cas, 0, security->trusted_keys,
+                     sizeof security->trusted_keys);
 }
 
 static gb_err check_certificate(gb_security *security, const gb_sources *sources, X509 *leaf,
@@ -269,6 +212,9 @@ static gb_err check_certificate(gb_security *security, const gb_sources *sources
     if (!is_good) {
         err = gb_sources_fail(sources, GB_SOURCE_CERTIFICATE, info, "it %s; %s", fault.text,
                               fault.advice);
+        if (fault.x509_error == X509_V_ERR_CERT_NOT_YET_VALID && info != NULL) {
+            info->system_code = -EAGAIN;
+        }
     } else if (verified.chain != NULL && !describe_chain(security, verified.chain)) {
         err = fail_openssl(info);
     }
@@ -278,9 +224,10 @@ static gb_err check_certificate(gb_security *security, const gb_sources *sources
 
 static gb_err load_certificate(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
-    STACK_OF(X509) *rest = NULL;
     EVP_PKEY *key = NULL;
-    gb_err err = gb_pem_read_certificates(sources, GB_SOURCE_CERTIFICATE, &rest, info);
+    gb_err err = gb_pem_read_certificates(sources, GB_SOURCE_CERTIFICATE,
+                                          &security->credentials->intermediates, info);
+    STACK_OF(X509) *rest = security->credentials->intermediates;
     X509 *leaf = sk_X509_shift(rest);
     if (err == GB_OK) {
         err = gb_pem_read_key(sources, &key, info);
@@ -288,11 +235,11 @@ static gb_err load_certificate(gb_security *security, const gb_sources *sources,
     if (err == GB_OK) {
         err = check_key(sources, leaf, rest, key, info);
     }
-    if (err == GB_OK) {
-        err = check_certificate(security, sources, leaf, rest, info);
+    if (err == GB_OK && sources->items[GB_SOURCE_CRL].is_given) {
+        err = gb_revocation_load(security, sources, info);
     }
     if (err == GB_OK) {
-        err = check_crls_apply(security->credentials, sources, rest, info);
+        err = check_certificate(security, sources, leaf, rest, info);
     }
     if (err == GB_OK &&
         SSL_CTX_use_cert_and_key(security->credentials->context, leaf, key, rest, 1) != 1) {
@@ -301,7 +248,6 @@ static gb_err load_certificate(gb_security *security, const gb_sources *sources,
     }
     EVP_PKEY_free(key);
     X509_free(leaf);
-    sk_X509_pop_free(rest, X509_free);
     return err;
 }
 
@@ -313,15 +259,14 @@ static gb_err load_all(gb_security *security, const gb_sources *sources, gb_err_
     if (credentials->context == NULL || credentials->bio_method == NULL) {
         return fail_openssl(info);
     }
-    gb_err err = GB_OK;
-    if (sources->items[GB_SOURCE_CLUSTER_KEYS].is_given) {
+    security->records_per_key = RECORDS_PER_KEY;
+    bool has_shared_key = sources->items[GB_SOURCE_CLUSTER_KEYS].is_given;
+    gb_err err = gb_crypto_policy_apply(credentials->context, has_shared_key, info);
+    if (err == GB_OK && has_shared_key) {
         err = load_shared_keys(security, sources, info);
     }
     if (err == GB_OK && sources->items[GB_SOURCE_CA].is_given) {
         err = load_cas(security, sources, info);
-    }
-    if (err == GB_OK && sources->items[GB_SOURCE_CRL].is_given) {
-        err = load_crls(credentials, sources, info);
     }
     if (err == GB_OK && sources->items[GB_SOURCE_CERTIFICATE].is_given) {
         err = load_certificate(security, sources, info);
@@ -355,7 +300,9 @@ void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credent
     SSL_CTX_free(credentials->context);
     BIO_meth_free(credentials->bio_method);
     sk_X509_pop_free(credentials->cas, X509_free);
+    sk_X509_pop_free(credentials->intermediates, X509_free);
     sk_X509_CRL_pop_free(credentials->crls, X509_CRL_free);
+    gb_free(allocator, credentials->crl_origins);
     gb_wipe(credentials, sizeof *credentials);
     gb_free(allocator, credentials);
 }

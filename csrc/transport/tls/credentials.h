@@ -5,18 +5,19 @@
 
 #include <openssl/ssl.h>
 
+#include "transport/tls/crypto_policy.h"
+#include "transport/tls/describe.h"
 #include "transport/tls/loaded.h"
 
-/* Eight hexadecimal digits and a NUL. */
-#define GB_SHORT_ID_SIZE 9
-/* OpenSSL's level 2 is 112 bits: RSA keys of at least 2,048 bits, and no SHA-1 signatures. */
-#define GB_OPENSSL_SECURITY_LEVEL 2
+typedef struct gb_crl_origin gb_crl_origin;
 
 struct gb_credentials {
     SSL_CTX *context;
     BIO_METHOD *bio_method;
-    STACK_OF(X509) * cas;      /* NULL without a CA */
-    STACK_OF(X509_CRL) * crls; /* NULL without a CRL */
+    STACK_OF(X509) * cas;           /* NULL without a CA */
+    STACK_OF(X509) * intermediates; /* those in the certificate file; NULL without one */
+    STACK_OF(X509_CRL) * crls;      /* NULL without a CRL */
+    gb_crl_origin *crl_origins;     /* one for each of `crls` */
     gb_shared_keys shared;
     char key_ids[GB_SHARED_KEYS_MAX][GB_SHORT_ID_SIZE];
 };

@@ -4,6 +4,7 @@
 
 #include "transport/tls/describe.h"
 
+#include <openssl/sha.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -91,6 +92,38 @@ void gb_x509_describe_subject(const X509 *certificate, char *out, size_t capacit
     if (out[0] == '\0') {
         list_names(certificate, true, out, capacity);
     }
+}
+
+void gb_short_id_format(const uint8_t *digest, char out[GB_SHORT_ID_SIZE])
+{
+    (void)snprintf(out, GB_SHORT_ID_SIZE, "%02x%02x%02x%02x", digest[0], digest[1], digest[2],
+                   digest[3]);
+}
+
+bool gb_x509_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE])
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+    bool is_done = X509_digest(certificate, EVP_sha256(), digest, NULL) == 1;
+    gb_short_id_format(digest, out);
+    return is_done;
+}
+
+bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE])
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+    bool is_done = X509_pubkey_digest(certificate, EVP_sha256(), digest, NULL) == 1;
+    gb_short_id_format(digest, out);
+    return is_done;
+}
+
+bool gb_ids_append(char *list, size_t capacity, const char *id)
+{
+    size_t len = strlen(list);
+    if (len + strlen(id) + 2 > capacity) {
+        return false;
+    }
+    (void)snprintf(list + len, capacity - len, "%s%s", len > 0 ? "," : "", id);
+    return true;
 }
 
 #endif

@@ -9,6 +9,8 @@
 #include "transport/tls/identity.h"
 
 /* "2026-12-31 23:59:59 UTC" and a NUL, with room to spare. */
+/* Eight hexadecimal digits and a NUL. */
+#define GB_SHORT_ID_SIZE 9
 #define GB_TIME_TEXT_SIZE 32
 
 /* Seconds since 1970; 0 for a malformed time. */
@@ -24,5 +26,13 @@ void gb_x509_describe_alternative_names(const X509 *certificate, char *out, size
 
 /* False for a name that is neither a DNS name nor a URI. `text` borrows from `name`. */
 bool gb_x509_read_alternative_name(const GENERAL_NAME *name, gb_name_kind *kind, gb_slice *text);
+
+/* Short ids are the first four bytes of a SHA-256 digest. The functions return false without
+ * memory. A renewed certificate has a new id, but may keep the id of its key. */
+void gb_short_id_format(const uint8_t *digest, char out[GB_SHORT_ID_SIZE]);
+bool gb_x509_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE]);
+bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE]);
+/* Adds `id` to a list that is separated by commas. False, and no change, if it does not fit. */
+bool gb_ids_append(char *list, size_t capacity, const char *id);
 
 #endif

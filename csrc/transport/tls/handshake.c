@@ -13,8 +13,6 @@
 #include "transport/tls/verify.h"
 
 #define PSK_IDENTITY_PREFIX "goferbroke-"
-/* Both use SHA-256, to which a shared key is bound. */
-#define CIPHER_SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 
 /* OpenSSL treats a shared key as a resumed session, which must have a context. */
 static const uint8_t session_context[] = "goferbroke";
@@ -196,20 +194,14 @@ static int on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
 SSL_CTX *gb_handshake_make_context(void)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_method());
-    /* The default groups include finite-field ones, with which an unauthenticated peer could make
-     * a handshake cost a hundred times as much. A FIPS provider may lack X25519. */
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
-        SSL_CTX_set_ciphersuites(context, CIPHER_SUITES) != 1 ||
-        (SSL_CTX_set1_groups_list(context, "X25519:P-256") != 1 &&
-         SSL_CTX_set1_groups_list(context, "P-256") != 1) ||
         SSL_CTX_set_num_tickets(context, 0) != 1 || SSL_CTX_set_max_early_data(context, 0) != 1 ||
         SSL_CTX_set_session_id_context(context, session_context, sizeof session_context) != 1 ||
         SSL_CTX_set_alpn_protos(context, alpn_list, sizeof alpn_list - 1) != 0) {
         SSL_CTX_free(context);
         return NULL;
     }
-    SSL_CTX_set_security_level(context, GB_OPENSSL_SECURITY_LEVEL);
     (void)SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
     (void)SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX);
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -319,7 +311,7 @@ static const char *alert_meaning(const gb_handshake *handshake, int alert)
         if (handshake->key != NULL) {
             return "the peer refused our shared key; check that its key file lists it";
         }
-        return "the peer refused the handshake; it may require a shared key";
+        return "the peer refused the handshake; it may require a shared key, or other algorithms";
     default:
         return "the peer ended the TLS connection";
     }
@@ -337,7 +329,12 @@ static const char *protocol_fault(int reason)
     case SSL_R_UNKNOWN_PROTOCOL:
         return "the peer sent bytes that are not TLS 1.3";
     case SSL_R_NO_SHARED_CIPHER:
-        return "the peer offers neither TLS_AES_128_GCM_SHA256 nor TLS_CHACHA20_POLY1305_SHA256";
+        return "the peer offers no cipher suite that this node allows; compare the OpenSSL "
+               "policies";
+    case SSL_R_NO_SHARED_GROUPS:
+    case SSL_R_NO_SUITABLE_KEY_SHARE:
+        return "the peer offers no key exchange group that this node allows; compare the OpenSSL "
+               "policies";
     default:
         return NULL;
     }

@@ -22,7 +22,7 @@ typedef struct gb_handshake {
     gb_tls_failure failure; /* its text is empty until the connection has failed */
 } gb_handshake;
 
-/* A context without credentials; NULL on failure. */
+/* A context without credentials, and with the system's algorithms; NULL on failure. */
 SSL_CTX *gb_handshake_make_context(void);
 
 /* Configures `ssl` for `side`. Borrows `ssl` and `security`. False without memory. */

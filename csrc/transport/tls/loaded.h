@@ -16,6 +16,13 @@ struct gb_security {
     atomic_size_t references;
     gb_security_settings settings;
     gb_security_status status;
+    gb_revocation_status revocations;
+    /* Parts of the published status that only members compare. */
+    char trusted_keys[152];
+    char chain_keys[96];
+    char serials[384];
+    /* A session replaces its traffic keys after this many records. */
+    uint32_t records_per_key;
     gb_tokens tokens;
     gb_credentials *credentials; /* NULL exactly if the mode is OFF */
 };

@@ -5,6 +5,7 @@
  * swapped symbolic link in the middle of the path. */
 #include "transport/tls/reloader.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <signal.h>
 #include <uv.h>
@@ -18,19 +19,22 @@
 #define SETTLE_MS 100
 /* The next poll after files were seen to be changing. */
 #define UNSETTLED_INTERVAL_MS 400
-/* Refused files are tried again after this many polls, because a certificate may become valid. */
+/* Refused files are tried again after this many polls, because the cause may be the clock. */
 #define RETRY_POLLS 5
+/* A new certificate may begin this many polls ahead of the node's clock before that is an error. */
+#define EARLY_POLLS_MAX 30
 
 struct gb_reloader {
     const gb_allocator *allocator;
     void (*changed)(void *user);
     void *user;
 
-    /* Held for a whole load, and taken before `lock`. It guards the next four fields. */
+    /* Held for a whole load, and taken before `lock`. It guards the next five fields. */
     uv_mutex_t load_lock;
     gb_sources *current;
     gb_sources *refused; /* the files behind the recorded error, or NULL */
     unsigned polls_since_refusal;
+    unsigned early_polls; /* in a row, with a certificate that is not yet valid */
     /* The error is about options that are not in force, so unchanged files do not clear it. */
     bool has_refused_options;
 
@@ -82,6 +86,7 @@ static void set_refused(gb_reloader *reloader, gb_sources *sources)
     gb_sources_close(reloader->refused);
     reloader->refused = sources;
     reloader->polls_since_refusal = 0;
+    reloader->early_polls = 0;
 }
 
 /* Returns whether there was an error. */
@@ -192,6 +197,10 @@ static poll_result poll_files(gb_reloader *reloader)
     gb_err_info error;
     if (apply(reloader, seen, &error) == GB_OK) {
         return POLL_CHANGED;
+    }
+    if (!is_known && error.system_code == -EAGAIN && ++reloader->early_polls <= EARLY_POLLS_MAX) {
+        gb_sources_close(seen);
+        return POLL_UNCHANGED;
     }
     set_refused(reloader, seen);
     if (is_known) {

@@ -53,6 +53,9 @@ const gb_security_policy *gb_security_get_policy(const gb_security *security);
 /* Fills the fields from `mode` through `own_id`. */
 void gb_security_describe(const gb_security *security, gb_security_status *out);
 
+/* Whether the revocation lists name one of `serials`, which a member has published. */
+bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
+
 /* The time taken depends neither on the tokens' contents nor on which one matches. */
 gb_access gb_security_check_token(const gb_security *security, gb_slice token);
 /* The first token, which a client sends; empty if there is none. Lent as long as `security`. */

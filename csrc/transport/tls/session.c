@@ -19,6 +19,9 @@ struct gb_tls_session {
     SSL *ssl;
     gb_bio bio;
     gb_handshake handshake;
+    /* At least the records in each direction since this side last had those keys replaced. */
+    size_t sent_count;
+    size_t received_count;
     bool is_established;
     gb_err end; /* GB_OK, or what every further read returns */
 };
@@ -139,6 +142,7 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
         size_t count = 0;
         if (SSL_read_ex(session->ssl, out + *size, capacity - *size, &count) == 1) {
             *size += count;
+            session->received_count++; /* a read never spans two records */
             continue;
         }
         int error = SSL_get_error(session->ssl, 0);
@@ -158,6 +162,22 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
     return session->end == GB_OK ? GB_EAGAIN : report_end(session, failure);
 }
 
+/* The update leaves with the next write, as does OpenSSL's answer to an update of the peer.
+ * Received records are counted too, because a peer of release 0.2 replaces its keys only when it is
+ * asked. */
+static void limit_key_use(gb_tls_session *session)
+{
+    size_t limit = session->security->records_per_key;
+    bool is_peer_due = session->received_count >= limit;
+    if ((is_peer_due || session->sent_count >= limit) &&
+        SSL_get_key_update_type(session->ssl) == SSL_KEY_UPDATE_NONE &&
+        SSL_key_update(session->ssl, is_peer_due ? SSL_KEY_UPDATE_REQUESTED
+                                                 : SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
+        session->sent_count = 0;
+        session->received_count = is_peer_due ? 0 : session->received_count;
+    }
+}
+
 gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
 {
     GB_ASSERT(session->is_established);
@@ -167,6 +187,8 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
     if (plain.len == 0) {
         return GB_OK;
     }
+    limit_key_use(session);
+    session->sent_count += 1 + plain.len / SSL3_RT_MAX_PLAIN_LENGTH;
     clear_errors();
     gb_bio_attach(&session->bio, wire);
     size_t count = 0;

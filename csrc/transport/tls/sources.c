@@ -420,6 +420,8 @@ gb_err gb_sources_fail(const gb_sources *sources, gb_source_id id, gb_err_info *
     while (((uint8_t)*shown & 0xC0) == 0x80) {
         shown++;
     }
-    return gb_err_info_set(info, GB_ETLS, 0, "%s file %s%s: %s", kinds[id],
-                           shown == path ? "" : "...", shown, message);
+    /* An empty file is often one that its writer has only just created. */
+    return gb_err_info_set(info, GB_ETLS, sources->items[id].len == 0 ? -ENODATA : 0,
+                           "%s file %s%s: %s", kinds[id], shown == path ? "" : "...", shown,
+                           message);
 }

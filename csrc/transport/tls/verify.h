@@ -4,7 +4,7 @@
 #ifndef GB_TRANSPORT_TLS_VERIFY_H
 #define GB_TRANSPORT_TLS_VERIFY_H
 
-#include "transport/tls/credentials.h"
+#include "transport/tls/chain.h"
 
 typedef enum gb_certificate_use {
     GB_USE_MEMBER, /* on the gossip port, in either direction */
@@ -12,15 +12,8 @@ typedef enum gb_certificate_use {
     GB_USE_CLIENT,
 } gb_certificate_use;
 
-typedef struct gb_fault {
-    uint8_t reason;     /* GB_REFUSAL_… */
-    int x509_error;     /* X509_V_ERR_…, from which OpenSSL chooses the alert */
-    char text[200];     /* continues "the certificate ", as in "has expired" */
-    const char *advice; /* for the certificate's owner; static */
-} gb_fault;
-
 typedef struct gb_verified {
-    STACK_OF(X509) * chain; /* from the leaf to the trusted CA; the caller frees it */
+    STACK_OF(X509) * chain; /* from the leaf to the highest trusted CA; the caller frees it */
     gb_access access;       /* with GB_USE_CLIENT */
 } gb_verified;
 
@@ -35,8 +28,5 @@ bool gb_verify_name(const gb_security *security, const X509 *leaf, const gb_slic
 
 /* Checks only the validity period. */
 bool gb_verify_dates(const X509 *leaf, gb_fault *fault);
-
-/* The certificate that expires first, among those from index `first` on. */
-X509 *gb_chain_first_to_expire(STACK_OF(X509) * chain, int first);
 
 #endif

@@ -26,6 +26,11 @@ void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credent
     GB_ASSERT(credentials == NULL);
 }
 
+bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
+{
+    return false;
+}
+
 gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out)
 {
     return GB_ETLS;

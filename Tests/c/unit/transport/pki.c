@@ -8,9 +8,9 @@
 
 #define HOUR_S 3600L
 
-static pki_certificate certificates[512];
+static pki_certificate certificates[1024];
 static size_t certificate_count;
-static char texts[1 << 20];
+static char texts[1 << 21];
 static size_t texts_len;
 
 const char *pki_take_text(gb_test *t, BIO *bio)
@@ -68,6 +68,7 @@ const pki_certificate *pki_make(gb_test *t, pki_request request)
     add_extension(t, x509, NID_basic_constraints, request.is_ca ? "critical,CA:TRUE" : NULL);
     add_extension(t, x509, NID_subject_alt_name, request.names);
     add_extension(t, x509, NID_ext_key_usage, request.purposes);
+    add_extension(t, x509, NID_name_constraints, request.constraints);
     expect_true(X509_sign(x509, issuer->key, EVP_sha256()) > 0);
 
     BIO *bio = BIO_new(BIO_s_mem());
@@ -84,20 +85,40 @@ const pki_certificate *pki_ca(gb_test *t, const char *name)
     return pki_make(t, (pki_request){.name = name, .is_ca = true, .ends_in_s = 48 * HOUR_S});
 }
 
-const char *pki_crl(gb_test *t, const pki_certificate *ca, const pki_certificate *revoked)
+const char *pki_crl_due(gb_test *t, const pki_certificate *ca, const pki_certificate *revoked,
+                        long due_in_s)
 {
     X509_CRL *crl = X509_CRL_new();
-    X509_REVOKED *entry = X509_REVOKED_new();
-    ASN1_TIME *time = X509_gmtime_adj(NULL, -HOUR_S);
+    ASN1_TIME *issued = X509_gmtime_adj(NULL, due_in_s - HOUR_S);
+    ASN1_TIME *due = X509_gmtime_adj(NULL, due_in_s);
     expect_true(X509_CRL_set_issuer_name(crl, X509_get_subject_name(ca->x509)));
-    expect_true(X509_CRL_set1_lastUpdate(crl, time) && X509_CRL_set1_nextUpdate(crl, time));
-    expect_true(X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(revoked->x509)));
-    expect_true(X509_REVOKED_set_revocationDate(entry, time) && X509_CRL_add0_revoked(crl, entry));
+    expect_true(X509_CRL_set1_lastUpdate(crl, issued) && X509_CRL_set1_nextUpdate(crl, due));
+    if (revoked != NULL) {
+        X509_REVOKED *entry = X509_REVOKED_new();
+        expect_true(X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(revoked->x509)));
+        expect_true(X509_REVOKED_set_revocationDate(entry, issued) &&
+                    X509_CRL_add0_revoked(crl, entry));
+    }
     expect_true(X509_CRL_sign(crl, ca->key, EVP_sha256()) > 0);
     BIO *bio = BIO_new(BIO_s_mem());
     expect_true(PEM_write_bio_X509_CRL(bio, crl));
-    ASN1_TIME_free(time);
+    ASN1_TIME_free(issued);
+    ASN1_TIME_free(due);
     X509_CRL_free(crl);
+    return pki_take_text(t, bio);
+}
+
+const char *pki_crl(gb_test *t, const pki_certificate *ca, const pki_certificate *revoked)
+{
+    return pki_crl_due(t, ca, revoked, -HOUR_S);
+}
+
+const char *pki_bundle_of(gb_test *t, const pki_certificate *const *list)
+{
+    BIO *bio = BIO_new(BIO_s_mem());
+    for (; *list != NULL; list++) {
+        (void)BIO_puts(bio, (*list)->pem);
+    }
     return pki_take_text(t, bio);
 }
 

@@ -26,6 +26,7 @@ typedef struct pki_request {
     const char *unit;              /* OU */
     const char *names;             /* as in "DNS:a.svc,URI:gofer://test/a" */
     const char *purposes;          /* as in "serverAuth,clientAuth" */
+    const char *constraints;       /* on names, as in "permitted;DNS:.svc" */
     bool is_ca;
     long starts_in_s; /* default: an hour ago */
     long ends_in_s;   /* default: in a day */
@@ -37,7 +38,13 @@ const pki_certificate *pki_make(gb_test *t, pki_request request);
 const pki_certificate *pki_ca(gb_test *t, const char *name);
 /* A CRL that lists `revoked`, and that expired an hour ago. */
 const char *pki_crl(gb_test *t, const pki_certificate *ca, const pki_certificate *revoked);
+/* As pki_crl, but issued an hour before its next update is due. `revoked` may be NULL. */
+const char *pki_crl_due(gb_test *t, const pki_certificate *ca, const pki_certificate *revoked,
+                        long due_in_s);
 const char *pki_join(gb_test *t, const char *first, const char *second);
+/* The certificates in one file. */
+#define pki_bundle(...) pki_bundle_of(t, (const pki_certificate *[]){__VA_ARGS__, NULL})
+const char *pki_bundle_of(gb_test *t, const pki_certificate *const *list);
 /* Frees a memory BIO and returns its content. */
 const char *pki_take_text(gb_test *t, BIO *bio);
 

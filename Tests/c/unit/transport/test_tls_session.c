@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "pki.h"
+#include "transport/tls/loaded.h"
 #include "transport/tls/reloader.h"
 #include "transport/tls/session.h"
 
@@ -498,6 +499,68 @@ GB_TEST(tls_session, a_client_gets_the_role_that_it_proves)
     node.cluster_keys = pki_source(PKI_KEY_A);
     expect_int(access_of(t, pki_key_options(PKI_KEY_A), node), GB_ACCESS_READ_WRITE);
     expect_int(access_of(t, reader, node), GB_ACCESS_READ_ONLY);
+}
+
+/* Returns how many key updates came with the byte. An update is a record of 27 bytes. */
+static size_t send_byte(gb_test *t, end *from, end *to)
+{
+    gb_out wire;
+    gb_out_init(&wire, t->allocator);
+    expect_ok(gb_tls_write(from->session, gb_slice_from_str("x"), &wire));
+    size_t updates = wire.len / 27;
+    deliver(t, &wire, to);
+    uint8_t byte = 0;
+    size_t size = 0;
+    expect_ok(gb_tls_read(to->session, &byte, 1, &size, &to->failure));
+    expect_uint(byte, 'x');
+    return updates;
+}
+
+GB_TEST(tls_session, keys_are_updated_in_both_directions_if_only_one_side_counts)
+{
+    const pki_certificate *ca = pki_ca(t, "ca");
+    gb_security_options kinds[] = {pki_key_options(PKI_KEY_A),
+                                   pki_options(ca, member(t, ca, NULL))};
+    for (size_t k = 0; k < 2; k++) {
+        gb_security *security = load(t, kinds[k]);
+        expect_true(security->records_per_key < UINT32_C(1) << 24);
+        security->records_per_key = 4;
+        pair p = {.acceptor = open_end(t, kinds[k], GB_TLS_ACCEPT_MEMBER)};
+        expect_ok(gb_tls_open(security, GB_TLS_DIAL_MEMBER, &p.dialler.session));
+        gb_security_release(security);
+        for (int i = 0; i < 2; i++) {
+            step(t, &p.dialler, &p.acceptor);
+            step(t, &p.acceptor, &p.dialler);
+        }
+        /* The peer never writes here, like a client that reads a stream. */
+        for (int i = 0; i <= 400; i++) {
+            expect_uint(send_byte(t, &p.dialler, &p.acceptor), i > 0 && i % 4 == 0);
+        }
+        for (int round = 0; round < 50; round++) {
+            for (int i = 0; i < 4; i++) {
+                expect_uint(send_byte(t, &p.acceptor, &p.dialler), round > 0 && i == 0);
+            }
+            expect_uint(send_byte(t, &p.dialler, &p.acceptor), 1);
+        }
+        close_pair(&p);
+    }
+}
+
+GB_TEST(tls_session, a_finite_field_group_is_refused)
+{
+    const pki_certificate *ca = pki_ca(t, "ca");
+    const pki_certificate *own = member(t, ca, NULL);
+    const char *groups[] = {"ffdhe3072", "ffdhe2048", "ffdhe2048:P-256", "P-384"};
+    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+        SSL *foreign = open_foreign(t, own, NULL);
+        expect_true(SSL_set1_groups_list(foreign, groups[i]));
+        end e = meet_foreign(t, pki_options(ca, own), GB_TLS_ACCEPT_CLIENT, foreign);
+        if (i < 2) {
+            expect_refusal(t, &e, GB_REFUSAL_PROTOCOL, "no key exchange group");
+        } else {
+            expect_ok(e.result);
+        }
+    }
 }
 
 static bool attempt_handshake(gb_test *t, const gb_allocator *allocator)
