@@ -19,6 +19,8 @@ enum ExitStatus: Int32 {
     case usage = 64
     /// No node answers.
     case noNode = 69
+    /// The node's credentials are not there or not valid yet, so a later start may succeed.
+    case temporary = 75
     /// The configuration is wrong.
     case configuration = 78
 }

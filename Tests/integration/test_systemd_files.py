@@ -28,6 +28,13 @@ class ConfigurationTests(Case):
         for pattern in (r"\bName\W+host-1", r"\bHost\W+localhost", r"ClusterNetworkType\W+LOCAL"):
             self.assertRegex(shown, pattern)
 
+    def test_the_unit_waits_for_the_clock_and_for_credentials(self):
+        unit = dict(re.findall(r"(?m)^(\w+)=(.*)$", (FOLDER / "gofer.service").read_text()))
+        status = self.place.gofer("node", "--node-port", "0", "--cluster-key-file", str(self.place.folder / "unmounted")).code
+        self.assertNotIn(str(status), ["0", *unit["RestartPreventExitStatus"].split()])
+        self.assertEqual((unit["Restart"], unit["StartLimitIntervalSec"]), ("on-failure", "0"))
+        self.assertIn("time-sync.target", unit["After"].split())
+
     def test_the_examples_are_valid(self):
         shown = self.check(*(re.sub(r"(?m)^#(?=\S)", "", (FOLDER / name).read_text()) for name in ("node.conf", "cluster.conf")))
         for pattern in (r"\bHost\W+10\.0\.0\.7", r"ClusterNetworkType\W+PRIVATE", r"HTTPPort\W+9081"):

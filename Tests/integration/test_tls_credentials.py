@@ -82,7 +82,6 @@ class StartTests(TLSCase):
         cases = (
             (Pair(good.certificate, self.ca.issue("n1").key).flags(ca), "match|belong"),
             (self.member_flags("n1", validity=(-3600, -60)), "expired"),
-            (self.member_flags("n1", validity=(DAY, 2 * DAY)), "not (yet )?valid"),
             (self.member_flags("n1", purposes="serverAuth"), "client ?Auth"),
             (self.member_flags("n1", purposes="clientAuth"), "server ?Auth"),
             (self.member_flags("n1", names=["URI:gofer://test/n2"]), "n2"),
@@ -91,7 +90,6 @@ class StartTests(TLSCase):
             ([*revoked.flags(ca), "--tls-crl", str(self.ca.revoke(revoked))], "revoked"),
             (encrypted.flags(ca), "password"),
             ([*encrypted.flags(ca), "--tls-key-password-file", self.place.file("password", "wrong password\n")], "password"),
-            (good.flags(self.folder / "missing.pem"), r"missing\.pem"),
             (good.flags(ca)[2:], r"\bCA"),
             (["--tls-mode", "require"], "certificate|key"),
             (["--cluster-key-file", self.place.file("short.keys", "c2hvcnQ=\n")], "32 bytes"),
@@ -103,6 +101,20 @@ class StartTests(TLSCase):
                 answer = self.place.gofer("node", "--name", "n1", "--cluster", "test", "--node-port", "0", "--seed", seed.address, *flags)
                 self.assert_exit(answer, 78)
                 self.assertRegex(answer.error.replace(str(self.folder), ""), f"(?i){cause}")
+
+    def test_a_start_that_is_too_early_has_a_status_of_its_own(self):
+        good, early_ca = self.ca.issue("n1"), Authority(self.folder, "Early CA", validity=(DAY, 90 * DAY))
+        for flags, cause in (
+            (self.member_flags("n1", validity=(DAY, 2 * DAY)), "not yet valid"),
+            (early_ca.issue("n1").flags(early_ca.certificate), "CA that is not yet valid"),
+            (good.flags(self.folder / "missing.pem"), "missing.pem"),
+            (Pair(good.certificate, replace(self.folder / "empty.key")).flags(self.ca.certificate), "empty.key"),
+            ([*good.flags(self.ca.certificate), "--tls-crl", str(self.folder / "missing.crl")], "missing.crl"),
+            (["--cluster-key-file", str(self.folder / "unmounted/keys")], "unmounted/keys"),
+            (["--client-token-file", str(self.folder / "unmounted/tokens")], "unmounted/tokens"),
+        ):
+            with self.subTest(cause=cause):
+                self.assert_exit(self.place.gofer("node", "--name", "n1", "--cluster", "test", "--node-port", "0", *flags), 75, cause)
 
     def test_expiry_is_a_problem_in_the_last_fifth_of_the_lifetime(self):
         old_ca = Authority(self.folder, "Old CA", validity=(-90 * DAY, 10 * DAY))
@@ -247,6 +259,15 @@ class ReloadTests(TLSCase):
         replace(files.key, new.key)
         wait_until(lambda: subject(node) == "CN=new" and not problems(node), lambda: f"the problem ends:\n{node.text}", RELOAD_SECONDS)
         self.assertEqual(send_over_tls(node, [*visitor, "-verify_hostname", "new"]), WELCOME)
+
+    def test_a_renewal_that_is_ahead_of_the_clock_is_no_problem(self):
+        files = self.ca.issue("old")
+        node = self.place.found("n1", *files.flags(self.ca.certificate))
+        new = self.ca.issue("new", validity=(4, DAY))
+        replace(files.key, new.key)
+        replace(files.certificate, new.certificate)
+        wait_until(lambda: subject(node) == "CN=new", lambda: f"the node has the new certificate:\n{node.text}", RELOAD_SECONDS + 4)
+        self.assertNotIn("tls_reload_failed", node.text)
 
     def assert_cut_off(self, node, outcast, cause):
         wait_until(lambda: security(node)["tls_links"] == 0, lambda: f"the link is closed:\n{node.text}", RELOAD_SECONDS + 5)

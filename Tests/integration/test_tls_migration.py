@@ -99,6 +99,10 @@ class RollingCase(TLSCase):
         while time.monotonic() < end:
             self.settle()
 
+    def assert_no_refusals(self, after=0.0):
+        for node in self.nodes.values():
+            self.assertIsNone(node.find("refused a connection|TLS connection failed", after), node.text)
+
     def finish(self, what):
         self.observe()
         for writer in self.writers.values():
@@ -122,9 +126,11 @@ class RollingCase(TLSCase):
 class CertificateTests(RollingCase):
     def set_mode(self, name, mode):
         self.configure(name, Mode=mode, CAFile=self.folder / f"{name}-ca.pem", CertFile=self.pairs[name].certificate,
-                       KeyFile=self.pairs[name].key)
+                       KeyFile=self.pairs[name].key, CRLFile=self.folder / f"{name}.crl")
 
     def trust(self, name, *authorities):
+        """The first CA's revocation list stays in its file."""
+        replace(self.folder / f"{name}.crl", *(authority.revoke() for authority in dict.fromkeys((self.ca, *authorities))))
         replace(self.folder / f"{name}-ca.pem", *(authority.certificate for authority in authorities))
 
     def move_to_tls(self):
@@ -146,19 +152,20 @@ class CertificateTests(RollingCase):
             self.reload(name, lambda status: len(status["trusted"]) == 2)
         for name in NAMES:
             new_ca.issue(name, names=[f"URI:gofer://test/{name}"]).copy(self.folder, name)
-            self.reload(name, lambda status: status["certificate"]["issuer"] == "CN=New CA")
+            self.reload(name, lambda status: status["own"] == status["trusted"][1])
         for name in NAMES:
             self.trust(name, new_ca)
             self.reload(name, lambda status: len(status["trusted"]) == 1)
 
-    def test_from_plain_tcp_to_tls_and_then_to_another_ca(self):
+    def test_from_plain_tcp_to_tls_and_then_to_another_ca_of_the_same_name(self):
         self.pairs = {name: self.ca.issue(name, names=[f"URI:gofer://test/{name}"]).copy(self.folder, name) for name in NAMES}
         for name in NAMES:
             self.configure(name)
         self.start(os.path.abspath(RELEASED_GOFER) if RELEASED_GOFER else GOFER)
         self.move_to_tls()
-        new_ca = Authority(self.folder, "New CA")
+        new_ca, begin = Authority(self.folder), time.monotonic()
         self.rotate_to(new_ca)
+        self.assert_no_refusals(begin)
         self.finish(f"from plain TCP ({'released' if RELEASED_GOFER else 'current'} nodes) to TLS and a new CA")
         old, new = (authority.issue("visitor").openssl_flags for authority in (self.ca, new_ca))
         for node in self.nodes.values():
@@ -179,6 +186,7 @@ class SharedKeyTests(RollingCase):
                 replace(self.folder / f"{name}.keys", *(key.line for key in keys))
                 self.reload(name, lambda status, i=ids: status["trusted"] == i and status["own"] == i[0])
         self.finish("rotation of the shared key")
+        self.assert_no_refusals()
         for node in self.nodes.values():
             self.assertIsNone(send_over_tls(node, old.openssl_flags))
             self.assertEqual(send_over_tls(node, new.openssl_flags), WELCOME)

@@ -81,12 +81,12 @@ class Pair:
 class Authority:
     """A CA in a new folder below `parent`. It is self-signed unless `issuer` is another Authority."""
 
-    def __init__(self, parent, name="Test CA", issuer=None, validity=(-DAY, 90 * DAY)):
+    def __init__(self, parent, name="Test CA", issuer=None, validity=(-DAY, 90 * DAY), extensions=CA_EXTENSIONS):
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="ca-", dir=parent))
         (self.folder / "index").touch()
         (self.folder / "ca.cnf").write_text(CA_CONFIGURATION)
         self.own = None
-        self.own = (issuer or self).sign(f"/CN={name}", CA_EXTENSIONS, validity, EC_KEY, is_self_signed=issuer is None)
+        self.own = (issuer or self).sign(f"/CN={name}", extensions, validity, EC_KEY, is_self_signed=issuer is None)
         self.certificate = self.own.certificate
 
     def issue(self, name, *, names=(), purposes="serverAuth, clientAuth", unit=None, validity=(-3600, 30 * DAY), key=EC_KEY, **options):

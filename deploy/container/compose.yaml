@@ -30,8 +30,8 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Docker cannot exempt the exit statuses 3 and 78 from restarts, so their number is limited.
-  restart: on-failure:5
+  # Without a limit, because a node exits until its secrets are ready. Docker waits longer after each failure.
+  restart: unless-stopped
   # Well above LeaveTimeout.
   stop_grace_period: 30s
 

@@ -9,7 +9,7 @@ tls_tests() {
 
 # These modules mostly wait, so they run at the same time.
 stage_tls() {
-    local name process processes=() status=0 names=(refusals credentials clients migration)
+    local name process processes=() status=0 names=(refusals credentials clients migration chains)
     for name in "${names[@]}"; do
         tls_tests "$name" >"${logs:?}/tls-$name.out" 2>&1 &
         processes+=($!)

@@ -254,6 +254,9 @@ struct NodeCommand: AsyncParsableCommand {
         return explained
     }
 
+    /// A credential file is missing or empty, or a certificate is not yet valid. See `gb_security_check`.
+    private static let temporaryCodes: Set<Int32> = [-ENOENT, -ENODATA, -EAGAIN]
+
     /// A node that listens, or why not.
     static func makeNode(
         _ settings: NodeSettings,
@@ -266,6 +269,8 @@ struct NodeCommand: AsyncParsableCommand {
             return try GossipNode(configuration: configuration, logger: logger)
         } catch {
             switch error.code {
+            case .tls where NodeCommand.temporaryCodes.contains(error.systemCode ?? 0):
+                throw CommandFailure(.temporary, .configuration, error.description)
             case .configuration, .tls: throw CommandFailure(.configuration, .configuration, error.description)
             case .invalidArgument where (try? SecurityOptions(settings.node.configuration).check()) == nil:
                 throw CommandFailure(.configuration, .configuration, error.description)

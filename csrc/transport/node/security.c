@@ -83,8 +83,10 @@ static void close_forbidden(gb_node *node)
         if (conn->state != GB_CONN_OPEN || gb_node_reauthorize(node, conn, &failure) == GB_OK) {
             continue;
         }
-        if (conn->guard != NULL) {
-            conn->guard->is_decided = false; /* so that the operator learns why it was closed */
+        /* A member may have new credentials by now, as in a rotation. If not, its next connection
+         * is refused and reported. A client may never connect again. */
+        if (conn->guard != NULL && conn->role == GB_ROLE_CLIENT) {
+            conn->guard->is_decided = false;
             gb_guard_report(conn->guard, failure.reason, failure.text);
         }
         gb_conn_end(conn, GB_CLOSE_TLS, failure.text);
