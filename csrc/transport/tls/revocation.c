@@ -104,16 +104,22 @@ static gb_err check_origins(const gb_credentials *credentials, const gb_sources 
                            "add the intermediate CA that signed it to the CA file");
 }
 
-static bool have_same_extension(const X509_CRL *a, const X509_CRL *b, int nid)
+/* NULL if the list has no such extension. */
+static const ASN1_OCTET_STRING *find_extension(const X509_CRL *crl, int nid)
 {
-    X509_EXTENSION *first = X509_CRL_get_ext(a, X509_CRL_get_ext_by_NID(a, nid, -1));
-    X509_EXTENSION *second = X509_CRL_get_ext(b, X509_CRL_get_ext_by_NID(b, nid, -1));
-    if (first == NULL || second == NULL) {
-        return first == second;
-    }
-    /* Each delta list names another base. */
-    return nid == NID_delta_crl || ASN1_OCTET_STRING_cmp(X509_EXTENSION_get_data(first),
-                                                         X509_EXTENSION_get_data(second)) == 0;
+    int index = X509_CRL_get_ext_by_NID(crl, nid, -1);
+    return index >= 0 ? X509_EXTENSION_get_data(X509_CRL_get_ext(crl, index)) : NULL;
+}
+
+/* A CA may split its list into parts, and may publish delta lists beside the full ones. */
+static bool have_same_scope(const X509_CRL *a, const X509_CRL *b)
+{
+    const ASN1_OCTET_STRING *first = find_extension(a, NID_issuing_distribution_point);
+    const ASN1_OCTET_STRING *second = find_extension(b, NID_issuing_distribution_point);
+    bool is_same_part = first == NULL || second == NULL ? first == second
+                                                        : ASN1_OCTET_STRING_cmp(first, second) == 0;
+    return is_same_part &&
+           (find_extension(a, NID_delta_crl) == NULL) == (find_extension(b, NID_delta_crl) == NULL);
 }
 
 static int64_t next_update_of(const X509_CRL *crl)
@@ -130,8 +136,7 @@ static bool is_replaced(const gb_credentials *credentials, int index)
         const X509_CRL *other = sk_X509_CRL_value(credentials->crls, i);
         if (X509_NAME_cmp(X509_CRL_get_issuer(crl), X509_CRL_get_issuer(other)) != 0 ||
             credentials->crl_origins[i].signer != credentials->crl_origins[index].signer ||
-            !have_same_extension(crl, other, NID_issuing_distribution_point) ||
-            !have_same_extension(crl, other, NID_delta_crl)) {
+            !have_same_scope(crl, other)) {
             continue;
         }
         int order =

@@ -69,7 +69,7 @@ static void expect_peer_of(gb_test *t, files f, const char *refusal,
 {
     gb_security *security = load(t, f);
     STACK_OF(X509) *presented = sk_X509_new_null();
-    for (size_t i = 0; chain[i] != NULL; i++) {
+    for (size_t i = 1; chain[i] != NULL; i++) {
         expect_true(sk_X509_push(presented, chain[i]->x509) > 0);
     }
     gb_verified verified = {0};

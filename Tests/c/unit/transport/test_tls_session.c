@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "pki.h"
-#include "transport/tls/loaded.h"
+#include "transport/tls/credentials.h"
 #include "transport/tls/reloader.h"
 #include "transport/tls/session.h"
 
@@ -544,6 +544,15 @@ GB_TEST(tls_session, keys_are_updated_in_both_directions_if_only_one_side_counts
         }
         close_pair(&p);
     }
+}
+
+GB_TEST(tls_session, certificate_compression_is_off_whichever_openssl_is_loaded)
+{
+    gb_security *security = load(t, pki_key_options(PKI_KEY_A));
+    uint64_t both_directions = SSL_OP_BIT(32) | SSL_OP_BIT(33);
+    expect_uint(SSL_CTX_get_options(security->credentials->context) & both_directions,
+                both_directions);
+    gb_security_release(security);
 }
 
 GB_TEST(tls_session, a_finite_field_group_is_refused)
