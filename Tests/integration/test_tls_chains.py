@@ -86,7 +86,8 @@ class ChainTests(TLSCase):
                     answer = send_over_tls(node, [*chain.leaf.openssl_flags, *flags], name=f"visitor-{number}-{visit}")
                     self.assertEqual(answer, WELCOME if is_valid else None)
         print(f"tls: {len(chains)} chains, of which openssl verify accepts {len(admitted)}")
-        self.assertEqual(admitted, [chain.name for chain in chains if any(w in chain.name for w in ("plain", "permitted", "enough", "sibling"))])
+        harmless = ("plain", "permitted", "just long enough", "sibling revoked")
+        self.assertEqual(admitted, [chain.name for chain in chains if any(kind in chain.name for kind in harmless)])
 
 
 class PolicyTests(TLSCase):
