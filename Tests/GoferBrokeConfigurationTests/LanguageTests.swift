@@ -134,7 +134,11 @@ import Testing
         ),
         ("}", "test.conf:1:1: expected a key, found \"}\""),
         ("A = [1, 2", "test.conf:1:10: expected \",\" or \"]\" after an element, found the end of the file"),
-        ("A = [1 2]", "test.conf:1:8: expected \",\" or \"]\" after an element, found \"2\""),
+        (
+            "A = [1 2]",
+            "test.conf:1:8: expected \",\" or \"]\" after an element, found \"2\"; separate elements with commas, "
+                + "and put one that contains spaces or brackets in quotes"
+        ),
         ("A = [,]", "test.conf:1:6: expected a value, found \",\""),
         (
             "A = my cluster",

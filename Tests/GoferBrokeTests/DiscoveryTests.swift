@@ -97,6 +97,33 @@ import Testing
         #expect(await self.failure(of: "echo $HOME") == #"expected HOST or HOST:PORT, found "$HOME""#)
     }
 
+    @Test(arguments: [
+        ("#!/bin/sh\r\necho a\r\n", 0o700, "CRLF"), ("#!/usr/bin/env sh\r\necho a\r\n", 0o700, "CRLF"),
+        ("\u{FEFF}#!/bin/sh\necho a\n", 0o700, "byte order mark"), ("#! /absent/sh -e\n", 0o700, #"interpreter "/absent/sh""#),
+        ("\n#!/bin/sh\necho a\n", 0o700, "does not begin with #!"), ("#!/bin/sh\necho a\n", 0o600, "chmod +x"),
+        ("#\0!\0/\0", 0o700, "UTF-16"),
+    ])
+    func aScriptThatCannotStartIsExplained(script: String, mode: Int, cause: String) async throws {
+        defer { try? FileManager.default.removeItem(atPath: self.path) }
+        try Data(script.utf8).write(to: URL(fileURLWithPath: self.path))
+        #expect(chmod(self.path, mode_t(mode)) == 0)
+        let reason = await self.failure(of: self.path)
+        #expect(reason.contains(cause), "\(reason)")
+        let fault = ScriptFile.fault(inShellCommand: "cd / && A=1 exec '\(self.path)' x", environment: [:], needsInterpreterLine: true)
+        #expect(fault?.contains(cause) == true)
+        #expect(ScriptFile.fault(inShellCommand: "cat \(self.path)", environment: [:], needsInterpreterLine: true) == nil)
+    }
+
+    @Test(arguments: [
+        ("a\r\nb\r\nc 80\r\n", #"line 3: expected HOST or HOST:PORT, found "80"; join a host"#), ("a\u{200B}:1", "U+200B"),
+        ("\u{201C}a\u{201D}:1", "curly quote"), ("[a:1, b:2]", "without brackets"), ("- a", "YAML"), (#"["a","b"]"#, "jq -r"),
+        ("a\0b\0", "UTF-16"),
+    ])
+    func aListInAnotherFormatIsExplained(text: String, cause: String) {
+        let failure = #expect(throws: DiscoveryFailure.self) { try SeedSource.addresses(in: Array(text.utf8)) }
+        #expect(failure?.reason.contains(cause) == true, "\(String(describing: failure))")
+    }
+
     @Test func aTimeoutKillsTheCommandsChildrenToo() async throws {
         defer { try? FileManager.default.removeItem(atPath: self.path) }
         let reason = await self.failure(of: "sh -c 'sleep 3600 & echo $! > \(self.path); wait'", timeout: .seconds(3))

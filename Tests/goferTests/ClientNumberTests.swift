@@ -18,6 +18,15 @@ struct ClientNumberTests {
     }
 
     @Test(arguments: [
+        ("5", #""type":"int""#), ("1.5", #""type":"float64""#), ("true", #""type":"bool""#), (#"{"base64":"/w=="}"#, #""type":"bytes""#),
+        (#"{"host":"a"}"#, #""type":"string""#), ("[1]", #""type":"string""#), (#""5","type":"int""#, "without quotes"),
+    ])
+    func aValueThatDoesNotFitItsTypeGetsAdvice(value: String, advice: String) {
+        let failure = #expect(throws: ClientFailure.self) { try self.request(#""value":\#(value)"#).valueBytes() }
+        #expect(failure?.message.contains(advice) == true, "\(String(describing: failure))")
+    }
+
+    @Test(arguments: [
         "-9223372036854775809", "4503599627370497.5", "18446744073709551616", "1.00000000000000000001", "0.99999999999999999999",
         "1e-30", "15e-1", "1e20", "1e300", "-1e19", "123456789012345678901234567890123456789012", "9007199254740992.5",
     ]) func numberThatIsNoIntegerOfTheTypeIsRefused(number: String) {

@@ -165,6 +165,15 @@ class EventTests(HandlerCase):
         self.assert_exit(a.ask("request", "a", "long"), 1, "MaxHandlerOutputSize")
         self.assertEqual(a.ask("request", "a", "other", "--json").error_json["code"], "no_handler")
 
+    def test_a_script_that_cannot_start_is_explained(self):
+        for name, text in {"crlf": b"#!/bin/sh\r\necho a\r\n", "python": b"print('a')\n"}.items():
+            (self.place.folder / name).write_bytes(text)
+            (self.place.folder / name).chmod(0o700)
+        a = self.start(*(f"query:{name}={self.place.folder / name}" for name in ("crlf", "python")))
+        a.expect(r"script cannot start.*CRLF.*handler=1")
+        self.assert_exit(a.ask("request", "a", "crlf"), 1, "CRLF")
+        self.assert_exit(a.ask("request", "a", "python"), 1, "does not begin with #!")
+
     def test_what_a_script_inherits(self):
         self.place.environment.update(GOFER_NODE="other", GOFER_TOKEN_FILE="/no/token", SERF_TAG_OLD="1", GOFERBROKE_LEAVE_TIMEOUT="3s")
         a = self.start(

@@ -62,6 +62,16 @@ class HTTPCase(Case):
 
 
 class Basics(HTTPCase):
+    def test_a_body_is_utf8_and_its_tags_are_exact(self):
+        node = self.start()
+        body = '{"tags":{"role ":" Zürich"}}'
+        self.assertEqual(fetch(node, "/v1/tags_set", body.encode("utf-8-sig"), token=WRITER).json["tags"], {"role ": " Zürich"})
+        for encoding, cause in {"utf-16": "is UTF-16", "utf-16-be": "is UTF-16BE", "cp1252": "not UTF-8"}.items():
+            self.assertIn(cause, fetch(node, "/v1/tags_set", body.encode(encoding), token=WRITER).json["error"]["message"])
+        self.assertEqual(fetch(node, "/v1/tags_set", {"tags": {"a": "1", "b": "x\u2028"}}, token=WRITER).status, 400)
+        self.assertIn("no double quotes", fetch(node, "/v1/tags_set", b"{tags:{a:b}}", token=WRITER).text)
+        self.assertEqual(self.write("tags_delete", keys=["role "]).json["tags"], {})
+
     def test_health_and_methods(self):
         node = self.start()
         wait_until(lambda: fetch(node, "/readyz").status == 200, "the node is ready")

@@ -48,6 +48,16 @@ class MessagingCase(Case):
 
 
 class CommandTests(MessagingCase):
+    def test_every_command_reads_a_typed_tag_alike(self):
+        node = self.place.found("n1", "--tag", "role = api", "--tag", '"old "=" x"')
+        self.assertEqual(node.ask("tags", "set", 'zone = "eu 1"\u00a0').output, '"old "=" x"\nrole=api\nzone=eu 1\n')
+        for tag in ("role = api\r", '"old "=" x"'):
+            self.assertEqual(len(node.ask("members", "--tag", tag, "--json").json["members"]), 1)
+        self.assert_exit(node.ask("tags", "set", "a=1", "b=x\u2028y"), 1, "control characters")
+        self.assert_exit(node.ask("event", "e", "--tag", "role=api\u200b"), 64, "invisible")
+        self.assert_exit(node.ask("file", "put", "absent", "--pin", "role=" + "x" * 256), 1, "255")
+        self.assertEqual(node.ask("tags", "delete", " zone ", '"old "').output, "role=api\n")
+
     def test_tags_select_members_for_queries_and_events(self):
         first, second, third = self.place.cluster(3)
         self.assertEqual(second.ask("tags", "set", "role=api", "zone=a=b").output, "role=api\nzone=a=b\n")

@@ -137,6 +137,7 @@ class BatchTests(Case):
         self.assertRegex(answer.error, ".*\ngofer: ".join([*causes, "set 2 values on n1; 5 lines failed"]))
         self.assertEqual([json.loads(line)["key"] for line in node.ask("list", "g", "--json").output.splitlines()], ["a", "c"])
         self.assert_exit(node.ask("set", "--batch", data=lines[0].encode("utf-16")), 1, "UTF-16")
+        self.assert_exit(node.ask("set", "--batch", data=(lines[0] + "\n").encode("utf-8-sig") * 2), 0)
         self.assert_exit(node.ask("set", "--batch", "g", "k"), 64, "--batch")
         self.assert_exit(node.ask("set", "--batch", "--ttl", "1s"), 64, "ttl_ms")
         self.assert_exit(node.ask("set", "g"), 64, "key is missing")
@@ -157,6 +158,8 @@ class BatchTests(Case):
             b'{"group":"g","key":"k","value":null}': '"value" must be|a value must be',
             b'{"group":"g","key":"k"}': 'needs the field "value"',
             b'[{"group":"g","key":"k","value":"x"}]': "splits an array",
+            b'{"group":"g","key":"k","value":-Infinity,"type":"float64"}': "-Infinity.*double quotes",
+            b'{"group":"g","key":"k","value":"x"}\r{"group":"g"}': "CR alone",
             b"{": "jq -c",
         }
         answer = node.ask("set", "--batch", data=b"\n".join(causes))

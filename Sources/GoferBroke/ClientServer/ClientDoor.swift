@@ -295,8 +295,7 @@ package final class ClientDoor: Sendable {
     private static func set(_ message: ClientRequestMessage, on backend: any ClientBackend) async throws(ClientFailure) -> DeltaAnswer {
         let (group, key) = try message.groupAndKey()
         let type = try message.valueType()
-        guard let value = message.value else { throw ClientFailure(.badRequest, "set needs the field \"value\"") }
-        let bytes = try value.bytes(of: type)
+        let bytes = try message.valueBytes()
         let timeToLive = try self.duration(message.ttlMilliseconds, field: "ttl_ms")
         return try await backend.clientSet(
             group: group,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // JSON of the client protocol: one object a frame, keys sorted, streams with "event" first.
 
+internal import GoferBrokeConfiguration
+
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
 #else
@@ -29,6 +31,15 @@ package enum ClientJSON {
         return rest.count <= 2 ? head + [UInt8(ascii: "}")] : head + [UInt8(ascii: ",")] + rest.dropFirst()
     }
 
+    /// JSON from a file or an HTTP body as the protocol takes it: UTF-8 without a byte order mark.
+    package static func utf8(_ bytes: [UInt8], named name: String) throws(ClientFailure) -> [UInt8] {
+        do {
+            return try InputEncoding.utf8(bytes, named: name)
+        } catch {
+            throw ClientFailure(.badRequest, error.description)
+        }
+    }
+
     /// Reads a message. Any bytes are safe.
     package static func decode<Message: Decodable>(_ type: Message.Type = Message.self, from bytes: [UInt8]) throws(ClientFailure)
         -> Message
@@ -44,6 +55,7 @@ package enum ClientJSON {
         } catch DecodingError.valueNotFound(_, let context) {
             throw ClientFailure(.badRequest, "the field \(path(context)) is null")
         } catch {
+            _ = try self.utf8(bytes, named: "the message")
             throw ClientFailure(.badRequest, "the message is not valid JSON")
         }
     }

@@ -199,7 +199,13 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.group = try container.field("group", "a string or {\"base64\": …}")
         self.key = try container.field("key", "a string or {\"base64\": …}")
         self.type = try container.field("type", "a string")
-        self.value = try container.field("value", "a string, a number, true, false or {\"base64\": …}")
+        do {
+            self.value = try container.field("value", "a string, a number, true, false or {\"base64\": …}")
+        } catch let failure as ClientFailure {
+            guard self.verb == .set, Self.isStructure(Field(stringValue: "value"), in: container) else { throw failure }
+            let advice = "send an object or an array as JSON text in a string, and give its type as \"type\":\"string\""
+            throw ClientFailure(failure.code, "\(failure.message); \(advice)")
+        }
         self.ttlMilliseconds = try container.field("ttl_ms", "a number of milliseconds")
         self.sync = try container.field("sync", "true or false")
         self.addresses = try container.field("addresses", "an array of strings")
@@ -223,6 +229,12 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         if self.verb.isStream, self.group?.label.bytes.isEmpty == true {
             throw ClientFailure(.badRequest, "the field \"group\" is empty; omit it to \(self.verb.rawValue) all groups")
         }
+    }
+
+    /// Whether a field is an array, or an object other than `{"base64": …}`.
+    private static func isStructure(_ field: Field, in container: KeyedDecodingContainer<Field>) -> Bool {
+        if (try? container.nestedUnkeyedContainer(forKey: field)) != nil { return true }
+        return (try? container.nestedContainer(keyedBy: Field.self, forKey: field))?.contains(Field(stringValue: "base64")) == false
     }
 
     private static func verb(_ container: KeyedDecodingContainer<Field>) throws(ClientFailure) -> ClientVerb {
@@ -272,6 +284,29 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
             throw ClientFailure(.badRequest, "unknown type \(type.clientQuoted); the types are \(list)")
         }
         return known
+    }
+
+    /// The bytes of the value. If it does not fit its type, the error says what to change.
+    package func valueBytes() throws(ClientFailure) -> [UInt8] {
+        let type = try self.valueType()
+        guard let value else { throw ClientFailure(.badRequest, "set needs the field \"value\"") }
+        do {
+            return try value.bytes(of: type)
+        } catch {
+            let fitting: DeltaValueType
+            switch value {
+            case .text:
+                let advice = type == .bytes ? "write it as {\"base64\":\"…\"}" : "write it without quotes"
+                throw ClientFailure(error.code, "\(error.message); \(advice)")
+            case .base64: fitting = .bytes
+            case .signed: fitting = .int
+            case .unsigned: fitting = .uint64
+            case .number: fitting = .float64
+            case .bool: fitting = .bool
+            }
+            guard self.type == nil else { throw error }
+            throw ClientFailure(error.code, "a value that is not a string needs a type; give one, such as \"type\":\"\(fitting)\"")
+        }
     }
 }
 

@@ -16,15 +16,18 @@ enum SeedCommand {
 
     /// Returns the standard output of a command that exits with status 0. Its process group is killed when this call ends or is cancelled.
     static func output(of words: [String], timeout: Duration) async throws(DiscoveryFailure) -> [UInt8] {
-        guard !words.isEmpty else { throw DiscoveryFailure("the command is empty") }
+        guard let program = words.first else { throw DiscoveryFailure("the command is empty") }
+        let environment = ProcessInfo.processInfo.environment
         let output: ChildProcess.Pipe
         let errors: ChildProcess.Pipe
         let child: ChildProcess
         do {
             (output, errors) = (try ChildProcess.Pipe(), try ChildProcess.Pipe())
-            child = try ChildProcess(words, environment: ProcessInfo.processInfo.environment, output: output, errors: errors)
+            child = try ChildProcess(words, environment: environment, output: output, errors: errors)
         } catch {
-            throw DiscoveryFailure("\(error)")
+            throw DiscoveryFailure(
+                ScriptFile.fault(of: program, environment: environment).map { "cannot run the command: \($0)" } ?? "\(error)"
+            )
         }
         defer { withExtendedLifetime((output, errors)) {} }
         let result = await withTaskCancellationHandler {
@@ -37,7 +40,9 @@ enum SeedCommand {
         let failure = child.reap()
         let (printed, complaint) = try result.get()
         guard let failure else { return printed }
-        throw DiscoveryFailure("the command \(failure)" + ChildProcess.detail(in: complaint))
+        // With `#!/usr/bin/env sh` and CRLF, the process starts and then fails.
+        let fault = ScriptFile.fault(of: program, environment: environment).map { "; \($0)" } ?? ""
+        throw DiscoveryFailure("the command \(failure)" + ChildProcess.detail(in: complaint) + fault)
     }
 
     private static func collect(from child: ChildProcess, output: Int32, errors: Int32, timeout: Duration) async

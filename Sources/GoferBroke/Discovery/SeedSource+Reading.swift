@@ -42,22 +42,44 @@ extension SeedSource {
     /// One wrong word fails the whole list, because the text may be an error message or a partly written file.
     static func addresses(in bytes: [UInt8]) throws(DiscoveryFailure) -> [Endpoint] {
         guard bytes.count <= Self.sizeMax else { throw DiscoveryFailure("the list has more than \(Self.sizeMax) bytes") }
-        let text = String(decoding: bytes, as: UTF8.self)
-        guard !bytes.contains(0), text.utf8.elementsEqual(bytes) else { throw DiscoveryFailure("the list is not UTF-8 text") }
+        let text: String
+        do {
+            text = String(decoding: try InputEncoding.utf8(bytes, named: "the list"), as: UTF8.self)
+        } catch {
+            throw DiscoveryFailure(error.description)
+        }
+        guard !bytes.contains(0) else { throw DiscoveryFailure("the list contains a NUL byte; save all of it as UTF-8 text") }
         var seen = Set<Endpoint>()
         var addresses: [Endpoint] = []
-        for line in text.unicodeScalars.split(whereSeparator: { $0 == "\n" || $0 == "\r" }) {
-            for word in line.prefix(while: { $0 != "#" }).split(whereSeparator: {
+        let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r" || $0 == "\r\n" }
+        for (number, line) in zip(1..., lines) {
+            for word in line.unicodeScalars.prefix(while: { $0 != "#" }).split(whereSeparator: {
                 $0 == "," || $0 == "\u{feff}" || $0.properties.isWhitespace
             }) {
-                guard let address = Endpoint(typed: String(word), defaultPort: Endpoint.defaultPort) else {
-                    throw DiscoveryFailure("expected HOST or HOST:PORT, found \(String(word.prefix(64)).debugDescription)")
-                }
+                let address = try self.address(word, place: lines.count > 2 ? "line \(number): " : "")
                 if seen.insert(address).inserted { addresses.append(address) }
             }
         }
         guard !addresses.isEmpty else { throw DiscoveryFailure("the list has no addresses") }
         return addresses
+    }
+
+    private static func address(_ word: Substring.UnicodeScalarView, place: String) throws(DiscoveryFailure) -> Endpoint {
+        do {
+            try String(word).checkForPastedCharacters()
+        } catch {
+            throw DiscoveryFailure(place + error.cause)
+        }
+        if let address = Endpoint(typed: String(word), defaultPort: Endpoint.defaultPort) { return address }
+        throw DiscoveryFailure("\(place)expected HOST or HOST:PORT, found \(String(word).quotedForError)\(self.advice(for: word))")
+    }
+
+    private static func advice(for word: Substring.UnicodeScalarView) -> String {
+        if word.elementsEqual("-".unicodeScalars) || word.starts(with: "---".unicodeScalars) { return "; YAML is not supported" }
+        if word.first == "{" || (word.first == "[" && (word.contains("\"") || !word.dropLast().contains("]"))) {
+            return "; write the addresses without brackets, for example with jq -r '.[]'"
+        }
+        return UInt16(String(word)) == nil ? "" : "; join a host and its port with a colon"
     }
 
     private func fileContents() throws(DiscoveryFailure) -> [UInt8] {

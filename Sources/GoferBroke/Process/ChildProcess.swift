@@ -128,8 +128,11 @@ package struct ChildProcess: Sendable {
             }
         }
         guard status != 0 else { return nil }
-        return status & 0x7F == 0 ? "exited with status \(status >> 8 & 0xFF)" : "was ended by signal \(status & 0x7F)"
+        return status & 0x7F == 0 ? Self.failure(status: status >> 8 & 0xFF) : "was ended by signal \(status & 0x7F)"
     }
+
+    /// What ``reap()`` returns for an exit status.
+    package static func failure(status: Int32) -> String { "exited with status \(status)" }
 
     /// The last line of a command's output, shortened and after a colon, to append to an error. It is empty if there is no line.
     package static func detail(in output: [UInt8]) -> String {

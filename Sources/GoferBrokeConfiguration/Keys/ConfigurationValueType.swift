@@ -276,7 +276,7 @@ extension ConfigurationValueType {
         case .float(let value): return "\(value)"
         case .duration(let value): return Quantity.text(value)
         case .text(let value): return value
-        case .tags(let tags): return TagList.text(of: tags)
+        case .tags(let tags): return TagText.list(of: tags)
         case .endpoints(let endpoints): return endpoints.map(\.description).joined(separator: ",")
         case .seeds(let endpoints, let sources): return (endpoints.map(\.description) + sources.map(\.listText)).joined(separator: ",")
         }
@@ -297,7 +297,7 @@ extension ConfigurationValueType {
             let items = endpoints.map(\.description) + sources.map { $0.isCommand ? $0.description : $0.listText }
             return "[ " + items.map(\.quotedForDocument).joined(separator: ", ") + " ]"
         case .tags(let tags):
-            return tags.isEmpty ? "[]" : "[ " + TagList.items(of: tags).map(\.quotedForDocument).joined(separator: ", ") + " ]"
+            return TagText.document(of: tags)
         default: return text(of: value)
         }
     }

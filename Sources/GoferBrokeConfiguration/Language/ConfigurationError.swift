@@ -85,6 +85,9 @@ public struct ConfigurationError: Error, Sendable, Hashable, CustomStringConvert
         return "\(file):\(line):\(column)"
     }
 
+    /// What is wrong and the hint, for text that has no place and no key.
+    package var cause: String { "expected \(expected), found \(found)\(hint.map { "; \($0)" } ?? "")" }
+
     /// One line with the place, what is wrong, and the hint.
     public var description: String {
         // The summary for an unreadable file already names the file.
@@ -141,7 +144,7 @@ public struct ConfigurationError: Error, Sendable, Hashable, CustomStringConvert
 
 extension String {
     /// The text in double quotes, escaped and shortened, as errors show what they found.
-    var quotedForError: String {
+    package var quotedForError: String {
         let limit = 64
         var shown = "\""
         var count = 0

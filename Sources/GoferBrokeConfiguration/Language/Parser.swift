@@ -261,6 +261,7 @@ private struct FileParser {
         }
     }
 
+    private static let equalsHint = "put a value that contains = in quotes, such as \"role=api\""
     private static let yamlHint = "YAML is not supported; write a block as Cluster { … } and a list as [a, b]"
 
     /// Joins a key that is written with spaces, such as `log level`, if `=` or `:` follows it.
@@ -356,7 +357,9 @@ private struct FileParser {
                 at: token.position,
                 expected: "the end of the line\(end == .closeBrace ? " or \"}\"" : "") after the value",
                 found: token.kind.shown,
-                hint: isText ? "put a string that contains spaces in quotes, or check the number and its unit" : nil
+                hint: isText
+                    ? "put a string that contains spaces in quotes, or check the number and its unit"
+                    : token.kind == .equals ? FileParser.equalsHint : nil
             )
         }
     }
@@ -416,7 +419,19 @@ private struct FileParser {
             case .comma, .semicolon: token = try nextIgnoringNewlines(.element)
             case .closeBracket: break
             default:
-                throw ConfigurationError(.syntax, at: token.position, expected: "\",\" or \"]\" after an element", found: token.kind.shown)
+                let hint: String? =
+                    switch token.kind {
+                    case .equals: FileParser.equalsHint
+                    case .word, .string: "separate elements with commas, and put one that contains spaces or brackets in quotes"
+                    default: nil
+                    }
+                throw ConfigurationError(
+                    .syntax,
+                    at: token.position,
+                    expected: "\",\" or \"]\" after an element",
+                    found: token.kind.shown,
+                    hint: hint
+                )
             }
         }
         return ConfigurationValue(.array(elements), at: position)

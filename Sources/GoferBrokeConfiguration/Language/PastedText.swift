@@ -30,7 +30,7 @@ extension Unicode.Scalar {
 }
 
 extension String {
-    private func trimmed(where isPadding: (Unicode.Scalar) -> Bool) -> String {
+    func trimmed(where isPadding: (Unicode.Scalar) -> Bool) -> String {
         let rest = unicodeScalars.drop(while: isPadding)
         guard let last = rest.lastIndex(where: { !isPadding($0) }) else { return "" }
         return String(rest[...last])
@@ -53,7 +53,7 @@ extension String {
     }
 
     /// Refuses unquoted text that contains an invisible character or is in curly quotes. An apostrophe is allowed.
-    func checkForPastedCharacters(at position: SourcePosition? = nil) throws(ConfigurationError) {
+    package func checkForPastedCharacters(at position: SourcePosition? = nil) throws(ConfigurationError) {
         var previous: Unicode.Scalar?
         for scalar in unicodeScalars {
             if scalar.isStray(after: previous) { throw ConfigurationError(invisible: scalar, at: position) }

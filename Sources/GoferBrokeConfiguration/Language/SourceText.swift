@@ -18,7 +18,7 @@ enum SourceText {
     }
 
     /// The byte order of UTF-16 text, or nil for other text. NUL is never valid, so a zero in the first two bytes also means UTF-16.
-    private static func utf16IsBigEndian(_ bytes: [UInt8]) -> Bool? {
+    static func utf16IsBigEndian(_ bytes: [UInt8]) -> Bool? {
         guard bytes.count >= 2 else { return nil }
         switch (bytes[0], bytes[1]) {
         case (0xFE, 0xFF), (0, 1..<0x80): return true

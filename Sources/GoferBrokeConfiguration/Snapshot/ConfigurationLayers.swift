@@ -157,7 +157,10 @@ extension ConfigReader {
             if let value = try? await fetchInt(forKey: name) { return "\(value)" }
             if let value = try? await fetchDouble(forKey: name) { return "\(value)" }
             if let value = try? await fetchBool(forKey: name) { return "\(value)" }
-            if key.isTags, let value = try? await fetchStringArray(forKey: name) { return TagList.joined(value) }
+            if key.isTags, let value = try? await fetchStringArray(forKey: name) {
+                // These strings come from a program or a parsed file, so quotes in them are ordinary characters.
+                return value.map { TagText.quoted($0.withoutStrayPadding) }.joined(separator: ",")
+            }
             if key.takesHandlers, let value = try? await fetchStringArray(forKey: name) { return ScriptHandler.joined(value) }
             if let value = try? await fetchStringArray(forKey: name) { return SeedSource.joined(value) }
             throw ConfigurationError(.wrongType, key: key.path, expected: key.type.expectation, found: "\(error)")

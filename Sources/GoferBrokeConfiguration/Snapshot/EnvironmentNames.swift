@@ -22,7 +22,9 @@ public enum ConfigurationEnvironment {
                 return "the environment variable \(name) is ignored because \(used) is also set"
             }
             guard case .name = key.type, environment[name]?.withoutStrayPadding.isInQuotes == true else { return nil }
-            return "the quotes in the environment variable \(name) are part of its value; remove them if that is not intended"
+            guard !key.isTags || (try? TagText.list(environment[name] ?? ""))?.count == 1 else { return nil }
+            let effect = key.isTags ? "make its value one tag" : "are part of its value"
+            return "the quotes in the environment variable \(name) \(effect); remove them if that is not intended"
         }
     }
 

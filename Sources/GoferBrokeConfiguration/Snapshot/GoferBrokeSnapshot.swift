@@ -73,7 +73,7 @@ public struct GoferBrokeSnapshot: Sendable {
         }
         // A reader gets the tags as one text, whichever form the file uses.
         if let value = given["Tags"], let list = try? TagList(reading: value) {
-            values["tags"] = ConfigurationValue(.scalar(.init(text: TagList.text(of: list.tags), origin: .quoted)), at: value.position)
+            values["tags"] = ConfigurationValue(.scalar(.init(text: TagText.list(of: list.tags), origin: .quoted)), at: value.position)
         }
         for key in ConfigurationKeys.keys(of: kind) {
             let plain = ConfigurationKey.readerPath(key.path)

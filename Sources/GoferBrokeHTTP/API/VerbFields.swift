@@ -22,9 +22,16 @@ enum VerbFields {
             throw ClientFailure(.badRequest, "GET takes its fields only as query parameters, and POST only as the body")
         }
         let contradiction = ClientFailure(.badRequest, "the field \"verb\" differs from the path /v1/\(verb.rawValue); omit it")
-        var json = isPost ? Array(request.body.drop(while: self.isSpace)) : try self.object(query: request.query)
+        let body = try ClientJSON.utf8(request.body, named: "the body")
+        var json = isPost ? Array(body.drop(while: self.isSpace)) : try self.object(query: request.query)
         if json.isEmpty { json = Array("{}".utf8) }
-        guard json.first == UInt8(ascii: "{") else { throw ClientFailure(.badRequest, "the body must be a JSON object") }
+        guard json.first == UInt8(ascii: "{") else {
+            let isQuoted = json.first == UInt8(ascii: "'") || json.first == UInt8(ascii: "\"")
+            throw ClientFailure(.badRequest, "the body must be a JSON object" + (isQuoted ? ", without quotes around it" : ""))
+        }
+        guard json.contains(UInt8(ascii: "\"")) || !json.contains(UInt8(ascii: ":")) else {
+            throw ClientFailure(.badRequest, "the body is not valid JSON: it has no double quotes; check that the shell keeps them")
+        }
         if let named = try ClientJSON.decode(Named.self, from: json).verb {
             guard named == verb.rawValue else { throw contradiction }
         } else {

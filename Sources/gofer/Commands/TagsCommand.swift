@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 
 /// `gofer tags`
 struct TagsCommand: ParsableCommand {
@@ -47,7 +48,8 @@ struct TagsCommand: ParsableCommand {
             commandName: "set",
             abstract: "Adds or replaces tags, and prints all tags of the node.",
             discussion: """
-                A node has at most 32 tags. A key has 1 to 64 bytes, and a value has at most 255.
+                A node has at most 32 tags. A key has 1 to 64 bytes, and a value has at most 255. Spaces around a key \
+                or a value are dropped, unless it is in double quotes.
 
                 Examples:
 
@@ -61,8 +63,8 @@ struct TagsCommand: ParsableCommand {
         func run() throws {
             var message = ClientRequestMessage(.tagsSet)
             message.tags = try ValueInput.tags(self.tags)
-            for tag in self.tags where !self.client.json && tag.drop(while: { $0 != "," }).contains("=") {
-                Console.complain("note: \(tag.quoted) is one tag; separate several tags with spaces")
+            for (key, value) in message.tags ?? [:] where !self.client.json && value.drop(while: { !", ".contains($0) }).contains("=") {
+                Console.complain("note: \("\(key)=\(value)".quoted) is one tag; give each tag as an argument of its own")
             }
             try TagsCommand.printTags(after: message, through: self.client)
         }
@@ -73,7 +75,8 @@ struct TagsCommand: ParsableCommand {
             commandName: "delete",
             abstract: "Removes tags, and prints the remaining tags of the node.",
             discussion: """
-                If the node lacks one of the tags, nothing is changed and the exit status is 2.
+                If the node lacks one of the tags, nothing is changed and the exit status is 2. Spaces around a key are \
+                dropped, unless it is in double quotes.
 
                 Examples:
 
@@ -86,14 +89,14 @@ struct TagsCommand: ParsableCommand {
 
         func run() throws {
             var message = ClientRequestMessage(.tagsDelete)
-            message.keys = self.keys
+            message.keys = try self.keys.map(ValueInput.tagKey)
             try TagsCommand.printTags(after: message, through: self.client)
         }
     }
 
-    /// Each tag as `KEY=VALUE`, sorted by key.
+    /// Each tag as the `KEY=VALUE` that selects it, sorted by key.
     static func pairs(_ tags: [String: String]) -> [String] {
-        tags.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
+        tags.sorted { $0.key < $1.key }.map { TagText.argument(key: $0.key, value: $0.value) }
     }
 
     private static func printTags(after message: ClientRequestMessage, through client: ClientOptions) throws(CommandFailure) {

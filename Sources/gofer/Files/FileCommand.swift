@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 
 /// `gofer file`
 struct FileCommand: ParsableCommand {
@@ -102,7 +103,7 @@ struct FileCommand: ParsableCommand {
                 let share = file.size > 0 ? "\(Int(min(max(Double(file.localSize) / Double(file.size), 0), 1) * 100))%" : "-"
                 let partial = file.partialHolders.isEmpty ? "" : " (\(file.partialHolders.count) partial)"
                 let holders = (file.holders.isEmpty ? "none" : file.holders.joined(separator: ",")) + partial
-                let pin = file.pin.map { "\($0.tag)=\($0.value)" } ?? "-"
+                let pin = file.pin.map { TagText.argument(key: $0.tag, value: $0.value) } ?? "-"
                 return [file.name, "\(file.size)", String(file.id.prefix(12)), share, pin, holders].map { Table.Cell($0.shown()) }
             }
             try self.client.print(ClientJSON.encode(FileAnswer(files: files))) { table.rendered(for: $0) }

@@ -20,13 +20,18 @@ struct ScriptHandlers: Sendable {
 
     init(node: GossipNode, environment: [String: String], logger: Logger) {
         let scripts = node.nodeConfiguration.scripts
-        let environment = ScriptEnvironment(node: node, inherited: environment)
+        let inherited = environment
+        let environment = ScriptEnvironment(node: node, inherited: inherited)
         self.node = node
         self.logger = logger
         self.handlers = scripts.handlers.enumerated().map { index, handler in
             // The log has a handler's position instead of its command, which can contain credentials.
             var logger = logger
             logger[metadataKey: "handler"] = "\(index + 1)"
+            // The shell runs a script with a byte order mark itself, so some faults never make a run fail.
+            if let fault = ScriptFile.fault(inShellCommand: handler.command, environment: inherited, needsInterpreterLine: false) {
+                logger.warning("a handler's script cannot start as written", metadata: ["detail": "\(fault)"])
+            }
             func queue(width: Int) -> ScriptQueue {
                 ScriptQueue(command: handler.command, width: width, limits: scripts, environment: environment, logger: logger)
             }

@@ -66,7 +66,11 @@ struct ScriptRun {
         if interruption != nil { run.child.killGroup() }
         let exitFailure = run.child.reap()
         guard let failure = interruption ?? exitFailure else { return .success(run.output) }
-        return .failure(ScriptFailure(description: "the script \(failure)" + ChildProcess.detail(in: run.output.bytes)))
+        // These are the shell's statuses for a syntax error and for a command that it cannot run or find.
+        let isShellError = [2, 126, 127].contains { failure == ChildProcess.failure(status: $0) }
+        let fault = ScriptFile.fault(inShellCommand: command, environment: environment, needsInterpreterLine: isShellError)
+        let detail = ChildProcess.detail(in: run.output.bytes) + (fault.map { "; \($0)" } ?? "")
+        return .failure(ScriptFailure(description: "the script \(failure)" + detail))
     }
 
     private init(_ command: String, environment: [String: String], input: [UInt8]) throws(ChildProcess.Failure) {

@@ -16,7 +16,7 @@ struct BatchLine {
 
     /// The `set` request for a line, or nil if the line is blank. The node checks the values.
     static func request(for bytes: [UInt8]) throws(ClientFailure) -> [UInt8]? {
-        var line = BatchLine(bytes: bytes)
+        var line = BatchLine(bytes: try ClientJSON.utf8(bytes, named: "the line"))
         guard line.peek() != nil else { return nil }
         let given = try line.object()
         var request = Array(#"{"verb":"set""#.utf8)
@@ -24,14 +24,6 @@ struct BatchLine {
             guard let text = try self.checked(text, of: name) else { continue }
             request += ",\"\(name)\":".utf8
             request += text
-        }
-        let first = given.first { $0.name == "value" }?.text.first.map(Unicode.Scalar.init)
-        let type = given.first { $0.name == "type" && $0.text.first == UInt8(ascii: "\"") }?.text
-        if type == nil, let first, "-0123456789tf".unicodeScalars.contains(first) {
-            throw ClientFailure(.wrongType, #"a value that is not a string needs a type, such as "type":"int", "float64" or "bool""#)
-        }
-        if first == "\"", type?.elementsEqual(#""bytes""#.utf8) == true {
-            throw ClientFailure(.wrongType, #"write a value of type bytes as {"base64":"…"}"#)
         }
         return request + [UInt8(ascii: "}")]
     }
@@ -62,9 +54,6 @@ struct BatchLine {
     // MARK: Syntax
 
     private mutating func object() throws(ClientFailure) -> [(name: String, text: ArraySlice<UInt8>)] {
-        guard self.bytes.contains(where: { $0 >= 0x80 }) == false || String(validating: self.bytes, as: UTF8.self) != nil else {
-            throw ClientFailure(.badRequest, "the line is not UTF-8")
-        }
         guard self.skip("{") else {
             let advice = self.peek() == "[" ? "jq -c '.[]' splits an array" : #"an example is {"group":"g","key":"k","value":"v"}"#
             throw ClientFailure(.badRequest, "a line must be one JSON object; \(advice)")
@@ -80,7 +69,11 @@ struct BatchLine {
             _ = try Self.checked(given[given.count - 1].text, of: name)
         } while self.skip(",")
         guard self.skip("}") else { throw self.expected("a comma or }") }
-        guard self.peek() == nil else { throw self.expected("the end of the line; each object needs a line of its own") }
+        let isAtReturn = self.bytes[self.index...].first == UInt8(ascii: "\r")
+        guard self.peek() == nil else {
+            let advice = isAtReturn ? "a CR alone does not end a line, so use LF or CRLF" : "each object needs a line of its own"
+            throw self.expected("the end of the line; \(advice)")
+        }
         return given
     }
 
@@ -100,7 +93,14 @@ struct BatchLine {
             if depth < 0 || (depth == 0 && (next == "\"" || next == "}" || next == "]")) { break }
         }
         guard end > start else { throw self.expected("a value") }
-        return self.bytes[start..<end]
+        let text = self.bytes[start..<end]
+        // Python writes NaN and Infinity, and a shell script easily loses the quotes of a string.
+        let isWord = text.first { $0 != UInt8(ascii: "-") }.map { $0 == UInt8(ascii: "'") || (0x61...0x7A).contains($0 | 0x20) } == true
+        guard !isWord || ["true", "false", "null"].contains(where: { text.elementsEqual($0.utf8) }) else {
+            let advice = #"write a string, "NaN" or "Infinity" in double quotes, and true or false in lower case"#
+            throw ClientFailure(.badRequest, "\(String(decoding: text, as: UTF8.self).quoted) is not valid JSON; \(advice)")
+        }
+        return text
     }
 
     /// Reads a string with its quotes.

@@ -2,9 +2,10 @@
 // Reads a file or standard input line by line, in bounded memory.
 
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 internal import SystemPackage
 
-/// Reads UTF-8 lines as they arrive. A byte order mark is dropped, and the last line needs no line break.
+/// Reads lines as they arrive. The last line needs no line break. UTF-16 and UTF-32 are refused, because their lines end differently.
 final class LineReader {
     struct Line {
         /// From 1.
@@ -61,13 +62,14 @@ final class LineReader {
 
     private func complete(with bytes: ArraySlice<UInt8>) throws(CommandFailure) -> Line {
         self.append(bytes)
-        var line = self.current
+        let line = self.current
         self.current = Line(number: line.number + 1, bytes: [])
         guard line.number == 1, let first = line.bytes else { return line }
-        guard !first.starts(with: [0xff, 0xfe]), !first.starts(with: [0xfe, 0xff]) else {
-            throw CommandFailure(.failed, .badRequest, "\(self.name) is UTF-16; save it as UTF-8")
+        do {
+            try InputEncoding.refuseWideEncoding(first, named: self.name)
+        } catch {
+            throw CommandFailure(.failed, .badRequest, error.description)
         }
-        if first.starts(with: [0xef, 0xbb, 0xbf]) { line.bytes?.removeFirst(3) }
         return line
     }
 }

@@ -137,18 +137,27 @@ enum ValueInput {
         return bytes
     }
 
-    /// Tags that are written as `KEY=VALUE`.
-    static func tags(_ pairs: [String]) throws(CommandFailure) -> [String: String] {
-        var tags: [String: String] = [:]
-        for pair in pairs {
-            guard let (key, value) = Environment.parted(pair), !key.isEmpty else {
-                throw .usage("\(pair.quoted) is not a tag; write KEY=VALUE, such as role=api")
-            }
-            guard tags.updateValue(value, forKey: key) ?? value == value else {
-                throw .usage("the tag \(key.quoted) is given with two values; a member has one value for each key")
-            }
+    /// Tags that are written as `KEY=VALUE`. One that no node can have fails as it would on a node.
+    static func tags(_ arguments: [String]) throws(CommandFailure) -> [String: String] {
+        let tags: [String: String]
+        do {
+            tags = try TagText.tags(in: arguments)
+        } catch {
+            throw .usage(error.cause)
+        }
+        for (key, value) in tags.sorted(by: { $0.key < $1.key }) {
+            if let reason = TagList.reasonToRefuse(key: key, value: value) { throw CommandFailure(.failed, .badRequest, reason) }
         }
         return tags
+    }
+
+    /// The key of a tag.
+    static func tagKey(_ argument: String) throws(CommandFailure) -> String {
+        do {
+            return try TagText.key(in: argument)
+        } catch {
+            throw .usage(error.cause)
+        }
     }
 
     /// A key group or key: text, or hexadecimal digits.

@@ -35,7 +35,6 @@ struct NodeFlags: Sendable, Equatable {
         [
             ("--name", "Name", self.name),
             ("--id", "Id", self.id),
-            ("--tag", "Tags", self.tags.isEmpty ? nil : TagList.joined(self.tags)),
             ("--node-ip", "Host", self.nodeIP),
             ("--node-port", "Port", self.nodePort),
             ("--seed", "Seeds", self.seeds.isEmpty ? nil : SeedSource.joined(self.seeds)),
@@ -69,7 +68,16 @@ struct NodeFlags: Sendable, Equatable {
         for setting in security where setting.value?.allSatisfy(\.isWhitespace) == true {
             throw .usage("\(setting.flag) is empty; give a value or omit the option")
         }
-        return try NodeFlags.checked(self.nodeSettings + security + NodeHTTP.settings(of: self.http), NodeConfiguration.self)
+        let settings = try self.nodeSettings + [self.tagSetting()] + security + NodeHTTP.settings(of: self.http)
+        return try NodeFlags.checked(settings, NodeConfiguration.self)
+    }
+
+    private func tagSetting() throws(CommandFailure) -> (flag: String, key: String, value: String?) {
+        do {
+            return ("--tag", "Tags", self.tags.isEmpty ? nil : TagText.list(of: try TagText.tags(in: self.tags)))
+        } catch {
+            throw .usage("--tag: \(error.cause)")
+        }
     }
 
     /// Values by key of the cluster document, each checked.
@@ -93,7 +101,7 @@ struct NodeFlags: Sendable, Equatable {
             do {
                 _ = try ConfigurationLayers<Root>(flags: [key: value]).resolved()
             } catch {
-                throw .usage("\(flag): expected \(error.expected), found \(error.found)\(error.hint.map { "; \($0)" } ?? "")")
+                throw .usage("\(flag): \(error.cause)")
             }
         }
         return values

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 internal import GoferBrokeSimulation
 
 /// `gofer simulate`
@@ -293,9 +294,13 @@ struct SimulateReplay: ParsableCommand {
 
     private func text() throws(CommandFailure) -> String {
         let bytes = try InputFile.bytes(of: self.file, limit: Self.fileSizeMax)
-        guard bytes.count <= Self.fileSizeMax, let text = String(validating: bytes, as: UTF8.self) else {
-            throw CommandFailure(.failed, .failed, "\(self.file.quoted) is not a scenario: the file is too long or is not UTF-8")
+        guard bytes.count <= Self.fileSizeMax else {
+            throw CommandFailure(.failed, .failed, "\(self.file.quoted) is not a scenario: the file is too long")
         }
-        return text
+        do {
+            return String(decoding: try InputEncoding.utf8(bytes, named: self.file.quoted), as: UTF8.self)
+        } catch {
+            throw CommandFailure(.failed, .failed, error.description)
+        }
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lists.c: see lists.h. Endpoint+Typed.swift and TagList.swift read the same forms. */
+/* lists.c: see lists.h. Endpoint+Typed.swift and TagText.swift read the same forms. */
 #include "transport/api/lists.h"
 
 #include "platform/err_info.h"
@@ -196,14 +196,52 @@ gb_err gb_tag_list_set(gb_tag_list *list, gb_slice key, gb_slice value, gb_err_i
     return GB_OK;
 }
 
-/* Takes a tag in double quotes, in which \" and \\ are escapes. */
+/* Reads `\u{HEX}` at the start of `text`. Returns its size, or 0 if it is something else. */
+static size_t read_unicode_escape(gb_slice text, uint32_t *character)
+{
+    static const char digits[] = "0123456789abcdefABCDEF";
+    if (text.len < 5 || memcmp(text.base, "\\u{", 3) != 0) {
+        return 0;
+    }
+    size_t at = 3;
+    for (*character = 0; at < text.len && at < 9; at++) {
+        const char *digit = memchr(digits, text.base[at], sizeof digits - 1);
+        if (digit == NULL) {
+            break;
+        }
+        uint32_t index = (uint32_t)(digit - digits);
+        *character = *character * 16 + (index < 16 ? index : index - 6);
+    }
+    bool is_scalar = *character <= 0x10ffff && (*character < 0xd800 || *character > 0xdfff);
+    return at > 3 && at < text.len && text.base[at] == '}' && is_scalar ? at + 1 : 0;
+}
+
+static size_t encode_utf8(uint32_t character, uint8_t out[4])
+{
+    static const uint8_t leads[] = {0x00, 0xc0, 0xe0, 0xf0};
+    size_t last = character < 0x80 ? 0 : character < 0x800 ? 1 : character < 0x10000 ? 2 : 3;
+    for (size_t at = last; at > 0; at--, character >>= 6) {
+        out[at] = (uint8_t)(0x80 | (character & 0x3f));
+    }
+    out[0] = (uint8_t)(leads[last] | character);
+    return last + 1;
+}
+
+/* Takes a text in double quotes, in which \", \\ and \u{HEX} are escapes. */
 static bool take_quoted(gb_slice *rest, uint8_t buffer[TAG_TEXT_MAX], gb_slice *item)
 {
     *item = gb_slice_make(buffer, 0);
-    for (size_t at = 1; at < rest->len && item->len < TAG_TEXT_MAX; at++) {
+    for (size_t at = 1; at < rest->len && item->len + 4 <= TAG_TEXT_MAX; at++) {
         if (rest->base[at] == '"') {
             *rest = gb_form_trim(gb_form_part(*rest, at + 1, rest->len));
-            return (rest->len == 0 || rest->base[0] == ',') && gb_form_count(*item, '=') > 0;
+            return true;
+        }
+        uint32_t character = 0;
+        size_t size = read_unicode_escape(gb_form_part(*rest, at, rest->len), &character);
+        if (size > 0) {
+            item->len += encode_utf8(character, buffer + item->len);
+            at += size - 1;
+            continue;
         }
         if (rest->base[at] == '\\' && at + 1 < rest->len &&
             (rest->base[at + 1] == '"' || rest->base[at + 1] == '\\')) {
@@ -214,41 +252,83 @@ static bool take_quoted(gb_slice *rest, uint8_t buffer[TAG_TEXT_MAX], gb_slice *
     return false;
 }
 
-static bool take_plain(gb_slice *rest, gb_slice *item)
+static bool begins_with(gb_slice text, uint8_t byte)
 {
-    *item = gb_form_part(*rest, 0, gb_form_find(*rest, ','));
-    *rest = gb_form_part(*rest, item->len, rest->len);
-    /* `role=api zone=a` and `role="api"` would otherwise be one tag with a surprising value. */
-    return gb_form_count(*item, '=') == 1 &&
-           gb_form_count(*item, '"') + gb_form_count(*item, '\'') == 0;
+    return text.len > 0 && text.base[0] == byte;
+}
+
+/* U+2018 to U+201F. */
+static bool is_curly_quote(gb_slice text, size_t at)
+{
+    return at + 3 <= text.len && text.base[at] == 0xe2 && text.base[at + 1] == 0x80 &&
+           (text.base[at + 2] & 0xf8) == 0x98;
+}
+
+/* Takes a key or a value, which is either in double quotes or ends at the next = or comma. */
+static bool take_part(gb_slice *rest, bool is_key, uint8_t buffer[TAG_TEXT_MAX], gb_slice *part)
+{
+    *rest = gb_form_trim(*rest);
+    if (begins_with(*rest, '"')) {
+        return take_quoted(rest, buffer, part);
+    }
+    size_t end = gb_form_find(gb_form_part(*rest, 0, gb_form_find(*rest, ',')), '=');
+    *part = gb_form_trim(gb_form_part(*rest, 0, end));
+    *rest = gb_form_part(*rest, end, rest->len);
+    bool is_in_curly_quotes = is_curly_quote(*part, 0) &&
+                              (is_key || (part->len > 3 && is_curly_quote(*part, part->len - 3)));
+    return !is_in_curly_quotes && gb_form_count(*part, '"') + gb_form_count(*part, '\'') == 0;
+}
+
+static bool take_tag(gb_slice *rest, uint8_t buffers[2][TAG_TEXT_MAX], gb_slice *key,
+                     gb_slice *value)
+{
+    if (!take_part(rest, true, buffers[0], key)) {
+        return false;
+    }
+    if (begins_with(*rest, '=')) {
+        *rest = gb_form_part(*rest, 1, rest->len);
+        if (!take_part(rest, false, buffers[1], value)) {
+            return false;
+        }
+    } else {
+        /* The whole tag is in quotes. */
+        size_t equals = gb_form_find(*key, '=');
+        if (equals == key->len) {
+            return false;
+        }
+        *value = gb_form_trim(gb_form_part(*key, equals + 1, key->len));
+        *key = gb_form_trim(gb_form_part(*key, 0, equals));
+    }
+    /* `role=api zone=a` would otherwise be one tag with a surprising value. */
+    return rest->len == 0 || begins_with(*rest, ',');
 }
 
 gb_err gb_tag_list_read(gb_slice text, gb_tag_list *out, gb_err_info *info)
 {
     char shown[GB_SHOWN_SIZE];
-    uint8_t buffer[TAG_TEXT_MAX];
+    uint8_t buffers[2][TAG_TEXT_MAX];
     out->count = 0;
     for (text = skip_separators(text); text.len > 0; text = skip_separators(text)) {
         gb_slice start = text;
-        gb_slice item;
-        if (!(text.base[0] == '"' ? take_quoted(&text, buffer, &item) : take_plain(&text, &item))) {
+        gb_slice key;
+        gb_slice value;
+        if (!take_tag(&text, buffers, &key, &value)) {
             return gb_err_info_set(info, GB_EINVAL, 0,
-                                   "expected KEY=VALUE,KEY=VALUE, found \"%s\"; put a whole tag in "
-                                   "double quotes if its value contains a comma, = or a quote",
+                                   "expected KEY=VALUE,KEY=VALUE, found \"%s\"; put a value in "
+                                   "straight double quotes if it contains a comma, = or a quote",
                                    gb_form_show(start, shown));
         }
-        size_t equals = gb_form_find(item, '=');
-        gb_slice key = gb_form_trim(gb_form_part(item, 0, equals));
-        uint32_t count = out->count;
-        gb_err err =
-            gb_tag_list_set(out, key, gb_form_trim(gb_form_part(item, equals + 1, item.len)), info);
+        for (uint32_t i = 0; i < out->count; i++) {
+            if (gb_slice_equal(gb_slice_from_str(out->keys[i]), key) &&
+                !gb_slice_equal(gb_slice_from_str(out->values[i]), value)) {
+                return gb_err_info_set(info, GB_EINVAL, 0,
+                                       "expected one value for each tag key, found \"%s\" twice",
+                                       gb_form_show(key, shown));
+            }
+        }
+        gb_err err = gb_tag_list_set(out, key, value, info);
         if (err != GB_OK) {
             return err;
-        }
-        if (out->count == count) {
-            return gb_err_info_set(info, GB_EINVAL, 0,
-                                   "expected each tag key once, found \"%s\" twice",
-                                   gb_form_show(key, shown));
         }
     }
     return GB_OK;

@@ -245,8 +245,29 @@ GB_TEST(config, tags_are_read_and_bounded)
     expect_err(gb_config_set_tag(config, NULL, "", NULL), GB_EINVAL);
     expect_str(config->tags.values[0], "web");
     gb_config_free(config);
-    static const char *const wrong[] = {"role",    "a=1 b=2", "a=\"1\"", "=1",
+    static const char *const wrong[] = {"role",    "a=1 b=2", "a='1'", "=1",
                                         "a=1,a=2", "\"a=1",   "\"a\""};
+    refuse_all(t, "Tags", wrong, COUNT(wrong));
+}
+
+GB_TEST(config, quotes_keep_a_tags_key_and_value_exact)
+{
+    gb_config *config = open_config(t);
+    accept_value(
+        t, config, "Tags",
+        "a = \"x,y=\\\"\" , \"b \"=\"\\u{20}\\u{A0}\\u{200b}\\u{1f600}\\u{d800}\",c=1,c=1");
+    expect_uint(config->tags.count, 3);
+    expect_str(config->tags.values[0], "x,y=\"");
+    expect_str(config->tags.keys[1], "b ");
+    expect_str(config->tags.values[1], " \xc2\xa0\xe2\x80\x8b\xf0\x9f\x98\x80\\u{d800}");
+    gb_config_free(config);
+    static const char *const wrong[] = {"a=\"1",
+                                        "a=\"1\"2",
+                                        "\"a\"b=1",
+                                        "\"a=b\"=1",
+                                        "a=\"\\u{0}\"",
+                                        "a=\"\\u{2028}\"",
+                                        "a=\xe2\x80\x9cx\xe2\x80\x9d"};
     refuse_all(t, "Tags", wrong, COUNT(wrong));
 }
 
