@@ -160,6 +160,21 @@ class PolicyTests(ClientChecks, TLSCase):
         staying.expect("later")
         self.assertNotEqual(self.remote(self.token_flags(removed), "members").code, 0)
 
+    def test_a_stray_line_leaves_the_old_tokens_in_force(self):
+        old, stray = secrets.token_hex(16), "grafana-dashboard-production"
+        tokens = replace(self.folder / "tokens", f"{old}\n")
+        self.start("--client-token-file", str(tokens))
+        replace(tokens, f"# tokens\n{stray}\n")
+        wait_until(lambda: "tls_reload_failed" in self.node.ask("info", "--json").output, "the problem is listed")
+        info = self.node.ask("info", "--json").output
+        self.assertIn("line 2 is not clearly a token", info)
+        self.assertNotIn(stray, info)
+        self.assert_read_write(self.token_flags(old))
+        self.assert_denied(self.token_flags(stray), "client", "token")
+        replace(tokens, f"{stray} read-only\n")
+        wait_until(lambda: "tls_reload_failed" not in self.node.ask("info", "--json").output, "the problem ends")
+        self.assert_read_only(self.token_flags(stray))
+
     def greet_as_other_user(self):
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(PATIENCE)

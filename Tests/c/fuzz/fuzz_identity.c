@@ -166,7 +166,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         len += (size_t)snprintf(pattern + len, sizeof pattern - len, "%s",
                                 parts[shorthand.base[i] < 4 ? shorthand.base[i] : 0]);
     }
-    if (gb_identity_validate(pattern, NULL) != GB_OK) {
+    /* The gofer pattern is matched as a gofer URI, which check_gofer_uri covers. */
+    if (gb_identity_validate(pattern, NULL) != GB_OK ||
+        strcmp(pattern, GB_IDENTITY_GOFER_PATTERN) == 0) {
         return 0;
     }
     bool matches_exactly = false;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The key file and the token file: accepted keys read the same in hexadecimal, accepted tokens
- * match only themselves, and an error names no content.
+ * match only themselves, and an error names no content. PEM text has one normal form.
  *
  * Input: the file's text. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "platform/assert.h"
 #include "transport/tls/secrets.h"
@@ -57,7 +58,7 @@ static void check_tokens(gb_slice text)
 {
     gb_tokens tokens;
     gb_err_info info;
-    gb_err err = gb_tokens_parse(gb_allocator_default(), text, &tokens, &info);
+    gb_err err = gb_tokens_parse(gb_allocator_default(), text, false, &tokens, &info);
     if (err != GB_OK) {
         check_error(err, &info);
         return;
@@ -75,8 +76,27 @@ static void check_tokens(gb_slice text)
     gb_tokens_deinit(gb_allocator_default(), &tokens);
 }
 
+/* The documented capacity is enough, and the result is its own normal form. */
+static void check_pem(gb_slice text)
+{
+    size_t capacity = 2 * text.len + 2;
+    uint8_t *first = malloc(2 * capacity);
+    GB_ASSERT(first != NULL);
+    uint8_t *second = first + capacity;
+    size_t size = 0;
+    gb_err err = gb_security_normalize_pem(text, first, capacity, &size, NULL);
+    GB_ASSERT(err == GB_OK || err == GB_ETLS);
+    if (err == GB_OK) {
+        gb_slice normal = gb_slice_make(first, size);
+        GB_ASSERT(gb_security_normalize_pem(normal, second, capacity, &size, NULL) == GB_OK);
+        GB_ASSERT(gb_slice_equal(normal, gb_slice_make(second, size)));
+    }
+    free(first);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    check_pem(gb_slice_make(data, size));
     check_keys(gb_slice_make(data, size));
     check_tokens(gb_slice_make(data, size));
     return 0;

@@ -9,7 +9,7 @@
 
 #define NAME_PLACEHOLDER "{name}"
 #define CLUSTER_PLACEHOLDER "{cluster}"
-#define GOFER_PREFIX "gofer://"
+#define GOFER_SCHEME "gofer:"
 
 /* A symbol is a byte, or one of these, which stand for one or more characters of a value. */
 enum { ANY_WITHOUT_DOTS = 256, ANY_WITH_DOTS };
@@ -179,6 +179,9 @@ static bool matches_wildcard(const expansion *pattern, gb_slice parent)
 
 bool gb_identity_matches(const char *pattern, gb_claim claim, gb_name_kind kind, gb_slice name)
 {
+    if (strcmp(pattern, GB_IDENTITY_GOFER_PATTERN) == 0) {
+        return kind == GB_NAME_URI && gb_identity_gofer_uri_matches(name, claim);
+    }
     expansion expanded = {.kind = strchr(pattern, ':') != NULL ? GB_NAME_URI : GB_NAME_DNS};
     if (kind != expanded.kind || name.len > GB_IDENTITY_NAME_SIZE_MAX ||
         !expand(&expanded, pattern, claim)) {
@@ -192,8 +195,8 @@ bool gb_identity_matches(const char *pattern, gb_claim claim, gb_name_kind kind,
 
 bool gb_identity_is_gofer_uri(gb_slice uri)
 {
-    size_t len = strlen("gofer:");
-    return uri.len >= len && gb_text_equal_folded(gb_slice_make(uri.base, len), "gofer:");
+    size_t len = strlen(GOFER_SCHEME);
+    return uri.len >= len && gb_text_equal_folded(gb_slice_make(uri.base, len), GOFER_SCHEME);
 }
 
 static bool decodes_to(gb_slice part, const gb_slice *value)
@@ -222,11 +225,13 @@ static bool decodes_to(gb_slice part, const gb_slice *value)
 
 bool gb_identity_gofer_uri_matches(gb_slice uri, gb_claim claim)
 {
-    size_t len = strlen(GOFER_PREFIX);
-    if (uri.len <= len || !gb_text_equal_folded(gb_slice_make(uri.base, len), GOFER_PREFIX)) {
+    if (!gb_identity_is_gofer_uri(uri)) {
         return false;
     }
-    gb_slice rest = gb_text_skip(uri, len);
+    gb_slice rest = gb_text_skip(uri, strlen(GOFER_SCHEME));
+    if (gb_text_has_prefix(rest, "//")) {
+        rest = gb_text_skip(rest, 2);
+    }
     const uint8_t *slash = memchr(rest.base, '/', rest.len);
     if (slash == NULL) {
         return false;

@@ -17,6 +17,8 @@
 #define GB_IDENTITY_PLACEHOLDERS_MAX 4
 /* A longer name in a certificate matches nothing. */
 #define GB_IDENTITY_NAME_SIZE_MAX 2048
+/* This pattern matches every spelling of a node's gofer URI. */
+#define GB_IDENTITY_GOFER_PATTERN "gofer://{cluster}/{name}"
 
 typedef enum gb_name_kind {
     GB_NAME_DNS,
@@ -37,7 +39,8 @@ bool gb_identity_matches(const char *pattern, gb_claim claim, gb_name_kind kind,
 
 /* Whether `uri` has the scheme "gofer". */
 bool gb_identity_is_gofer_uri(gb_slice uri);
-/* Whether `uri` is gofer://CLUSTER/NAME for `claim`, after percent-decoding. */
+/* Whether `uri` is gofer://CLUSTER/NAME for `claim`, after percent-decoding. A cluster name that
+ * cannot be a URI's host is written gofer:CLUSTER/NAME, which means the same. */
 bool gb_identity_gofer_uri_matches(gb_slice uri, gb_claim claim);
 
 #endif

@@ -5,6 +5,7 @@
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "transport/tls/text.h"
+#include "transport/tls/token_shape.h"
 
 #define BASE64_KEY_DIGITS 43
 #define HEX_KEY_DIGITS 64
@@ -82,6 +83,10 @@ gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *inf
             return gb_err_info_set(info, GB_ETLS, 0, "more than %d keys; remove the old ones",
                                    GB_SHARED_KEYS_MAX);
         }
+        if (gb_text_is_quoted(word)) {
+            return gb_err_info_set(info, GB_ETLS, 0,
+                                   "line %u has quotes around the key; remove them", lines.number);
+        }
         if (!decode_key(word, out->keys[out->count])) {
             return gb_err_info_set(info, GB_ETLS, 0,
                                    "line %u is not a key of 32 bytes in base64 or hexadecimal; "
@@ -102,14 +107,17 @@ gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *inf
     return GB_OK;
 }
 
-/* `word` is longer than `role`. */
-static bool ends_in_role(gb_slice word, const char *role)
+/* Whether `word` is what `gofer keygen` prints, which by chance can resemble anything. */
+static bool is_generated_key(gb_slice word)
 {
-    return gb_text_equal_folded(gb_text_skip(word, word.len - strlen(role)), role);
+    uint8_t key[GB_SHARED_KEY_SIZE];
+    bool is_key = gb_text_has_suffix(word, "=") && decode_key(word, key);
+    gb_wipe(key, sizeof key);
+    return is_key;
 }
 
-static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_token *out,
-                          gb_err_info *info)
+static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, bool is_client,
+                          gb_token *out, gb_err_info *info)
 {
     for (size_t i = 0; i < word.len; i++) {
         if (word.base[i] <= ' ' || word.base[i] > '~') {
@@ -122,13 +130,13 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     if (word.len < GB_TOKEN_SIZE_MIN || word.len > GB_TOKEN_SIZE_MAX) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "the token on line %u must have %d to %d characters; make one with "
-                               "`gofer keygen`",
+                               "`gofer keygen`, or begin a comment with #",
                                number, GB_TOKEN_SIZE_MIN, GB_TOKEN_SIZE_MAX);
     }
-    /* Read as part of the token, a role after a comma or colon would silently give read-write. */
-    if (ends_in_role(word, "read-only") || ends_in_role(word, "read-write")) {
-        return gb_err_info_set(info, GB_ETLS, 0,
-                               "line %u needs a space between the token and its role", number);
+    bool is_key = is_generated_key(word);
+    const char *mistake = is_key ? NULL : gb_token_find_mistake(word);
+    if (mistake != NULL) {
+        return gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
     }
     gb_slice role = gb_text_take_word(&rest);
     bool is_read_only = gb_text_equal_folded(role, "read-only");
@@ -139,13 +147,20 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
                                "\"TOKEN read-only\", and begin a comment with #",
                                number);
     }
+    /* A client's file grants nothing, and its token may have a role in the node's file. */
+    if (role.len == 0 && !is_client && !is_key && !gb_token_looks_generated(word)) {
+        return gb_err_info_set(info, GB_ETLS, 0,
+                               "line %u is not clearly a token; if it is one, add a space and its "
+                               "role (read-write or read-only); if not, begin it with #",
+                               number);
+    }
     memcpy(out->bytes, word.base, word.len);
     out->len = (uint8_t)word.len;
     out->access = is_read_only ? GB_ACCESS_READ_ONLY : GB_ACCESS_READ_WRITE;
     return GB_OK;
 }
 
-static gb_err parse_tokens(gb_slice text, gb_token *items, gb_err_info *info)
+static gb_err parse_tokens(gb_slice text, bool is_client, gb_token *items, gb_err_info *info)
 {
     gb_tokens earlier = {.items = items};
     gb_lines lines = gb_lines_make(text);
@@ -155,7 +170,7 @@ static gb_err parse_tokens(gb_slice text, gb_token *items, gb_err_info *info)
             continue;
         }
         gb_token *token = &items[earlier.count];
-        gb_err err = parse_token(word, line, lines.number, token, info);
+        gb_err err = parse_token(word, line, lines.number, is_client, token, info);
         if (err != GB_OK) {
             return err;
         }
@@ -180,7 +195,7 @@ size_t gb_tokens_count(gb_slice text)
     return count;
 }
 
-gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_tokens *out,
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, bool is_client, gb_tokens *out,
                        gb_err_info *info)
 {
     *out = (gb_tokens){0};
@@ -196,7 +211,7 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_tokens *
         return gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
     }
     out->count = count;
-    gb_err err = parse_tokens(text, out->items, info);
+    gb_err err = parse_tokens(text, is_client, out->items, info);
     if (err != GB_OK) {
         gb_tokens_deinit(allocator, out);
     }

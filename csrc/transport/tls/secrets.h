@@ -32,12 +32,13 @@ void gb_wipe(void *memory, size_t size);
 /* Reads at least one key. The caller wipes `out`, also after an error. Errors: GB_ETLS. */
 gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *info);
 
-/* Reads at least one token. `out` is empty after an error. Errors: GB_ETLS, GB_ENOMEM. */
-gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_tokens *out,
+/* Reads at least one token. In a node's file, one without a role must look generated. `out` is
+ * empty after an error. Errors: GB_ETLS, GB_ENOMEM. */
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, bool is_client, gb_tokens *out,
                        gb_err_info *info);
-/* Wipes and frees the tokens. */
 /* The lines of a token file that are neither empty nor a comment. */
 size_t gb_tokens_count(gb_slice text);
+/* Wipes and frees the tokens. */
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
 /* The time taken depends only on the number of tokens and on the length of `token`. */
 gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);

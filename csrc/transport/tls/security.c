@@ -14,7 +14,8 @@ static gb_err load_tokens(gb_security *security, const gb_sources *sources, gb_e
         return GB_OK; /* removing the last token must revoke it */
     }
     gb_err_info cause;
-    gb_err err = gb_tokens_parse(security->allocator, text, &security->tokens, &cause);
+    gb_err err = gb_tokens_parse(security->allocator, text, sources->settings.is_client,
+                                 &security->tokens, &cause);
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
     }

@@ -355,7 +355,7 @@ gb_err gb_sources_check(const gb_sources *sources, gb_err_info *info)
             return fail_to_read(sources, id, info);
         }
         if (gb_text_is_utf16(gb_sources_text(sources, id))) {
-            return gb_sources_fail(sources, id, info, "the text is UTF-16; save it as UTF-8");
+            return gb_sources_fail(sources, id, info, GB_TEXT_UTF16_ADVICE);
         }
     }
     return GB_OK;

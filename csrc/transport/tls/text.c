@@ -7,9 +7,19 @@ static gb_slice skip_byte_order_mark(gb_slice text)
     return gb_text_has_prefix(text, "\xEF\xBB\xBF") ? gb_text_skip(text, 3) : text;
 }
 
-static bool is_space(uint8_t c)
+/* Editors and web pages leave the last three, which nobody sees: the no-break space, the zero-width
+ * space, and the byte order mark of a file that was appended. */
+static const char *const spaces[] = {" ", "\t", "\xC2\xA0", "\xE2\x80\x8B", "\xEF\xBB\xBF"};
+
+/* The length of the space that `has` finds at one end of `text`, or 0. */
+static size_t space_length(gb_slice text, bool (*has)(gb_slice, const char *))
 {
-    return c == ' ' || c == '\t';
+    for (size_t i = 0; i < sizeof spaces / sizeof spaces[0]; i++) {
+        if (has(text, spaces[i])) {
+            return strlen(spaces[i]);
+        }
+    }
+    return 0;
 }
 
 gb_lines gb_lines_make(gb_slice text)
@@ -39,12 +49,11 @@ bool gb_lines_next(gb_lines *lines, gb_slice *line)
 
 gb_slice gb_text_trim(gb_slice line)
 {
-    line = skip_byte_order_mark(line);
-    while (line.len > 0 && is_space(line.base[0])) {
-        line = gb_text_skip(line, 1);
+    for (size_t len; (len = space_length(line, gb_text_has_prefix)) > 0;) {
+        line = gb_text_skip(line, len);
     }
-    while (line.len > 0 && is_space(line.base[line.len - 1])) {
-        line.len--;
+    for (size_t len; (len = space_length(line, gb_text_has_suffix)) > 0;) {
+        line.len -= len;
     }
     return line;
 }
@@ -56,7 +65,7 @@ gb_slice gb_text_take_word(gb_slice *line)
         rest.len = 0;
     }
     size_t len = 0;
-    while (len < rest.len && !is_space(rest.base[len])) {
+    while (len < rest.len && space_length(gb_text_skip(rest, len), gb_text_has_prefix) == 0) {
         len++;
     }
     *line = gb_text_skip(rest, len);
@@ -75,6 +84,29 @@ bool gb_text_has_suffix(gb_slice text, const char *suffix)
     return text.len >= part.len && gb_slice_equal(gb_text_skip(text, text.len - part.len), part);
 }
 
+bool gb_text_contains(gb_slice text, const char *part)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.base[i] == (uint8_t)part[0] && gb_text_has_prefix(gb_text_skip(text, i), part)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gb_text_is_quoted(gb_slice word)
+{
+    return word.len >= 2 && word.base[0] == word.base[word.len - 1] &&
+           (word.base[0] == '"' || word.base[0] == '\'' || word.base[0] == '`');
+}
+
+bool gb_text_is_alphanumeric_or(uint8_t c, const char *others)
+{
+    uint8_t folded = gb_text_fold(c);
+    return (folded >= 'a' && folded <= 'z') || (c >= '0' && c <= '9') ||
+           (c != '\0' && strchr(others, c) != NULL);
+}
+
 bool gb_text_equal_folded(gb_slice text, const char *lower_case)
 {
     if (text.len != strlen(lower_case)) {
@@ -90,7 +122,12 @@ bool gb_text_equal_folded(gb_slice text, const char *lower_case)
 
 bool gb_text_is_utf16(gb_slice text)
 {
-    return gb_text_has_prefix(text, "\xFF\xFE") || gb_text_has_prefix(text, "\xFE\xFF");
+    /* Without a byte order mark, every other byte of ASCII text is zero. */
+    const uint8_t *b = text.base;
+    bool has_zeros = text.len >= 4 && (b[0] == 0) == (b[2] == 0) && (b[1] == 0) == (b[3] == 0) &&
+                     (b[0] == 0) != (b[1] == 0);
+    return has_zeros || gb_text_has_prefix(text, "\xFF\xFE") ||
+           gb_text_has_prefix(text, "\xFE\xFF");
 }
 
 int gb_text_hex_digit(uint8_t c)

@@ -15,18 +15,24 @@ gb_lines gb_lines_make(gb_slice text);
 /* The next line without its LF, CRLF or CR. False at the end. */
 bool gb_lines_next(gb_lines *lines, gb_slice *line);
 
-/* Without spaces and tabs at either end, and without the byte order mark that joining two files
- * leaves at the start of a line. */
+/* Without spaces at either end. Tabs, no-break spaces, zero-width spaces and byte order marks count
+ * as spaces, here and between words. */
 gb_slice gb_text_trim(gb_slice line);
 /* Removes the first word from `line` and returns it. Empty at the end, and at a '#' comment. */
 gb_slice gb_text_take_word(gb_slice *line);
 
 bool gb_text_has_prefix(gb_slice text, const char *prefix);
 bool gb_text_has_suffix(gb_slice text, const char *suffix);
+bool gb_text_contains(gb_slice text, const char *part);
+/* Whether `word` begins and ends with the same ASCII quote. */
+bool gb_text_is_quoted(gb_slice word);
+/* Whether `c` is an ASCII letter, a digit, or one of `others`. */
+bool gb_text_is_alphanumeric_or(uint8_t c, const char *others);
 /* ASCII letters compare without regard to case. */
 bool gb_text_equal_folded(gb_slice text, const char *lower_case);
-/* Whether `text` begins with the byte order mark of UTF-16. */
+/* Whether `text` begins like UTF-16, with or without a byte order mark. */
 bool gb_text_is_utf16(gb_slice text);
+#define GB_TEXT_UTF16_ADVICE "the text is UTF-16; save it as UTF-8"
 
 /* 0 to 15, or -1. */
 int gb_text_hex_digit(uint8_t c);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The parts of security that need no OpenSSL: key files, token files and identity patterns. */
+#include <stdio.h>
+
 #include "support/gb_test.h"
 #include "transport/tls/identity.h"
 #include "transport/tls/secrets.h"
@@ -50,7 +52,7 @@ GB_TEST(tls_text, only_the_exact_token_gives_its_role)
     gb_tokens tokens;
     expect_ok(gb_tokens_parse(
         t->allocator, gb_slice_from_str(TOKEN "w # admin\r\n" TOKEN "#r\tread-only # dashboard"),
-        &tokens, NULL));
+        false, &tokens, NULL));
     expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN "w")), GB_ACCESS_READ_WRITE);
     expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN "#r")), GB_ACCESS_READ_ONLY);
     expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN)), GB_ACCESS_NONE);
@@ -75,9 +77,206 @@ GB_TEST(tls_text, an_unclear_token_file_is_refused)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         gb_tokens tokens;
         gb_err_info info;
-        expect_err(gb_tokens_parse(t->allocator, gb_slice_from_str(texts[i]), &tokens, &info),
-                   GB_ETLS);
+        expect_err(
+            gb_tokens_parse(t->allocator, gb_slice_from_str(texts[i]), false, &tokens, &info),
+            GB_ETLS);
         expect_null(strstr(info.text, TOKEN));
+    }
+}
+
+/* Reads a file whose second line is `word` and `rest`. An error must name that line only. */
+static bool is_token(gb_test *t, const char *word, const char *rest, bool is_client)
+{
+    char text[512];
+    (void)snprintf(text, sizeof text, "# tokens\n%s%s\n", word, rest);
+    gb_tokens tokens;
+    gb_err_info info;
+    if (gb_tokens_parse(t->allocator, gb_slice_from_str(text), is_client, &tokens, &info) !=
+        GB_OK) {
+        expect_not_null(strstr(info.text, "line 2 "));
+        expect_null(strstr(info.text, word));
+        return false;
+    }
+    expect_true(gb_tokens_check(&tokens, gb_slice_from_str(word)) != GB_ACCESS_NONE);
+    gb_tokens_deinit(t->allocator, &tokens);
+    return true;
+}
+
+static void expect_token(gb_test *t, const char *word, bool without_role, bool with_role)
+{
+    if (is_token(t, word, "", false) != without_role ||
+        is_token(t, word, " read-only", false) != with_role ||
+        is_token(t, word, "", true) != with_role) {
+        gb_test_fail(t, __FILE__, __LINE__, "misjudged: %s", word);
+    }
+}
+
+GB_TEST(tls_text, a_generated_token_needs_no_role)
+{
+    static const char *const words[] = {
+        BASE64,
+        HEX,
+        TOKEN,
+        "writer-0123456789abcdef",
+        "4096817352209471",
+        "//8CAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
+        "//////////////////////////////////////////8=",
+        "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",
+        "GrafanaDashboardProductionEuropeWestReaders=",
+        "//k3Zr0Qm+Vd7XbT1yLw9HcN",
+        "--8CAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8",
+        "kPzRmWqTbXnLcVhG",
+        "Hofa/Tibeluna/Karemosw==",
+        "3f2504e0-4f89-41d3-9a0c-0305e82c3301",
+        "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJhIn0.c2lnbmF0dXJl",
+        "ghp_aB3dE5fG7hJ9kL1mN3pQ5rS7tU9vW1xY3zA5",
+        "MFRGGZDFMZTWQ2LKNNWG23TPOA======",
+    };
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        expect_token(t, words[i], true, true);
+    }
+}
+
+GB_TEST(tls_text, other_text_is_a_token_only_with_a_role)
+{
+    static const char *const words[] = {
+        "grafana-dashboard-production",
+        "GrafanaDashboardProduction",
+        "CHANGE_ME_BEFORE_DEPLOY",
+        "k8s-prod-s3-backup-v2",
+        "Grafana2026Production",
+        "====================",
+        "********************",
+        "xxxxxxxxxxxxxxxxxxxx",
+        "00000000000000000000",
+        "+-+-+-+-+-+-+-+-+-+-",
+        "[production-tokens]",
+        "<<<<<<<<<<<<<<<<HEAD",
+        "https://vault.example.com/v1/gofer",
+        "/etc/gofer/secrets/tokens",
+        "/run/" TOKEN "/token.txt",
+        "operations@example.com",
+        "2026-12-27T09:43:33Z",
+        "2026-12-27_09-43-33",
+        "GOFER_TOKEN=" TOKEN,
+        "GRAFANA_API_TOKEN_1=",
+        TOKEN ",readonly",
+        TOKEN ":ro",
+        TOKEN "_READ_ONLY",
+        BASE64 "readonly",
+        "00000000-0000-0000-0000-000000000000",
+        ";p@ss!w0rd\"with^symbols,",
+    };
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        expect_token(t, words[i], false, true);
+    }
+}
+
+GB_TEST(tls_text, a_disabled_quoted_or_unexpanded_token_is_refused_even_with_a_role)
+{
+    static const char *const words[] = {
+        "//" BASE64,
+        "//" HEX,
+        "////" BASE64,
+        "//old-token-0123456789",
+        "--" BASE64,
+        "--" HEX,
+        ";" BASE64,
+        ";;" TOKEN,
+        "--------------------",
+        "\"" BASE64 "\"",
+        "'" TOKEN "'",
+        "\"" TOKEN "\",",
+        "${GRAFANA_API_TOKEN}",
+        "$GRAFANA_API_TOKEN",
+        "%GRAFANA_API_TOKEN%",
+        "<your-token-goes-here>",
+        "{{.Values.gofer.token}}",
+        "grafana-dashboard:",
+        TOKEN ",",
+        TOKEN ";READ-WRITE",
+        "-----BEGIN CERTIFICATE-----",
+        "// " TOKEN,
+        "{{ gofer_api_token }}",
+    };
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        expect_token(t, words[i], false, false);
+    }
+}
+
+GB_TEST(tls_text, invisible_spaces_are_not_part_of_a_secret)
+{
+    expect_true(is_token(t, TOKEN, "\xC2\xA0read-only\xE2\x80\x8B", false));
+    gb_shared_keys keys;
+    expect_ok(gb_shared_keys_parse(gb_slice_from_str("\xC2\xA0" BASE64 "\xC2\xA0\n"), &keys, NULL));
+}
+
+#define BLOCK(body) "-----BEGIN CERTIFICATE-----\n" body "\n-----END CERTIFICATE-----\n"
+#define KEY_BLOCK(body) "-----BEGIN EC PRIVATE KEY-----\n" body "\n-----END EC PRIVATE KEY-----\n"
+#define HEADERS "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n"
+
+GB_TEST(tls_text, pem_is_normalized_to_the_strict_layout)
+{
+    gb_slice text = gb_slice_from_str(
+        "\xEF\xBB\xBF  -----BEGIN CERTIFICATE----- \r\n\r\n  " HEX "QU JD\xC2\xA0\rQQ==\r\n"
+        "\t-----END CERTIFICATE-----\r\nBag Attributes\n"
+        "-----BEGIN PGP SIGNATURE-----\nVersion: 1\n-----END PGP SIGNATURE-----\n" KEY_BLOCK(
+            HEADERS "QUJD"));
+    gb_slice strict = gb_slice_from_str(BLOCK(HEX "\nQUJDQQ==") KEY_BLOCK(HEADERS "\nQUJD"));
+    uint8_t out[512];
+    size_t size = 0;
+    expect_ok(gb_security_normalize_pem(text, out, strict.len, &size, NULL));
+    expect_slice(gb_slice_make(out, size), strict);
+    expect_err(gb_security_normalize_pem(text, out, strict.len - 1, &size, NULL), GB_EINVAL);
+    expect_err(gb_security_normalize_pem(text, NULL, 0, &size, NULL), GB_EINVAL);
+}
+
+GB_TEST(tls_text, another_format_than_pem_is_named)
+{
+    static const char *const cases[][2] = {
+        {"", "must be PEM"},
+        {"\xFF\xFE-", "UTF-16"},
+        {"\x30\x82\x01", "DER"},
+        {"LS0tLS1CRUdJTiBDRVJU", "base64 -d"},
+        {"-----BEGIN PKCS7-----\nQUJD\n-----END PKCS7-----", "PKCS#7"},
+        {"-----BEGIN CERTIFICATE REQUEST-----\nQUJD\n-----END CERTIFICATE REQUEST-----", "CSR"},
+        {"-----BEGIN PUBLIC KEY-----\nQUJD\n-----END PUBLIC KEY-----", "public key"},
+        {"\"-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----\\n\"", "JSON"},
+        {"-----BEGIN CERTIFICATE----- QUJD -----END CERTIFICATE-----", "line breaks"},
+        {BLOCK("QUJD") BLOCK("QU*D"), "line 4 is damaged"},
+        {BLOCK("QUJ"), "line 1 is damaged"},
+    };
+    uint8_t out[512];
+    size_t size = 0;
+    gb_err_info info;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        gb_slice text = gb_slice_from_str(cases[i][0]);
+        expect_err(gb_security_normalize_pem(text, out, sizeof out, &size, &info), GB_ETLS);
+        expect_not_null(strstr(info.text, cases[i][1]));
+    }
+    expect_err(gb_security_normalize_pem(gb_slice_make("-\0-\0", 4), out, 8, &size, &info),
+               GB_ETLS);
+    expect_not_null(strstr(info.text, "UTF-16"));
+}
+
+GB_TEST(tls_text, a_gofer_uri_binds_the_names_with_and_without_a_host)
+{
+    static const struct {
+        const char *uri;
+        bool matches;
+    } cases[] = {
+        {"gofer://a%2Fb/n", true}, {"gofer:a%2Fb/n", true},     {"gofer:a%2Fb/m", false},
+        {"gofer:a/n", false},      {"gofer:a/b/n", false},      {"gofer:a%2Fb", false},
+        {"gofer:/a%2Fb/n", false}, {"gofer:///a%2Fb/n", false}, {"gofer:", false},
+    };
+    gb_slice cluster = gb_slice_from_str("a/b");
+    gb_slice node = gb_slice_from_str("n");
+    gb_claim claim = {.cluster = &cluster, .name = &node};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        gb_slice uri = gb_slice_from_str(cases[i].uri);
+        expect_true(gb_identity_gofer_uri_matches(uri, claim) == cases[i].matches);
+        expect_true(gb_identity_matches("gofer://{cluster}/{name}", claim, GB_NAME_URI, uri) ==
+                    cases[i].matches);
     }
 }
 
