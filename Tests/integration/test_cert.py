@@ -90,8 +90,57 @@ class KeygenTests(CertCase):
         self.assertEqual(path.read_text(), key)
         self.assert_exit(self.place.gofer("keygen", "--out", "missing/key"), 1, "missing/key", "No such file")
 
+    def test_json_has_the_key_or_the_file(self):
+        self.assertEqual(len(base64.b64decode(self.place.gofer("keygen", "--json").json["key"], validate=True)), 32)
+        self.assertEqual(self.place.gofer("keygen", "--out", "k", "--json").json, {"file": "k"})
+
 
 class IssueTests(CertCase):
+    def own_ca(self, *arguments):
+        """Replaces the CA with one that openssl makes."""
+        self.ca.mkdir(exist_ok=True)
+        files = ("-keyout", self.ca / "ca.key", "-out", self.ca / "ca.crt")
+        self.openssl("req", "-x509", "-nodes", *files, "-subj", "/CN=own", "-addext", "keyUsage=keyCertSign,cRLSign", *arguments)
+        (self.ca / "ca.crl").write_text("")
+
+    def test_a_ca_may_have_any_type_of_key(self):
+        for number, (key, signature) in enumerate((
+            (["ed25519"], "ED25519"), (["ed448"], "ED448"), (["rsa:2048"], "sha256WithRSAEncryption"),
+            (["ec", "-pkeyopt", "ec_paramgen_curve:P-384"], "ecdsa-with-SHA384"),
+        )):
+            with self.subTest(signature):
+                self.own_ca("-newkey", *key)
+                node, client = f"node{number}", f"client{number}"
+                self.cert("issue", node, "--any-name")
+                self.cert("verify", node)
+                self.cert("client", client)
+                self.cert("revoke", client)
+                self.assertIn(signature, self.x509(self.ca / f"{node}.crt", "-text"))
+                self.cert("verify", node)
+                self.refused(["verify", client], 1, "revoked")
+                self.assertIn("verify OK", self.openssl("crl", "-in", self.ca / "ca.crl", "-CAfile", self.ca / "ca.crt", "-noout"))
+
+    def test_a_ca_with_a_percent_encoded_host_keeps_its_spelling(self):
+        self.own_ca(*NEW_KEY, "-addext", "subjectAltName=URI:gofer://eu%2Fprod%2B1")
+        self.assertEqual(printed_words(self.cert("issue", "a"))[:4], ["--name", "a", "--cluster", "eu/prod+1"])
+        self.assertIn("URI:gofer://eu%2Fprod%2B1/a", self.x509(self.ca / "a.crt", "-ext", "subjectAltName"))
+
+    def test_each_command_prints_json(self):
+        made = self.cert("init", "--cluster", "shop", "--json").json
+        files = {"certificate": "./gofer-ca/ca.crt", "key": "./gofer-ca/ca.key", "crl": "./gofer-ca/ca.crl"}
+        self.assertEqual(made, {"cluster": "shop", **files, "notAfter": f"{self.time(self.ca / 'ca.crt', '-enddate'):%Y-%m-%dT%H:%M:%SZ}"})
+        for words, role in ((["issue", "a"], "member"), (["client", "b", "--read-only"], "read-only")):
+            issued = self.cert(*words, "--json").json
+            self.assertEqual((issued["name"], issued["role"], issued["renewed"]), (words[1], role, False))
+            self.assertEqual(issued["serial"], self.x509(issued["certificate"], "-serial").partition("=")[2].lower())
+            self.assertIn(issued["key"], issued["options"])
+            verified = self.cert("verify", *issued["options"], "--json").json
+            self.assertEqual(verified, {key: issued[key] for key in ("certificate", "role", "notAfter")})
+        entry = {"subject": "CN=b,OU=read-only", "serial": issued["serial"]}
+        self.assertEqual(self.cert("revoke", "b", "--json").json, {"revoked": [entry], "crl": files["crl"]})
+        self.assertEqual(self.cert("revoke", "b", "--json").json["revoked"], [])
+        self.assertIn("revoked", self.place.gofer("cert", "verify", "b", "--json").error_json["message"])
+
     def test_init_writes_a_ca_and_an_empty_list(self):
         self.cert("init")
         text = self.x509(self.ca / "ca.crt", "-text")
@@ -126,7 +175,7 @@ class IssueTests(CertCase):
         self.assert_valid(path, "sslserver")
         self.assert_valid(path, "sslclient")
         names = self.x509(path, "-ext", "subjectAltName").splitlines()[1].strip()
-        self.assertEqual(names, "URI:gofer://eu%2Fprod%201/web-1, DNS:*.example.com, URI:spiffe://example.com/a,DNS:b")
+        self.assertEqual(names, "URI:gofer:eu%2Fprod%201/web-1, DNS:*.example.com, URI:spiffe://example.com/a,DNS:b")
         self.assert_private(self.ca / "web-1.key")
         self.assertEqual(self.x509(path, "-pubkey"), self.openssl("pkey", "-in", self.ca / "web-1.key", "-pubout").strip())
         lifetime = self.time(path, "-enddate") - self.time(path, "-startdate")
@@ -371,6 +420,36 @@ class VerifyTests(CertCase):
         no_role = self.files(self.foreign("no-role", "/CN=a", "extendedKeyUsage=clientAuth"))
         self.assertIn("OK: a read-only client", self.cert("verify", *no_role).output)
         self.refused(["verify", *no_role, "--tls-identity", "{name}.example.com"], 1, "no-role.crt")
+
+    def test_files_are_read_as_a_node_reads_them(self):
+        self.cert("issue", "node")
+        self.cert("client", "client")
+        (self.folder / "password").write_text("\ufeffsecret\r\n")
+        for name in ("node", "client"):
+            self.openssl("ec", "-in", self.ca / f"{name}.key", "-aes256", "-passout", "pass:secret", "-out", f"{name}.key")
+        for path in [*self.ca.glob("*.crt"), *self.folder.glob("*.key"), self.ca / "ca.key", self.ca / "ca.crl"]:
+            path.write_text("\ufeff  " + path.read_text().replace("\n", "\u00a0\r\n\r\n  "))
+        for name in ("node", "client"):
+            self.cert("verify", name, "--tls-key", f"{name}.key", "--tls-key-password-file", "password")
+            (self.folder / "two.key").write_text((self.ca / f"{name}.key").read_text() * 2)
+            self.refused(["verify", name, "--tls-key", "two.key"], 1, "second private key")
+        self.assertIn("Revoked CN=node", self.cert("revoke", "node").output)
+        (self.folder / "wide").write_text((self.ca / "node.crt").read_text(), encoding="utf-16")
+        self.refused(["show", "wide"], 1, "UTF-16")
+
+    def test_a_client_is_checked_up_to_the_highest_ca(self):
+        self.openssl("req", "-x509", *NEW_KEY, "-keyout", self.ca / "ca.key", "-out", self.ca / "ca.crt", "-subj", "/CN=root",
+                     "-addext", "nameConstraints=critical,permitted;DNS:inside.example")
+        middle = self.foreign("middle", "/CN=middle", "basicConstraints=critical,CA:TRUE")
+        (self.folder / "chain").write_text(middle.read_text() + (self.ca / "ca.crt").read_text())
+        (self.ca / "ca.crt").write_text(middle.read_text())
+        middle.with_suffix(".key").replace(self.ca / "ca.key")
+        inside, outside = (
+            self.files(self.foreign(name, "/OU=read-only/CN=a", f"subjectAltName=DNS:{name}.example")) for name in ("inside", "outside")
+        )
+        self.cert("verify", *outside)
+        self.cert("verify", *inside[2:], "--tls-ca", "chain")
+        self.refused(["verify", *outside[2:], "--tls-ca", "chain"], 1, "permitted subtree")
 
     def test_unusable_files_are_refused_with_the_reason(self):
         self.cert("init", "--dir", "other")

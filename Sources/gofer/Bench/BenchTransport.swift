@@ -34,7 +34,7 @@ struct BenchTransport: Sendable {
         guard let authority = self.authority else { return nil }
         let files = try authority.files(of: name)
         if !PEMFile.exists(files.certificate) {
-            let uri = CertificateNames.goferURI(cluster: Self.cluster, name: name)
+            let uri = CertificateNames.goferURI(of: name, under: CertificateNames.goferURI(cluster: Self.cluster))
             try CertificateAuthority.open(authority).issue(name, kind: .member, names: [uri], days: TemporaryTransport.days)
         }
         return (authority.certificate, files.certificate, files.key)

@@ -70,20 +70,25 @@ struct CertInitCommand: ParsableCommand {
     @Option(name: .long, help: "The lifetime of the CA in days, 1 to 36500. (default: 3650)", transform: ValueInput.count)
     var days = 3_650
     @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var output: CertOutput
 
     func run() throws {
         try CertificateNames.check(self.cluster, "--cluster")
         try CertCommand.check(days: self.days)
         let ca = try CertificateAuthority.create(in: self.authority.folder(), cluster: self.cluster, days: self.days)
-        try Console.write(
-            """
-            Created a CA for the cluster \(self.cluster.quoted), valid until \(ca.certificate.notAfter?.description ?? "unknown").
-            Keep \(ca.folder.key.shown()) secret. Nodes do not need it.
-            Next, issue a certificate for each node:
+        try self.output.write(
+            [
+                ("cluster", .text(self.cluster)), ("certificate", .text(ca.folder.certificate)), ("key", .text(ca.folder.key)),
+                ("crl", .text(ca.folder.revocationList)), ("notAfter", CertOutput.value(ca.certificate.notAfter?.description)),
+            ],
+            text: """
+                Created a CA for the cluster \(self.cluster.quoted), valid until \(ca.certificate.notAfter?.description ?? "unknown").
+                Keep \(ca.folder.key.shown()) secret. Nodes do not need it.
+                Next, issue a certificate for each node:
 
-              \(self.authority.commandLine("issue", "NAME"))
+                  \(self.authority.commandLine("issue", "NAME"))
 
-            """
+                """
         )
     }
 }
@@ -115,6 +120,7 @@ struct CertIssueCommand: ParsableCommand {
     @Option(name: .long, help: "Add a URI, for --tls-identity. Repeatable.") var uri: [String] = []
     @Flag(name: .long, help: "Omit the gofer:// URI, so that all nodes can share the certificate.") var anyName = false
     @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var output: CertOutput
 
     func run() throws {
         try CertificateNames.check(self.name, "the name")
@@ -126,23 +132,25 @@ struct CertIssueCommand: ParsableCommand {
         let ca = try CertificateAuthority.open(self.authority.folder())
         var options = ca.cluster.map { CertificateNames.option("--cluster", $0) } ?? []
         if !self.anyName {
-            guard let cluster = ca.cluster else {
+            guard let uri = ca.uri else {
                 throw CommandFailure.failed(
                     "\(ca.folder.certificate.quoted) names no cluster; use --any-name, or a CA from gofer cert init"
                 )
             }
-            names.insert(CertificateNames.goferURI(cluster: cluster, name: self.name), at: 0)
+            names.insert(CertificateNames.goferURI(of: self.name, under: uri), at: 0)
             options = CertificateNames.option("--name", self.name) + options
         }
         let issued = try ca.issue(self.name, kind: .member, names: names, days: self.days)
-        try Console.write(
-            """
-            \(issued.summary(of: "node certificate", for: self.name))
-            Start \(self.anyName ? "each" : "the") node with:
+        options += try ca.folder.nodeOptions(for: self.name)
+        try self.output.write(
+            issued.fields(name: self.name, role: "member", files: ca.folder.files(of: self.name), options: options),
+            text: """
+                \(issued.summary(of: "node certificate", for: self.name))
+                Start \(self.anyName ? "each" : "the") node with:
 
-              \(CertificateNames.commandLine(options + (try ca.folder.nodeOptions(for: self.name))))
+                  \(CertificateNames.commandLine(options))
 
-            """
+                """
         )
     }
 }
@@ -167,6 +175,7 @@ struct CertClientCommand: ParsableCommand {
     @Flag(name: .long, help: "Allow only commands that change nothing.") var readOnly = false
     @Option(name: .long, help: "The lifetime in days, 1 to 36500. (default: 365)", transform: ValueInput.count) var days = 365
     @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var output: CertOutput
 
     func run() throws {
         try CertificateNames.check(self.name, "the name")
@@ -174,19 +183,29 @@ struct CertClientCommand: ParsableCommand {
         let ca = try CertificateAuthority.open(self.authority.folder())
         let role = self.readOnly ? CertificateRole.readOnly : .readWrite
         let issued = try ca.issue(self.name, kind: .client(role), days: self.days)
-        try Console.write(
-            """
-            \(issued.summary(of: "\(role.rawValue) client certificate", for: self.name))
-            Use it with a node's client port, as in gofer members --node HOST:PORT, by adding:
+        let options = try ca.folder.clientOptions(for: self.name)
+        try self.output.write(
+            issued.fields(name: self.name, role: role.rawValue, files: ca.folder.files(of: self.name), options: options),
+            text: """
+                \(issued.summary(of: "\(role.rawValue) client certificate", for: self.name))
+                Use it with a node's client port, as in gofer members --node HOST:PORT, by adding:
 
-              \(CertificateNames.commandLine(try ca.folder.clientOptions(for: self.name)))
+                  \(CertificateNames.commandLine(options))
 
-            """
+                """
         )
     }
 }
 
 extension CertificateAuthority.Issued {
+    fileprivate func fields(name: String, role: String, files: AuthorityFolder.Files, options: [String]) -> [(String, JSONText.Value)] {
+        [
+            ("name", .text(name)), ("role", .text(role)), ("certificate", .text(files.certificate)), ("key", .text(files.key)),
+            ("serial", .text(self.serial)), ("notAfter", .text(self.notAfter.description)), ("renewed", .raw("\(self.isRenewal)")),
+            ("options", CertOutput.list(options)),
+        ]
+    }
+
     fileprivate func summary(of kind: String, for name: String) -> String {
         "Issued a \(kind) for \(name.quoted), valid until \(self.notAfter)\(self.isShortened ? ", when the CA expires" : "")."
             + (self.isRenewal ? "\nEarlier certificates for this name stay valid until they expire, unless they are revoked." : "")
@@ -215,20 +234,23 @@ struct CertRevokeCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("A name, or the path of a certificate.", valueName: "name-or-file"), completion: .file())
     var target: String
     @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var output: CertOutput
 
     func run() throws {
         let ca = try CertificateAuthority.open(self.authority.folder())
         let revoked = try ca.revoke(self.target)
         var lines = revoked.map { "Revoked \($0.subject.shown()) (serial \($0.serial))." }
         if revoked.isEmpty { lines = ["Every certificate of \(self.target.quoted) is already revoked or has expired."] }
-        try Console.write(
-            """
-            \(lines.joined(separator: "\n"))
-            Copy \(ca.folder.revocationList.shown()) to every node. A node loads the new list within 3 seconds if it runs with:
+        let entries = revoked.map { JSONText.Value.raw(JSONText.object([("subject", .text($0.subject)), ("serial", .text($0.serial))])) }
+        try self.output.write(
+            [("revoked", .list(entries)), ("crl", .text(ca.folder.revocationList))],
+            text: """
+                \(lines.joined(separator: "\n"))
+                Copy \(ca.folder.revocationList.shown()) to every node. A node loads the new list within 3 seconds if it runs with:
 
-              \(CertificateNames.commandLine(["--tls-crl", ca.folder.revocationList]))
+                  \(CertificateNames.commandLine(["--tls-crl", ca.folder.revocationList]))
 
-            """
+                """
         )
     }
 }

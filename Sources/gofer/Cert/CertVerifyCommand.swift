@@ -38,6 +38,7 @@ struct CertVerifyCommand: ParsableCommand {
     var identity: String?
     @Option(name: .long, help: "The node's full name. (default: the name argument, or any)") var name: String?
     @Option(name: .long, help: ArgumentHelp("The cluster's name. (default: any)", valueName: "name")) var cluster: String?
+    @OptionGroup var output: CertOutput
 
     private struct Paths {
         var ca: String
@@ -55,15 +56,19 @@ struct CertVerifyCommand: ParsableCommand {
         let paths = try self.paths()
         let chain = try Certificate.read(paths.certificate)
         let own = chain[0]
-        var use = "a node"
+        var (use, roleName) = ("a node", "member")
         // With an identity pattern, a node accepts only clients whose subject states a role.
         if self.name == nil, let role = own.clientRole, self.identity == nil || own.statedRole != nil {
             try self.checkClient(own, intermediates: Array(chain.dropFirst()), paths)
-            use = "a \(role.rawValue) client (but not a node)"
+            (use, roleName) = ("a \(role.rawValue) client (but not a node)", role.rawValue)
         } else {
             try self.checkNode(paths)
         }
-        try Console.write(line: "OK: \(use) can use \(paths.certificate.shown()). It expires at \(own.notAfter?.description ?? "unknown").")
+        let end = own.notAfter?.description
+        try self.output.write(
+            [("certificate", .text(paths.certificate)), ("role", .text(roleName)), ("notAfter", CertOutput.value(end))],
+            text: "OK: \(use) can use \(paths.certificate.shown()). It expires at \(end ?? "unknown").\n"
+        )
     }
 
     private func paths() throws(CommandFailure) -> Paths {

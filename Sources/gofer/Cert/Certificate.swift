@@ -39,7 +39,7 @@ final class Certificate {
     /// The certificates in a file; there may be none.
     static func all(in file: PEMFile) throws(CommandFailure) -> [Certificate] {
         // The callback keeps OpenSSL from prompting for a password.
-        try OpenSSL.objects(in: file) { PEM_read_bio_X509($0, nil, { _, _, _, _ in -1 }, nil).map(Certificate.init(owning:)) }
+        try OpenSSL.objects(in: file) { PEM_read_bio_X509_AUX($0, nil, { _, _, _, _ in -1 }, nil).map(Certificate.init(owning:)) }
     }
 
     /// The certificates in a file; there is at least one.
@@ -140,11 +140,14 @@ final class Certificate {
         return X509_verify(self.pointer, X509_get0_pubkey(issuer.pointer)) == 1
     }
 
-    /// Verifies this certificate for the client purpose, and returns its chain, from itself to a trusted CA.
+    /// Verifies this certificate for the client purpose, and returns its chain, from itself to the highest trusted CA.
     func clientChain(intermediates: [Certificate], trusted: [Certificate]) throws(CommandFailure) -> [Certificate] {
         let store = try OpenSSL.require(X509_STORE_new())
         defer { X509_STORE_free(store) }
-        for certificate in trusted { try OpenSSL.check(X509_STORE_add_cert(store, certificate.pointer)) }
+        // A CA that another CA of the file issued is no anchor, so that the chain is checked up to the highest one.
+        let anchors = trusted.filter { ca in ca.isSigned(by: ca) || !trusted.contains { ca.issuer == $0.subject && ca.isSigned(by: $0) } }
+        let intermediates = trusted.filter { ca in !anchors.contains { $0 === ca } } + intermediates
+        for certificate in anchors { try OpenSSL.check(X509_STORE_add_cert(store, certificate.pointer)) }
         let untrusted = try OpenSSL.require(OPENSSL_sk_new_null())
         defer { withExtendedLifetime(intermediates) { OPENSSL_sk_free(untrusted) } }
         for certificate in intermediates { try OpenSSL.check(OPENSSL_sk_push(untrusted, UnsafeRawPointer(certificate.pointer))) }

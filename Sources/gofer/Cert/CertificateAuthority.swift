@@ -5,6 +5,8 @@
 struct CertificateAuthority {
     /// The result of issuing a certificate.
     struct Issued {
+        /// In hexadecimal.
+        var serial: String
         var notAfter: CertificateTime
         /// Whether the certificate ends earlier than requested, because the CA does.
         var isShortened: Bool
@@ -51,8 +53,9 @@ struct CertificateAuthority {
         return CertificateAuthority(folder: folder, own: CertifiedKey(certificate: certificate, key: key))
     }
 
-    /// The cluster that the CA was created for. Nil if another tool made the CA.
-    var cluster: String? { self.certificate.names.lazy.compactMap(CertificateNames.cluster(in:)).first }
+    /// The URI that names the CA's cluster. Nil if another tool made the CA.
+    var uri: AlternativeName? { self.certificate.names.first { CertificateNames.cluster(in: $0) != nil } }
+    var cluster: String? { self.uri.flatMap(CertificateNames.cluster(in:)) }
 
     /// Writes a new key and certificate for `name`, in place of any earlier ones.
     @discardableResult
@@ -75,13 +78,17 @@ struct CertificateAuthority {
             }
             let unexpired = earlier.filter { !$0.isExpired }
             try AuthorityFolder.create(self.folder.records)
+            // An empty file asks for a new list. Nodes are told to load it, and they refuse an empty file.
+            if (try? PEMFile.read(self.folder.revocationList))?.bytes.isEmpty == true {
+                try PEMFile.replace([RevocationList.file(of: [.signed(by: self.own)], at: self.folder.revocationList)])
+            }
             // The record comes first, so that a crash cannot leave a certificate that `revoke NAME` misses.
             try PEMFile.replace([
                 Certificate.file(of: unexpired + [made.certificate], at: files.record),
                 made.key.file(at: files.key),
                 Certificate.file(of: [made.certificate], at: files.certificate),
             ])
-            return Issued(notAfter: notAfter, isShortened: notAfter == end, isRenewal: !unexpired.isEmpty)
+            return Issued(serial: made.certificate.serial, notAfter: notAfter, isShortened: notAfter == end, isRenewal: !unexpired.isEmpty)
         }
     }
 

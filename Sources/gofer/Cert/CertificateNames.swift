@@ -35,21 +35,47 @@ enum CertificateNames {
         return AlternativeName(kind: .uri, text: text)
     }
 
-    /// `gofer://CLUSTER/NAME` for a node, or `gofer://CLUSTER` for a CA.
-    static func goferURI(cluster: String, name: String? = nil) -> AlternativeName {
-        AlternativeName(kind: .uri, text: "gofer://" + self.encoded(cluster) + (name.map { "/" + self.encoded($0) } ?? ""))
+    /// The URI of a CA: `gofer://CLUSTER`, or `gofer:CLUSTER` for a name that cannot stand in the place of a host.
+    static func goferURI(cluster: String) -> AlternativeName {
+        AlternativeName(kind: .uri, text: self.authority(cluster).map { "gofer://" + $0 } ?? "gofer:" + self.encoded(cluster))
     }
 
-    /// The cluster in a CA's `gofer://CLUSTER` URI, or nil if `name` is something else.
+    /// The URI of a node. It spells the cluster as its CA does, so every program that can use the CA can use the certificate.
+    static func goferURI(of name: String, under ca: AlternativeName) -> AlternativeName {
+        AlternativeName(kind: .uri, text: ca.text + "/" + self.encoded(name))
+    }
+
+    /// The cluster in a CA's URI, or nil if `name` is something else.
     static func cluster(in name: AlternativeName) -> String? {
-        guard name.kind == .uri, name.text.hasPrefix("gofer://") else { return nil }
-        let parts = name.text.dropFirst("gofer://".count).split(separator: "%", omittingEmptySubsequences: false)
+        guard name.kind == .uri, let prefix = ["gofer://", "gofer:"].first(where: { name.text.hasPrefix($0) }) else { return nil }
+        let parts = name.text.dropFirst(prefix.count).split(separator: "%", omittingEmptySubsequences: false)
         var bytes = Array((parts.first ?? "").utf8)
         for part in parts.dropFirst() {
             guard let byte = UInt8(part.prefix(2), radix: 16) else { return nil }
             bytes += [byte] + part.dropFirst(2).utf8
         }
-        return String(validating: bytes, as: UTF8.self).flatMap { self.goferURI(cluster: $0).text == name.text ? $0 : nil }
+        guard let cluster = String(validating: bytes, as: UTF8.self) else { return nil }
+        // Release 0.2 wrote every name as a percent-encoded host.
+        return [self.goferURI(cluster: cluster).text, "gofer://" + self.encoded(cluster)].contains(name.text) ? cluster : nil
+    }
+
+    /// The name as `[USER@]HOST[:PORT]`, if Go's crypto/x509 can read that. Go refuses a whole certificate if a URI's host has an empty
+    /// label, a character outside ASCII or an escape other than `%25`. Some of its versions also enforce the lengths of DNS.
+    private static func authority(_ cluster: String) -> String? {
+        func text(_ bytes: ArraySlice<UInt8>) -> String { String(decoding: bytes, as: UTF8.self) }
+        let subDelimiters = "!$&'()*+,;="
+        let bytes = Array(cluster.utf8)
+        let at = bytes.lastIndex(of: UInt8(ascii: "@"))
+        let address = bytes[(at.map { $0 + 1 } ?? 0)...]
+        let host = address.prefix { $0 != UInt8(ascii: ":") }
+        let port = address.dropFirst(host.count)
+        let labels = address.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        guard !host.isEmpty, host.last != UInt8(ascii: "."), address.count <= 253, labels.allSatisfy({ (1...63).contains($0.count) }),
+            host.allSatisfy({ self.isAlphanumeric($0, or: "-._~%" + subDelimiters) }),
+            port.dropFirst().allSatisfy({ (0x30...0x39).contains($0) })
+        else { return nil }
+        let user = at.map { self.encoded(text(bytes[..<$0])) + "@" } ?? ""
+        return user + self.encoded(text(host), keeping: subDelimiters) + text(port)
     }
 
     /// The file name, without its extension, for a node or client. Different names give different results, and none is the CA's.
@@ -78,9 +104,9 @@ enum CertificateNames {
         value.hasPrefix("-") ? ["\(name)=\(value)"] : [name, value]
     }
 
-    /// Percent-encodes all but the unreserved characters of RFC 3986.
-    private static func encoded(_ text: String) -> String {
-        text.utf8.map { self.isAlphanumeric($0, or: "-._~") ? String(Unicode.Scalar($0)) : self.escape($0) }.joined()
+    /// Percent-encodes all but the unreserved characters of RFC 3986 and `others`.
+    private static func encoded(_ text: String, keeping others: String = "") -> String {
+        text.utf8.map { self.isAlphanumeric($0, or: "-._~" + others) ? String(Unicode.Scalar($0)) : self.escape($0) }.joined()
     }
 
     private static func escape(_ byte: UInt8) -> String { "%" + [byte].hex.uppercased() }

@@ -48,7 +48,7 @@ struct CertificateTemplate {
             try OpenSSL.addExtension(nid, value, context: &context) { X509_add_ext(certificate, $0, -1) }
         }
         try self.addNames(to: certificate)
-        try OpenSSL.check(X509_sign(certificate, issuer.key.pointer, EVP_sha256()))
+        try OpenSSL.check(X509_sign(certificate, issuer.key.pointer, issuer.key.digest))
         return made
     }
 

@@ -21,12 +21,14 @@ struct KeygenCommand: ParsableCommand {
 
     @Option(name: .long, help: ArgumentHelp("Write the key to a new file with mode 0600.", valueName: "file"), completion: .file())
     var out: String?
+    @OptionGroup var output: CertOutput
 
     func run() throws {
-        let line = OpenSSL.base64(try OpenSSL.randomBytes(32)) + "\n"
+        let key = OpenSSL.base64(try OpenSSL.randomBytes(32))
+        let line = key + "\n"
         guard let path = self.out, path != "-" else {
-            try Console.write(line)
-            if Terminal.isErrorTerminal {
+            try self.output.write([("key", .text(key))], text: line)
+            if Terminal.isErrorTerminal, !self.output.json {
                 Console.complain("Keep this key in a file that only the node's user can read, and pass it with --cluster-key-file FILE.")
             }
             return
@@ -35,13 +37,14 @@ struct KeygenCommand: ParsableCommand {
             throw CommandFailure.failed("\(path.quoted) exists, and a key is never overwritten; choose another file")
         }
         try PEMFile(path: path, bytes: Array(line.utf8), isSecret: true).create()
-        try Console.write(
-            """
-            Wrote a new key to \(path.shown()). Copy it to every node, and start each with:
+        try self.output.write(
+            [("file", .text(path))],
+            text: """
+                Wrote a new key to \(path.shown()). Copy it to every node, and start each with:
 
-              \(CertificateNames.commandLine(CertificateNames.option("--cluster-key-file", path)))
+                  \(CertificateNames.commandLine(CertificateNames.option("--cluster-key-file", path)))
 
-            """
+                """
         )
     }
 }

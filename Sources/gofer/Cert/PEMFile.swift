@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads credential files, and writes them so that a reader never sees a part of one.
 
+internal import GoferBroke
 internal import GoferBrokeConfiguration
 
 #if canImport(Glibc)
@@ -21,10 +22,29 @@ struct PEMFile {
     /// Whether only the owner may read the file (mode 0600).
     var isSecret = false
 
+    /// Reads the file's blocks as a node does. An empty file has none.
     static func read(_ path: String) throws(CommandFailure) -> PEMFile {
+        let bytes = try self.contents(of: path)
+        do {
+            return PEMFile(path: path, bytes: bytes.isEmpty ? [] : try PEMText.normalized(bytes))
+        } catch {
+            throw .failed("\(path.quoted) is not valid PEM: \(error.reason)")
+        }
+    }
+
+    /// The first line of a password file, as a node reads it.
+    static func password(in path: String) throws(CommandFailure) -> [UInt8] {
+        let bytes = try self.contents(of: path)
+        guard !bytes.starts(with: [0xff, 0xfe]), !bytes.starts(with: [0xfe, 0xff]), !bytes.prefix(2).contains(0) else {
+            throw .failed("the text of \(path.quoted) is UTF-16; save it as UTF-8")
+        }
+        return Array(bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0).prefix { $0 != 0x0a && $0 != 0x0d })
+    }
+
+    private static func contents(of path: String) throws(CommandFailure) -> [UInt8] {
         let bytes = try InputFile.bytes(of: path, limit: self.sizeMax)
         guard bytes.count <= self.sizeMax else { throw .failed("\(path.quoted) is larger than the limit of \(self.sizeMax) bytes") }
-        return PEMFile(path: path, bytes: bytes)
+        return bytes
     }
 
     /// Also true for a symbolic link that leads nowhere.

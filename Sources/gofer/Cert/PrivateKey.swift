@@ -22,9 +22,14 @@ final class PrivateKey {
     init(path: String, passwordFile: String? = nil) throws(CommandFailure) {
         // OpenSSL prompts on the terminal if it gets no password, so it always gets one, even if that is empty.
         var password: [UInt8] = []
-        if let passwordFile { password = try PEMFile.read(passwordFile).bytes.prefix { $0 != 0x0a && $0 != 0x0d } }
+        if let passwordFile { password = try PEMFile.password(in: passwordFile) }
         password.append(0)
-        let bio = try OpenSSL.input(PEMFile.read(path).bytes)
+        let file = try PEMFile.read(path)
+        let ends = file.bytes.split(separator: 0x0a).filter { $0.starts(with: "-----END ".utf8) }
+        guard ends.filter({ $0.reversed().starts(with: "PRIVATE KEY-----".utf8.reversed()) }).count <= 1 else {
+            throw .failed("\(path.quoted) has a second private key; keep only the certificate's key")
+        }
+        let bio = try OpenSSL.input(file.bytes)
         defer { BIO_free(bio) }
         guard let key = PEM_read_bio_PrivateKey(bio, nil, nil, &password) else {
             ERR_clear_error()
@@ -35,6 +40,18 @@ final class PrivateKey {
 
     deinit {
         EVP_PKEY_free(self.pointer)
+    }
+
+    /// The digest to sign with, as strong as the key. Nil if the type of key dictates its own, as Ed25519 and Ed448 do.
+    var digest: OpaquePointer? {
+        defer { ERR_clear_error() }
+        var name = [CChar](repeating: 0, count: 80)
+        guard EVP_PKEY_get_default_digest_name(self.pointer, &name, 80) != 2 else { return nil }
+        switch EVP_PKEY_get_security_bits(self.pointer) {
+        case 256...: return EVP_sha512()
+        case 192...: return EVP_sha384()
+        default: return EVP_sha256()
+        }
     }
 
     /// The key as unencrypted PKCS#8, to be written to `path`.

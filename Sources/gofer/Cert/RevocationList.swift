@@ -53,7 +53,7 @@ final class RevocationList {
         defer { ASN1_INTEGER_free(number) }
         try OpenSSL.check(ASN1_INTEGER_set_uint64(number, (previous.map(\.number).max() ?? 0) &+ 1))
         try OpenSSL.check(X509_CRL_add1_ext_i2d(list.pointer, NID_crl_number, number, 0, 0))
-        try OpenSSL.check(X509_CRL_sign(list.pointer, ca.key.pointer, EVP_sha256()))
+        try OpenSSL.check(X509_CRL_sign(list.pointer, ca.key.pointer, ca.key.digest))
         return list
     }
 
