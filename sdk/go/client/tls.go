@@ -1,12 +1,15 @@
 package client
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
-	"os"
+	"net/url"
 	"strings"
 )
 
@@ -24,33 +27,102 @@ type TLSFiles struct {
 // LoadTLS returns a configuration for Options.TLS that checks the node's certificate against the CA and the
 // identity, and not against the host that was dialled. It reads no revocation list. Errors match ErrTLS.
 func LoadTLS(files TLSFiles) (*tls.Config, error) {
-	authorities, err := os.ReadFile(files.CA)
+	authorities, err := readCertificates("CA", files.CA)
 	if err != nil {
-		return nil, wrap(ErrTLS, "cannot read the CA file", err)
+		return nil, err
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(authorities) {
-		return nil, failure(ErrTLS, "%s has no PEM certificate", files.CA)
-	}
+	roots, lower := splitAuthorities(authorities)
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		// Go's own check insists on a host name. VerifyConnection replaces it.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
-			return verifyNode(state.PeerCertificates, roots, files.Identity)
+			return verifyNode(state.PeerCertificates, roots, lower, files.Identity)
 		},
 	}
 	if files.Cert != "" || files.Key != "" {
-		pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+		pair, err := readKeyPair(files)
 		if err != nil {
-			return nil, wrap(ErrTLS, "cannot load the client's certificate and key", err)
+			return nil, err
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}
 	return config, nil
 }
 
-func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, identity string) error {
+// readCertificates skips a certificate that Go cannot parse, as long as another one is left: one odd CA in a company's
+// bundle must not make the others unusable.
+func readCertificates(what, path string) ([]*x509.Certificate, error) {
+	blocks, err := readPEM(what, path, pemCertificate)
+	if err != nil {
+		return nil, err
+	}
+	var certificates []*x509.Certificate
+	var cause error
+	for _, block := range blocks {
+		// In a TRUSTED CERTIFICATE block, OpenSSL's trust settings follow the certificate.
+		var first asn1.RawValue
+		if _, err := asn1.Unmarshal(block.Bytes, &first); err != nil {
+			return nil, failure(ErrTLS, "%s file %s: a certificate is damaged; copy or export it again as PEM", what, path)
+		}
+		certificate, err := x509.ParseCertificate(first.FullBytes)
+		if err != nil {
+			cause = err
+			continue
+		}
+		certificates = append(certificates, certificate)
+	}
+	if len(certificates) == 0 {
+		return nil, wrap(ErrTLS, "Go cannot read the "+what+" file "+path, cause)
+	}
+	return certificates, nil
+}
+
+func readKeyPair(files TLSFiles) (tls.Certificate, error) {
+	certificates, err := readCertificates("certificate", files.Cert)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	keys, err := readPEM("private key", files.Key, pemKey)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	if len(keys) > 1 {
+		return tls.Certificate{}, failure(ErrTLS, "%s has a second private key; keep only the certificate's key", files.Key)
+	}
+	var chain []byte
+	for _, certificate := range certificates {
+		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: certificate.Raw})...)
+	}
+	pair, err := tls.X509KeyPair(chain, pem.EncodeToMemory(keys[0]))
+	if err != nil {
+		return tls.Certificate{}, wrap(ErrTLS, "cannot load the client's certificate and key", err)
+	}
+	return pair, nil
+}
+
+// splitAuthorities makes roots only of the CAs that no other CA of the file issued. So a chain is checked up to the
+// highest CA, with its name constraints and its expiry.
+func splitAuthorities(authorities []*x509.Certificate) (roots *x509.CertPool, lower []*x509.Certificate) {
+	issued := func(issuer, ca *x509.Certificate) bool {
+		return bytes.Equal(issuer.RawSubject, ca.RawIssuer) && ca.CheckSignatureFrom(issuer) == nil
+	}
+	roots = x509.NewCertPool()
+	for _, ca := range authorities {
+		hasIssuer := false
+		for _, other := range authorities {
+			hasIssuer = hasIssuer || issued(other, ca)
+		}
+		if hasIssuer && !issued(ca, ca) {
+			lower = append(lower, ca)
+		} else {
+			roots.AddCert(ca)
+		}
+	}
+	return roots, lower
+}
+
+func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, lower []*x509.Certificate, identity string) error {
 	if len(chain) == 0 {
 		return errors.New("the node sent no certificate")
 	}
@@ -58,12 +130,15 @@ func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, identity string
 	for _, certificate := range chain[1:] {
 		intermediates.AddCert(certificate)
 	}
+	for _, certificate := range lower {
+		intermediates.AddCert(certificate)
+	}
 	// Verify also requires the purpose serverAuth.
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
 		return err
 	}
 	for _, unit := range leaf.Subject.OrganizationalUnit {
-		if unit == "read-only" || unit == "read-write" {
+		if strings.EqualFold(unit, "read-only") || strings.EqualFold(unit, "read-write") {
 			return errors.New("the peer has the certificate of a client, not of a node")
 		}
 	}
@@ -71,8 +146,10 @@ func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, identity string
 		return nil
 	}
 	names := append([]string(nil), leaf.DNSNames...)
+	// Go spells a parsed URI in its own way, so the identity is parsed too.
+	wanted, err := url.Parse(identity)
 	for _, uri := range leaf.URIs {
-		if uri.String() == identity {
+		if err == nil && uri.String() == wanted.String() {
 			return nil
 		}
 		names = append(names, uri.String())

@@ -1,0 +1,126 @@
+package client
+
+import (
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// This file reads PEM by the rules of a node (csrc/transport/tls/pem_text.c). encoding/pem alone skips a damaged or
+// indented block without an error, which would silently drop a CA.
+
+const (
+	pemBegin     = "-----BEGIN "
+	pemEnd       = "-----END "
+	pemDashes    = "-----"
+	pemSpaces    = " \t\u00a0\u200b\ufeff"
+	maxPEMSize   = 4 << 20
+	maxPEMBlocks = 1024
+
+	// The kinds of block, as the ends of their labels.
+	pemCertificate = "CERTIFICATE"
+	pemKey         = "PRIVATE KEY"
+)
+
+// readPEM returns the file's blocks of one kind. There is at least one. what names the file in errors.
+func readPEM(what, path, kind string) ([]*pem.Block, error) {
+	text, err := readStart(path, maxPEMSize+1)
+	if err != nil {
+		return nil, wrap(ErrTLS, "cannot read the "+what+" file", err)
+	}
+	blocks, err := scanPEM(string(text), kind)
+	if err != nil {
+		return nil, failure(ErrTLS, "%s file %s: %v", what, path, err)
+	}
+	return blocks, nil
+}
+
+func readStart(path string, size int64) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(io.LimitReader(file, size))
+}
+
+func scanPEM(text, kind string) ([]*pem.Block, error) {
+	if len(text) > maxPEMSize {
+		return nil, errors.New("it is larger than 4 MiB; check the path")
+	}
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+	if lines[len(lines)-1] == "" {
+		lines = lines[:len(lines)-1]
+	}
+	for i := range lines {
+		lines[i] = strings.Trim(lines[i], pemSpaces)
+	}
+	var blocks []*pem.Block
+	for i, count := 0, 0; i < len(lines); i++ {
+		first, line := i, lines[i]
+		if strings.HasPrefix(line, pemEnd) || (i == len(lines)-1 && line != "" && strings.HasPrefix(pemBegin, line)) {
+			return nil, incompletePEM(first)
+		}
+		if !strings.HasPrefix(line, pemBegin) {
+			continue
+		}
+		if count++; count > maxPEMBlocks {
+			return nil, fmt.Errorf("more than %d PEM blocks; keep only those of this cluster", maxPEMBlocks)
+		}
+		for i++; i < len(lines) && !strings.HasPrefix(lines[i], pemDashes); {
+			i++
+		}
+		label := line[len(pemBegin):]
+		if i == len(lines) || lines[i] != pemEnd+label {
+			return nil, incompletePEM(first)
+		}
+		if !strings.HasSuffix(label, kind+pemDashes) {
+			continue
+		}
+		body := strings.NewReplacer(" ", "", "\t", "").Replace(strings.Join(lines[first+1:i], ""))
+		if strings.HasPrefix(label, "ENCRYPTED") || strings.Contains(body, "DEK-Info:") {
+			return nil, errors.New("the key is encrypted, which this client cannot read; decrypt it with `openssl pkey`")
+		}
+		der, err := base64.StdEncoding.DecodeString(body)
+		if err != nil || len(der) == 0 {
+			return nil, fmt.Errorf("the %s at line %d is damaged; copy or export it again as PEM", strings.ToLower(kind), first+1)
+		}
+		blocks = append(blocks, &pem.Block{Type: strings.TrimSuffix(label, pemDashes), Bytes: der})
+	}
+	if len(blocks) == 0 {
+		return nil, missingPEM(text, kind)
+	}
+	return blocks, nil
+}
+
+func incompletePEM(index int) error {
+	return fmt.Errorf("the PEM block at line %d is incomplete; copy the whole file again, with its line breaks", index+1)
+}
+
+// missingPEM says what a text without a block of that kind holds instead.
+func missingPEM(text, kind string) error {
+	name := strings.ToLower(kind)
+	switch {
+	case strings.HasPrefix(text, "\xff\xfe"), strings.HasPrefix(text, "\xfe\xff"), strings.Contains(text, "-\x00-\x00"):
+		return errors.New("the text is UTF-16; save it as UTF-8")
+	case len(text) > 2 && text[0] == 0x30 && (text[1] >= 0x80 || text[2] < ' '):
+		return errors.New("it is binary (DER or PKCS#12), not PEM; convert it with openssl")
+	case strings.Contains(text, pemBegin+"PKCS7"):
+		return errors.New("it is a PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs`")
+	case strings.Contains(text, "CERTIFICATE REQUEST"+pemDashes):
+		return errors.New("it is a certificate request (CSR); give the certificate that the CA issued for it")
+	case strings.Contains(text, "PUBLIC KEY"+pemDashes):
+		return errors.New("it is a public key; give the certificate or the private key")
+	case strings.Contains(text, "LS0tLS1CRUdJTi"):
+		return errors.New("it is PEM that was encoded again in base64; decode it with `base64 -d`")
+	case strings.Contains(text, pemDashes+`\`):
+		return errors.New(`its line breaks are written as \n, as in JSON; save it with real line breaks and without quotes`)
+	case strings.Contains(text, pemBegin) && !strings.Contains(text, kind+pemDashes):
+		return fmt.Errorf("found other PEM blocks but no %s; check whether the files are swapped", name)
+	}
+	return fmt.Errorf("no %s found; it must be PEM, with a line that starts with \"-----BEGIN\"", name)
+}

@@ -1,0 +1,110 @@
+package client
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestCertificatesOfEveryClusterName(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	long := strings.Repeat("c", 64)
+	for cluster, uri := range map[string]string{
+		"10.0.0.1": "gofer://10.0.0.1", "a+b,(c)=100%": "gofer://a+b,(c)=100%25", "é $@shop:80": "gofer://%C3%A9%20%24@shop:80",
+		"Shop/EU 1": "gofer:Shop%2FEU%201", "shop:prod": "gofer:shop%3Aprod", "shop.": "gofer:shop.", "a..b": "gofer:a..b",
+		"zürich": "gofer:z%C3%BCrich", "a@": "gofer:a%40", "[::1]": "gofer:%5B%3A%3A1%5D", long: "gofer:" + long,
+	} {
+		dir := fmt.Sprintf("%x", cluster)
+		p.run("cert", "init", "--cluster", cluster, "--dir", dir)
+		p.run("cert", "issue", "é?#/ 1", "--dir", dir)
+		stem := p.path(dir + "/%C3%A9%3F%23%2F%201")
+		config, err := LoadTLS(TLSFiles{CA: p.path(dir + "/ca.crt"), Cert: stem + ".crt", Key: stem + ".key", Identity: uri + "/%C3%A9%3F%23%2F%201"})
+		check(t, err)
+		leaf, err := x509.ParseCertificate(config.Certificates[0].Certificate[0])
+		check(t, err)
+		check(t, config.VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}))
+	}
+}
+
+func TestPEMAsPeopleSaveIt(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	p.run("cert", "init", "--dir", "ca")
+	p.run("cert", "client", "a", "--dir", "ca")
+	read := func(name string) string {
+		text, err := os.ReadFile(p.path("ca/" + name))
+		check(t, err)
+		return string(text)
+	}
+	certificate, key := read("a.crt"), read("a.key")
+	all := key + certificate + read("ca.crt")
+	for _, test := range []struct{ text, want string }{
+		{"\ufeff" + strings.ReplaceAll(all, "\n", "\u00a0\r\n\r\n  "), ""},
+		{strings.ReplaceAll(all, "\n", "\r"), ""},
+		{strings.ReplaceAll(all, " CERTIFICATE", " TRUSTED CERTIFICATE"), ""},
+		{all + certificate[:200], "incomplete"},
+		{all + "-----BEG", "incomplete"},
+		{strings.ReplaceAll(all, "\n", " "), "line breaks"},
+		{all + strings.Replace(certificate, "\nM", "\n*", 1), "damaged"},
+		{all + key, "second private key"},
+		{strings.ReplaceAll(all, " PRIVATE", " ENCRYPTED PRIVATE"), "encrypted"},
+		{key, "swapped"},
+		{"\xff\xfe-\x00", "UTF-16"},
+		{"\x30\x82\x01", "DER"},
+		{fmt.Sprintf("%q", all), "JSON"},
+		{base64.StdEncoding.EncodeToString([]byte(all)), "base64"},
+	} {
+		p.write("all.pem", test.text)
+		path := p.path("all.pem")
+		_, err := LoadTLS(TLSFiles{CA: path, Cert: path, Key: path})
+		if (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("got %v, want %q", err, test.want)
+		}
+	}
+}
+
+func TestChainIsCheckedUpToTheHighestCA(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	issue := func(template x509.Certificate, name string, parent *x509.Certificate, signer ed25519.PrivateKey) (*x509.Certificate, ed25519.PrivateKey) {
+		public, key, err := ed25519.GenerateKey(nil)
+		check(t, err)
+		template.SerialNumber, template.Subject, template.BasicConstraintsValid = big.NewInt(1), pkix.Name{CommonName: name}, true
+		template.NotAfter = time.Now().Add(time.Hour)
+		if parent == nil {
+			parent, signer = &template, key
+		}
+		der, err := x509.CreateCertificate(rand.Reader, &template, parent, public, signer)
+		check(t, err)
+		certificate, err := x509.ParseCertificate(der)
+		check(t, err)
+		return certificate, key
+	}
+	root, rootKey := issue(x509.Certificate{IsCA: true, PermittedDNSDomains: []string{"inside.example"}}, "root", nil, nil)
+	middle, middleKey := issue(x509.Certificate{IsCA: true}, "middle", root, rootKey)
+	accepts := func(name string, authorities ...*x509.Certificate) bool {
+		text := ""
+		for _, ca := range authorities {
+			text += string(pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: ca.Raw}))
+		}
+		p.write("ca.pem", text)
+		config, err := LoadTLS(TLSFiles{CA: p.path("ca.pem")})
+		check(t, err)
+		leaf, _ := issue(x509.Certificate{DNSNames: []string{name}}, "leaf", middle, middleKey)
+		return config.VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}) == nil
+	}
+	if !accepts("inside.example", middle, root) || accepts("outside.example", middle, root) || !accepts("outside.example", middle) {
+		t.Error("the root's name constraints must apply exactly when the root is in the file")
+	}
+}
