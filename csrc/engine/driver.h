@@ -40,6 +40,9 @@ bool gb_engine_admits_at_once(gb_engine *engine, gb_time_us now);
 /* See gb_node_dial. Errors: GB_ECLOSED, GB_EFULL. */
 gb_err gb_engine_dial(gb_engine *engine, gb_time_us now, gb_slice name, uint64_t generation,
                       gb_time_us timeout_us);
+/* Says why TLS refuses a dialled link, before the link is closed. `reason` is a GB_REFUSAL_… value.
+ * It only takes a note for GB_EVENT_DIAL_RESULT, so the authorizer may call it. */
+void gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice text);
 /* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 

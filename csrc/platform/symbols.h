@@ -268,6 +268,7 @@
 #define probe_deinit gb_internal_probe_deinit
 #define probe_dial gb_internal_probe_dial
 #define probe_dial_ended gb_internal_probe_dial_ended
+#define probe_dial_refused gb_internal_probe_dial_refused
 #define probe_due gb_internal_probe_due
 #define probe_for_host gb_internal_probe_for_host
 #define probe_helper_linked gb_internal_probe_helper_linked

@@ -25,6 +25,12 @@
 #define ENGINE_PROBE_REDIAL_PAUSE (20 * ENGINE_MS)
 #define ENGINE_PROBE_REDIALS_MAX 8u
 
+typedef struct gb_probe_refusal {
+    uint8_t reason;
+    size_t text_size;
+    uint8_t text[];
+} gb_probe_refusal;
+
 static gb_probe_op *op_of(gb_list_node *node)
 {
     return GB_CONTAINER_OF(node, gb_probe_op, node);
@@ -71,6 +77,13 @@ static gb_probe_op *op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uin
     return op;
 }
 
+static void op_free(gb_engine *e, gb_probe_op *op)
+{
+    gb_list_remove(&op->node);
+    gb_free(e->allocator, op->refusal);
+    gb_free(e->allocator, op);
+}
+
 static void op_close(gb_engine *e, gb_probe_op *op)
 {
     GB_LIST_EACH(node, &e->table.links)
@@ -88,17 +101,15 @@ static void op_close(gb_engine *e, gb_probe_op *op)
         GB_ASSERT(asker->asked_probe_count > 0);
         asker->asked_probe_count--;
     }
-    gb_list_remove(&op->node);
     e->probing.probe_count--;
-    gb_free(e->allocator, op);
+    op_free(e, op);
 }
 
 void probe_deinit(gb_engine *e)
 {
     GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
-        gb_list_remove(node);
-        gb_free(e->allocator, op_of(node));
+        op_free(e, op_of(node));
     }
     e->probing.probe_count = 0;
 }
@@ -130,6 +141,11 @@ static void tell_detector(gb_engine *e, const gb_probe_op *op, uint8_t outcome, 
     event.newer_generation = newer;
     if (outcome == GB_PROBE_ANSWERED && op->has_dialled) {
         event.duration_us = e->now - op->begun_at;
+    }
+    if (outcome == GB_PROBE_UNREACHABLE && op->refusal != NULL) {
+        event.code = GB_ETLS;
+        event.reason = op->refusal->reason;
+        event.text = gb_slice_make(op->refusal->text, op->refusal->text_size);
     }
     if (op->kind == PROBE_REMOTE) {
         const gb_peer *helper = peer_at(e, op->helper_slot);
@@ -453,6 +469,20 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
     }
     if (op_is_over(op)) {
         op_finish(e, op, op_failure(op), 0);
+    }
+}
+
+void probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_slice text)
+{
+    gb_probe_op *op = link->purpose == PURPOSE_PROBE ? op_find(e, link->dial.probe_no) : NULL;
+    if (op == NULL || op->kind != PROBE_FOR_HOST || op->refusal != NULL) {
+        return;
+    }
+    op->refusal = gb_alloc_zeroed(e->allocator, sizeof *op->refusal + text.len);
+    if (op->refusal != NULL) {
+        op->refusal->reason = reason;
+        op->refusal->text_size = text.len;
+        memcpy(op->refusal->text, text.base, text.len);
     }
 }
 

@@ -44,6 +44,7 @@ typedef struct gb_probe_op {
     gb_time_us timeout_us;   /* of each dial */
     uint64_t newer_generation;
     gb_time_us deadline;
+    struct gb_probe_refusal *refusal; /* PROBE_FOR_HOST: the first dial that TLS refused */
     uint8_t name_size;
     uint8_t name[GB_NAME_SIZE_MAX];
 } gb_probe_op;
@@ -70,6 +71,8 @@ void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame);
 void probe_pong(gb_engine *e, gb_link *link, uint32_t request_id);
 /* A dialled probe link met somebody (hello != NULL), or failed. */
 void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_t cause);
+/* TLS has refused `link`. If it is a dial of probe_for_host, the result will say so. */
+void probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_slice text);
 #ifdef GB_PLANTED_BUGS
 /* The planted bug that takes a connect for an answer. */
 void probe_planted_answer(gb_engine *e, gb_link *link);

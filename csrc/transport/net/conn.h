@@ -14,6 +14,7 @@ typedef struct gb_refusal {
     uint8_t reason; /* GB_REFUSAL_… */
     bool is_dialled;
     bool is_client;
+    uint64_t link; /* of a dialled connection */
     uint16_t port;
     const char *host; /* numeric; empty for a Unix socket */
     const char *text; /* NULL: count it, but keep it out of the log */

@@ -32,6 +32,7 @@ void gb_guard_report(gb_guard *guard, uint8_t reason, const char *text)
         .reason = reason,
         .is_dialled = !conn->is_accepted,
         .is_client = conn->role == GB_ROLE_CLIENT,
+        .link = conn->link,
         .host = guard->host,
         .port = guard->port,
         .text = text,

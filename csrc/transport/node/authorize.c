@@ -136,6 +136,7 @@ static void report(gb_node *node, const gb_conn *conn, const gb_tls_failure *fai
     const gb_refusal refusal = {.reason = failure->reason,
                                 .is_dialled = !conn->is_accepted,
                                 .is_client = conn->role == GB_ROLE_CLIENT,
+                                .link = conn->link,
                                 .host = "",
                                 .text = failure->text};
     gb_node_report_refusal(node, &refusal);

@@ -2,6 +2,8 @@
 /* test_secure_node.c: nodes and clients with a shared key or tokens, on real sockets. */
 #include "kit.h"
 
+#include <goferbroke/diagnostics.h>
+
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -96,6 +98,38 @@ static void wait_closed(int fd)
     while (recv(fd, bytes, sizeof bytes, 0) > 0) {
     }
     (void)close(fd);
+}
+
+GB_TEST(secure_node, a_test_dial_says_why_tls_refused_it)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_security_options old = with_keys(GB_TLS_MODE_DEFAULT, KEY_A);
+    gb_security_options next = with_keys(GB_TLS_MODE_DEFAULT, KEY_B KEY_A);
+    gb_node *a = join(&k, "a", &old, NULL);
+    gb_node *b = join(&k, "b", &old, a);
+    kit_wait_members(&k, a, GB_STATUS_ALIVE, 2);
+    kit_wait_members(&k, b, GB_STATUS_ALIVE, 2);
+    expect_ok(gb_node_set_security(b, &next, NULL));
+    gb_event_release(b, kit_event(&k, b, GB_EVENT_SECURITY));
+
+    expect_ok(gb_node_dial(b, gb_slice_from_str("a"), gb_node_generation(a), TIMEOUT_US));
+    const gb_event *event = kit_event(&k, b, GB_EVENT_DIAL_RESULT);
+    expect_uint(event->outcome, GB_PROBE_UNREACHABLE);
+    expect_int(event->code, GB_ETLS);
+    expect_uint(event->reason, GB_REFUSAL_BY_PEER);
+    expect_true(gb_slice_equal(gb_slice_make(event->text.base, event->text.len < 31 ? 0 : 31),
+                               gb_slice_from_str("the peer refused our shared key")));
+    gb_event_release(b, event);
+
+    expect_ok(gb_node_dial(a, gb_slice_from_str("b"), gb_node_generation(b), TIMEOUT_US));
+    event = kit_event(&k, a, GB_EVENT_DIAL_RESULT);
+    expect_uint(event->outcome, GB_PROBE_ANSWERED);
+    expect_int(event->code, GB_OK);
+    gb_event_release(a, event);
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
 }
 
 GB_TEST(secure_node, large_values_and_the_tls_status_reach_a_member)
