@@ -183,6 +183,23 @@ import Testing
         #expect(node.problems.first?.summary.contains("CA certificate expires at 1970-04-11") == true)
     }
 
+    @Test func aRevocationListIsAProblemOnlyWhenItsUpdateIsOverdue() async throws {
+        let node = try self.node { _ in }
+        await node.shutdown()
+        func hour(_ number: Double) -> Date { Date(timeIntervalSince1970: number * 3_600) }
+        var status = SecurityStatus()
+        func codes(at number: Double) -> [Problem.Code] {
+            node.checkSecurity(status, at: .now, date: hour(number))
+            return node.problems.map(\.code)
+        }
+        status.certificate = .init(subject: "", issuer: "", validity: hour(0)...hour(2_000), caValidity: hour(0)...hour(1_000))
+        (status.revocations.thisUpdate, status.revocations.nextUpdate) = (hour(0), hour(24))
+        #expect([23.9, 24.9, 25.1].map(codes) == [[], [], [.revocationListOutdated]])
+        // A list of `gofer cert` ends with its CA.
+        status.revocations.nextUpdate = hour(1_000)
+        #expect([26, 1_002].map(codes) == [[], [.certificateExpired]])
+    }
+
     @Test func exposedPortsAreProblemsOnlyOutsideLoopback() {
         var status = SecurityStatus()
         func codes(isLoopback: Bool = false, hasClientPort: Bool = true) -> [Problem.Code] {

@@ -7,10 +7,14 @@ import Testing
 @testable import gofer
 
 /// A healthy cluster whose first member asks. Tests plant faults in it.
-private struct Patient {
+struct Patient {
     var survey = Survey()
     var members: MembersAnswer
     var versions: [String: String] = [:]
+    /// The TLS status that each member has published.
+    var published: [String: String] = [:]
+    /// The members that the lists of the asking node revoke.
+    var revoked: Set<String> = []
 
     init(_ names: [String] = ["a", "b", "c"]) throws {
         let member =
@@ -42,7 +46,22 @@ private struct Patient {
         self.survey.add(NoReplyAnswer(node: name, code: code, message: ""))
     }
 
-    var findings: [Finding] { Diagnosis(survey: self.survey, members: self.members, versions: self.versions).findings }
+    var security: SecurityAnswer {
+        let members = self.members.members.map { answer in
+            let member = Member(name: answer.name, generation: 1, status: .alive)
+            var security =
+                self.published[answer.name].map { MemberSecurity(member: member, published: Array($0.utf8)) } ?? .init(member: member)
+            security.isRevoked = self.revoked.contains(answer.name)
+            return security
+        }
+        var security = SecurityAnswer(cluster: "shop", selfName: self.members.selfName, members: members)
+        for index in members.indices { security.members[index].status = self.members.members[index].status }
+        return security
+    }
+
+    var findings: [Finding] {
+        Diagnosis(survey: self.survey, members: self.members, versions: self.versions, security: self.security).findings
+    }
     var brief: [String] { self.findings.map { "\($0.severity) \($0.code) \($0.nodes.joined(separator: ","))" } }
     var details: [String] { self.findings.flatMap(\.details) }
 

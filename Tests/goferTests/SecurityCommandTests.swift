@@ -99,6 +99,18 @@ struct SecurityCommandTests {
         await node.shutdown()
     }
 
+    @Test(arguments: [
+        (5, 5, 5, "06T00:00Z (certificate)"), (6, 5, 5, "06T00:00Z (CA)"), (6, 5, 4, "05T00:00Z (list)"),
+        (6, 5, 1, "02T00:00Z (list, outdated)"), (6, 2, 1, "03T00:00Z (CA, expired)"),
+    ]) func certStatusShowsTheEarliestDate(certificate: Int, ca: Int, list: Int, expected: String) {
+        let dates = "not_after=\(certificate * 86_400)\nca_not_after=\(ca * 86_400)\ncrl_next_update=\(list * 86_400)"
+        let published = "mode=require\nproof=ca\n\(dates)\ncrl_count=1\nrevoked_count=2\nrevoked_id=0123abcd"
+        let member = MemberSecurity(member: Member(name: "a", generation: 1, status: .alive), published: Array(published.utf8))
+        let answer = SecurityAnswer(cluster: "c", selfName: "a", members: [member])
+        let text = CertStatusCommand.text(answer, now: ClientTime(milliseconds: 3 * 86_400_000), for: .plain)
+        #expect(text.contains(expected) && text.hasSuffix("  2 (0123abcd)\n"))
+    }
+
     @Test func certStatusMarksPlainMembersAndExpiredCertificates() {
         let published = "mode=require\nproof=ca\ntrusted=0123abcd,ffffffff\nown=0123abcd\nissuer=CN=CA\nnot_after=86400"
         let members = [
@@ -106,9 +118,9 @@ struct SecurityCommandTests {
             MemberSecurity(member: Member(name: "b", generation: 1, status: .left)),
         ]
         let expected = """
-            MEMBER  STATUS  MODE     PROOF  ISSUER  EXPIRES                      OWN       TRUSTED
-            a       alive   require  ca     CN=CA   1970-01-02T00:00Z (expired)  0123abcd  0123abcd,ffffffff
-            b       left    off      none   -       -                            -         -
+            MEMBER  STATUS  MODE     PROOF  ISSUER  EXPIRES                                   OWN       TRUSTED            REVOKED
+            a       alive   require  ca     CN=CA   1970-01-02T00:00Z (certificate, expired)  0123abcd  0123abcd,ffffffff  -
+            b       left    off      none   -       -                                         -         -                  -
 
             """
         #expect(CertStatusCommand.text(SecurityAnswer(cluster: "c", selfName: "a", members: members), for: .plain) == expected)

@@ -11,7 +11,7 @@ import unittest
 
 from client import Client
 from support import Case, alive, interrupt, wait_until
-from tls_support import TLSCase, client_port, problems, request, wait_for_exchange
+from tls_support import DAY, Authority, SharedKey, TLSCase, client_port, hang_up, problems, replace, request, wait_for_exchange
 from topology import PORT, TopologyCase, members, public_address, statuses
 
 RELEASED_GOFER = os.environ.get("RELEASED_GOFER", "")
@@ -130,6 +130,78 @@ class FaultTests(TLSCase):
         wait_until(lambda: statuses(first)["n3"] == "dead", "n3 is dead")
         code, found = expect_findings(first, {"member_dead": ["n3"]})
         self.assertEqual((code, found["member_dead"]["severity"]), (1, "critical"))
+
+
+class TLSFaultTests(TLSCase):
+    def start(self, flags_by_name):
+        (name, flags), *others = flags_by_name.items()
+        nodes = [self.place.found(name, *flags)]
+        nodes += [self.place.join(name, nodes[0], arguments=flags) for name, flags in others]
+        wait_for_exchange(nodes)
+        return nodes
+
+    def install(self, nodes, path, *parts):
+        replace(path, *parts)
+        for node in nodes:
+            hang_up(node)
+
+    def test_a_key_rotation_that_misses_a_node(self):
+        old, new = SharedKey(), SharedKey()
+        keys, late = replace(self.folder / "keys", old.line), replace(self.folder / "late", old.line)
+        nodes = self.start({name: ["--cluster-key-file", str(path)] for name, path in (("n1", keys), ("n2", keys), ("n3", late))})
+        self.install(nodes[:2], keys, old.line, new.line)
+        self.assertEqual(expect_findings(nodes[0], {"tls_rotation_unfinished": ["n3"]})[0], 0)
+        self.install(nodes[:2], keys, new.line, old.line)
+        code, found = expect_findings(nodes[0], {"tls_keys_differ": ["n1", "n2", "n3"]})
+        self.assertEqual((code, found["tls_keys_differ"]["details"]), (1, [f"the key {new.id} of n1, n2 is missing on n3"]))
+        configure(nodes[0], PATIENT[0], "1s")
+        self.install(nodes[:2], keys, new.line)
+        wait_until(lambda: statuses(nodes[0])["n3"] == "dead", "n3 is dead")
+        expect_findings(nodes[0], {"tls_keys_differ": ["n1", "n2", "n3"], "tls_member_cut_off": ["n3"]})
+        self.assertIn(f"the key {old.id} of n3 is missing on n1", nodes[0].ask("explain", "n3").output)
+
+    def test_a_revocation_that_misses_a_node(self):
+        pairs = {name: self.ca.issue(name) for name in ("n1", "n2", "n3")}
+        lists = {name: replace(self.folder / f"{name}.crl", self.ca.revoke()) for name in pairs}
+        nodes = self.start({name: [*pair.flags(self.ca.certificate), "--tls-crl", str(lists[name])] for name, pair in pairs.items()})
+        configure(nodes[0], *PATIENT)
+        self.install(nodes[:1], lists["n1"], self.ca.revoke(pairs["n3"]))
+        code, found = expect_findings(nodes[1], {"revoked_member_active": ["n2", "n3"], "revocation_lists_differ": ["n2"]})
+        self.assertEqual((code, found["revoked_member_active"]["details"]), (1, ["n3 is revoked on n1, but not on n2"]))
+        self.assertRegex(nodes[0].ask("cert", "status").output, r"(?s)n1 .*\(certificate\).* 1 \(\w{8}\)\n.*the lists of n1 revoke n3")
+
+    def test_a_name_that_one_node_refuses(self):
+        flags = {name: self.member_flags(name, names=[f"DNS:{name}.{domain}"]) for name, domain in (("n1", "a"), ("n2", "a"), ("n3", "b"))}
+        flags["n2"] += ["--tls-identity", "{name}.a"]
+        first = self.place.found("n1", *flags["n1"])
+        configure(first, *PATIENT)
+        for name in ("n2", "n3"):
+            self.place.join(name, first, arguments=flags[name])
+        code, found = expect_findings(first, {"tls_refused": ["n2", "n3"]})
+        self.assertEqual(code, 1)
+        details = "\n".join(found["tls_refused"]["details"])
+        self.assertRegex(details, "^n3 cannot dial n2: the peer refused .*\nn2 cannot dial n3: .*does not match the identity pattern")
+
+    def test_different_chains_are_quiet_until_one_node_trusts_a_new_ca(self):
+        second, lower = Authority(self.folder, "Second"), Authority(self.folder, "Lower", issuer=self.ca, validity=(-DAY, 20 * DAY))
+        chained = lower.issue("n1")
+        replace(chained.certificate, chained.certificate, lower.certificate)
+        roots = [self.ca.certificate, second.certificate]
+        nodes = self.start({
+            "n1": chained.flags(replace(self.folder / "n1.pem", lower.certificate, *roots)),
+            "n2": second.issue("n2").flags(replace(self.folder / "n2.pem", *reversed(roots))),
+        })
+        self.assertEqual(doctor(nodes[0]), (0, {}))
+        self.assertRegex(nodes[1].ask("cert", "status").output, r"n1 .*\(CA\).* no list\n")
+        self.install(nodes[1:], self.folder / "n2.pem", *roots, Authority(self.folder, "Third").certificate)
+        expect_findings(nodes[0], {"tls_rotation_unfinished": ["n1"]})
+
+    def test_an_outdated_list_is_a_warning(self):
+        dates = ["-crl_lastupdate", "200101000000Z", "-crl_nextupdate", "200102000000Z"]
+        outdated = replace(self.folder / "old.crl", self.ca.run(*self.ca.signer, "-gencrl", *dates))
+        node = self.place.found("n1", *self.member_flags("n1"), "--tls-crl", str(outdated))
+        self.assertEqual(expect_findings(node, {"revocation_list_outdated": ["n1"]})[0], 0)
+        self.assertRegex(node.ask("info").output, r"expires +2020-01-02T\S+ \(list, outdated\)")
 
 
 class OverlayTests(Case):

@@ -121,7 +121,7 @@ class Metrics(MetricsCase):
             self.assert_exit(self.place.gofer("cert", "issue", name), 0)
             return ("--tls-ca", f"{ca}/ca.crt", "--tls-cert", f"{ca}/{name}.crt", "--tls-key", f"{ca}/{name}.key")
 
-        a = self.place.found("a", *HTTP, *tls("a"), "--data-directory", str(data))
+        a = self.place.found("a", *HTTP, *tls("a"), "--tls-crl", f"{ca}/ca.crl", "--data-directory", str(data))
         self.place.join("b", a, arguments=tls("b"))
         self.place.launch("plain", "--node-port", "0", "--seed", a.address)
         wait_until(lambda: Scrape(a).value("connections_refused_total", reason="plain"), "the plain node is refused")
@@ -134,6 +134,8 @@ class Metrics(MetricsCase):
         for certificate in ("node", "ca"):
             self.assertLess(scrape.value("certificate_start_timestamp_seconds", certificate=certificate), time.time())
             self.assertGreater(scrape.value("certificate_expiry_timestamp_seconds", certificate=certificate), time.time())
+        self.assertEqual(scrape.value("revoked_certificates"), 0)
+        self.assertGreater(scrape.value("revocation_list_next_update_timestamp_seconds"), time.time())
         system = os.statvfs(data)
         self.assertEqual(scrape.value("storage_size_bytes"), system.f_blocks * system.f_frsize)
         self.assertTrue(0 < scrape.value("storage_free_bytes") < scrape.value("storage_size_bytes"))

@@ -79,6 +79,7 @@ groups:
           description: Run gofer doctor, and look up the code in docs/TROUBLESHOOTING.md.
 
       # The last tenth of the lifetime, at most 7 days. The warning certificate_expiring begins at the last fifth.
+      # "ca" is the CA of the chain that expires first. An outdated revocation list still applies, so it is only a warning problem.
       - alert: GoferBrokeCertificateExpiring
         expr: |
           goferbroke_certificate_expiry_timestamp_seconds{job="goferbroke"} - time()

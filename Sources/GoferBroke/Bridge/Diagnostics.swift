@@ -2,6 +2,7 @@
 // Traces, lane versions and token checks (diagnostics.h) as Swift values.
 
 internal import CGoferBroke
+internal import GoferBrokeMembership
 
 /// The arrival of a trace mark at this node.
 package struct TraceArrival: Sendable {
@@ -20,6 +21,13 @@ extension TraceArrival {
         let isPulled = event.flags & GB_TRACE_IS_PULLED != 0
         self.init(origin: event.name.text, mark: event.text.text, parent: parent, isPulled: isPulled, time: event.time_us)
     }
+}
+
+/// The end of a test dial.
+package struct DialResult: Sendable {
+    let outcome: ProbeOutcome
+    /// Set if TLS refused the dial.
+    let refusal: RefusedConnection?
 }
 
 /// How much of one member's values and configuration entries a node has.

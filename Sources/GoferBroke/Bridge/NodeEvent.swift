@@ -45,7 +45,7 @@ package enum NodeEvent: Sendable {
     case linkStalled(member: String, count: Int)
     case call(CallEvent)
     case traced(TraceArrival)
-    case dialled(member: String, ProbeOutcome)
+    case dialled(member: String, DialResult)
     /// The cluster configuration has changed, and must be read again. Or there was a conflict or an invalid entry, which is the value.
     case configuration(ConfigurationEvent?)
 }
@@ -158,7 +158,10 @@ extension NodeEvent {
         case GB_EVENT_TRACE:
             self = .traced(TraceArrival(event))
         case GB_EVENT_DIAL_RESULT:
-            self = .dialled(member: name, ProbeOutcome(event))
+            self = .dialled(
+                member: name,
+                DialResult(outcome: ProbeOutcome(event), refusal: event.code == GB_ETLS.rawValue ? RefusedConnection(event) : nil)
+            )
         case GB_EVENT_CALL...GB_EVENT_CALL_DONE:
             guard let call = CallEvent(event, name: name) else { return nil }
             self = .call(call)

@@ -83,11 +83,25 @@ extension SecurityOptions {
     }
 }
 
+/// The text in a C array of characters.
+private func text<Characters>(_ characters: Characters) -> String {
+    withUnsafeBytes(of: characters) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+}
+
+extension SecurityStatus.Revocations {
+    fileprivate init(_ c: gb_revocation_status) {
+        self.init()
+        self.listCount = Int(c.list_count)
+        self.revokedCount = Int(c.revoked_count)
+        self.revokedID = c.revoked_id.0 == 0 ? nil : text(c.revoked_id)
+        guard c.next_update != 0 else { return }
+        self.thisUpdate = Date(timeIntervalSince1970: Double(c.this_update))
+        self.nextUpdate = Date(timeIntervalSince1970: Double(c.next_update))
+    }
+}
+
 extension SecurityStatus {
     fileprivate init(_ c: gb_security_status) {
-        func text<Characters>(_ characters: Characters) -> String {
-            withUnsafeBytes(of: characters) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-        }
         func validity(_ start: Int64, _ end: Int64) -> ClosedRange<Date> {
             Date(timeIntervalSince1970: Double(min(start, end)))...Date(timeIntervalSince1970: Double(end))
         }
@@ -148,7 +162,18 @@ extension NodeHandle {
     func security() -> SecurityStatus? {
         var status = gb_security_status()
         status.size = MemoryLayout<gb_security_status>.stride
-        return self.withCore { gb_node_read_security($0, &status) } == GB_OK ? SecurityStatus(status) : nil
+        var lists = gb_revocation_status()
+        lists.size = MemoryLayout<gb_revocation_status>.stride
+        let isRead = self.withCore { gb_node_read_security($0, &status) == GB_OK && gb_node_read_revocations($0, &lists) == GB_OK }
+        guard isRead == true else { return nil }
+        var security = SecurityStatus(status)
+        security.revocations = SecurityStatus.Revocations(lists)
+        return security
+    }
+
+    /// Whether this node's lists revoke the member that published this TLS status.
+    func isRevoked(published: [UInt8]) -> Bool {
+        published.withUnsafeBufferPointer { status in self.withCore { gb_node_is_revoked($0, gb_slice(status)) } == true }
     }
 
     /// Nil `options` reads the current files again.

@@ -9,6 +9,30 @@ internal import GoferBrokeConfiguration
     internal import Foundation
 #endif
 
+/// The revocation lists of a node.
+package struct RevocationsAnswer: Codable, Sendable, Hashable {
+    /// The number of lists.
+    package var lists: Int
+    /// The number of revoked certificates.
+    package var revoked: Int
+    /// A fingerprint of the set of revoked certificates; absent if it is empty.
+    package var id: String?
+    /// When the first list is due to be replaced, in RFC 3339.
+    package var nextUpdate: String?
+
+    fileprivate init(_ revocations: SecurityStatus.Revocations) {
+        self.lists = revocations.listCount
+        self.revoked = revocations.revokedCount
+        self.id = revocations.revokedID
+        self.nextUpdate = revocations.nextUpdate.map { ClientTime($0).description }
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case lists, revoked, id
+        case nextUpdate = "next_update"
+    }
+}
+
 /// The node's own security in the answer to `info`.
 package struct SecurityInfoAnswer: Codable, Sendable, Hashable {
     /// The node's certificate.
@@ -21,11 +45,14 @@ package struct SecurityInfoAnswer: Codable, Sendable, Hashable {
         package var notBefore: String
         /// In RFC 3339.
         package var notAfter: String
+        /// When the first CA certificate of the chain expires, in RFC 3339.
+        package var caNotAfter: String?
 
         private enum CodingKeys: String, CodingKey {
             case subject, issuer
             case notBefore = "not_before"
             case notAfter = "not_after"
+            case caNotAfter = "ca_not_after"
         }
     }
 
@@ -51,6 +78,8 @@ package struct SecurityInfoAnswer: Codable, Sendable, Hashable {
     package var own: String?
     /// Absent without a certificate.
     package var certificate: Certificate?
+    /// Absent without a certificate.
+    package var revocations: RevocationsAnswer?
 
     /// A status as JSON.
     package init(_ status: SecurityStatus) {
@@ -69,13 +98,15 @@ package struct SecurityInfoAnswer: Codable, Sendable, Hashable {
                 subject: $0.subject,
                 issuer: $0.issuer,
                 notBefore: ClientTime($0.validity.lowerBound).description,
-                notAfter: ClientTime($0.validity.upperBound).description
+                notAfter: ClientTime($0.validity.upperBound).description,
+                caNotAfter: $0.caValidity.map { ClientTime($0.upperBound).description }
             )
         }
+        self.revocations = status.certificate == nil ? nil : RevocationsAnswer(status.revocations)
     }
 
     private enum CodingKeys: String, CodingKey {
-        case mode, proof, handshakes, reloads, refusals, trusted, own, certificate
+        case mode, proof, handshakes, reloads, refusals, trusted, own, certificate, revocations
         case clientAccess = "client_access"
         case tlsLinks = "tls_links"
         case plainLinks = "plain_links"
@@ -104,6 +135,18 @@ package struct SecurityAnswer: Codable, Sendable, Hashable {
         package var notBefore: String?
         /// In RFC 3339.
         package var notAfter: String?
+        /// When the first CA certificate of its chain expires, in RFC 3339.
+        package var caNotAfter: String?
+        /// Fingerprints of the public keys of the CAs that it trusts.
+        package var trustedKeys: [String]?
+        /// True if it trusts more CAs than `trustedKeys` lists, and otherwise absent.
+        package var trustsMoreKeys: Bool?
+        /// Fingerprints of the public keys of the CAs in its own chain.
+        package var chainKeys: [String]?
+        /// Its revocation lists.
+        package var revocations: RevocationsAnswer?
+        /// True if the lists of the answering node revoke it, and otherwise absent.
+        package var isRevoked: Bool?
 
         fileprivate init(_ security: MemberSecurity) {
             self.name = security.member.name
@@ -115,12 +158,23 @@ package struct SecurityAnswer: Codable, Sendable, Hashable {
             self.issuer = security.issuer
             self.notBefore = security.notBefore.map { ClientTime($0).description }
             self.notAfter = security.notAfter.map { ClientTime($0).description }
+            self.caNotAfter = security.caNotAfter.map { ClientTime($0).description }
+            self.trustedKeys = security.trustedKeys
+            self.trustsMoreKeys = security.trustsMoreKeys ? true : nil
+            self.chainKeys = security.chainKeys
+            self.revocations = security.revocations.map(RevocationsAnswer.init)
+            self.isRevoked = security.isRevoked ? true : nil
         }
 
         private enum CodingKeys: String, CodingKey {
-            case name, status, mode, proof, trusted, own, issuer
+            case name, status, mode, proof, trusted, own, issuer, revocations
             case notBefore = "not_before"
             case notAfter = "not_after"
+            case caNotAfter = "ca_not_after"
+            case trustedKeys = "trusted_keys"
+            case trustsMoreKeys = "trusts_more_keys"
+            case chainKeys = "chain_keys"
+            case isRevoked = "revoked"
         }
     }
 

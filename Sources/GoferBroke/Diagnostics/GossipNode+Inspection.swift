@@ -7,6 +7,7 @@ extension GossipNode {
     /// How long a member waits for missing state, for a new connection, and for a trace mark.
     static let inspectionPatience = Duration.seconds(2)
     private static let listedCountMax = 16
+    private static let absentCountMax = 4
     private static let linkCountMax = 64
     private static let pollInterval = Duration.milliseconds(50)
 
@@ -51,6 +52,7 @@ extension GossipNode {
         let names = Set(expected.map { NodeName($0.name) })
         let answered = Set(expected.filter { $0.version != nil }.map { NodeName($0.name) })
         async let dials = self.dial(among: answered)
+        async let refused = self.refusedDials(outside: answered)
         let behind = try await self.waitForState(of: expected.filter { $0.version != nil })
         let members = self.handle.members()
         let statuses = Dictionary(members.map { (NodeName($0.name), $0.status) }) { first, _ in first }
@@ -59,11 +61,16 @@ extension GossipNode {
             return status >= .dead ? (member.name, status.description) : nil
         }
         let unexpected = members.filter { $0.status < .dead && !names.contains(NodeName($0.name)) }.map(\.name).sorted()
+        // Live members come first, so that the limit does not hide them.
+        let revoked = self.memberSecurity.filter { $0.isRevoked && $0.member.status != .left }.map(\.member).sorted {
+            $0.status < $1.status
+        }
         return NodeReport.Check(
             behind: Array(behind.prefix(Self.listedCountMax)),
             disputed: Dictionary(disputed.prefix(Self.listedCountMax)) { first, _ in first },
             unexpected: Array(unexpected.prefix(Self.listedCountMax)),
-            dials: await dials
+            dials: await dials + refused,
+            revoked: revoked.prefix(Self.listedCountMax).map(\.name)
         )
     }
 
@@ -88,27 +95,40 @@ extension GossipNode {
             let distance = abs(index - own)
             return index != own && min(distance, ring.count - distance) <= Self.listedCountMax / 2 && ring[index].reachability != .behindNAT
         }
-        return await withTaskGroup(of: NodeReport.Dial?.self) { group in
-            for index in targets {
-                group.addTask { await self.dial(ring[index]) }
+        return await self.dial(targets.map { ring[$0] }, retries: true)
+    }
+
+    /// Dials a few members that are dead or did not report, because a TLS refusal shows that they run and why they are cut off.
+    private func refusedDials(outside names: Set<NodeName>) async -> [NodeReport.Dial] {
+        guard self.security.mode != .off else { return [] }
+        let absent = self.handle.members().filter {
+            !$0.isSelf && $0.status != .left && $0.reachability != .behindNAT && !names.contains(NodeName($0.name))
+        }
+        return await self.dial(Array(absent.shuffled().prefix(Self.absentCountMax)), retries: false).filter { $0.tls != nil }
+    }
+
+    private func dial(_ members: [Member], retries: Bool) async -> [NodeReport.Dial] {
+        await withTaskGroup(of: NodeReport.Dial?.self) { group in
+            for member in members {
+                group.addTask { await self.dial(member, retries: retries) }
             }
             return await group.reduce(into: []) { dials, dial in dials += dial.map { [$0] } ?? [] }.sorted { $0.peer < $1.peer }
         }
     }
 
-    private func dialOnce(_ member: Member) async -> ProbeOutcome? {
+    private func dialOnce(_ member: Member) async -> DialResult? {
         let outcome = self.inspector.expectDial(to: member.name)
         defer { self.inspector.forget(outcome, ofDialTo: member.name) }
         guard (try? self.handle.dial(member, timeout: Self.inspectionPatience)) != nil else { return nil }
         return await self.processRuntime.withTimeout(Self.inspectionPatience + .seconds(1)) { await outcome.value() }
     }
 
-    private func dial(_ member: Member) async -> NodeReport.Dial? {
-        var outcome = await self.dialOnce(member)
+    private func dial(_ member: Member, retries: Bool) async -> NodeReport.Dial? {
+        var result = await self.dialOnce(member)
         // One lost packet or a short pause must not look like a firewall.
-        if outcome == .unreachable { outcome = await self.dialOnce(member) }
+        if retries, result?.outcome == .unreachable, result?.refusal == nil { result = await self.dialOnce(member) }
         let word: String
-        switch outcome {
+        switch result?.outcome {
         case .answered: word = "answered"
         case .refused: word = "refused"
         case .unreachable: word = "unreachable"
@@ -116,7 +136,8 @@ extension GossipNode {
         case .newerGeneration: word = "restarted"
         case nil: return nil
         }
-        return NodeReport.Dial(peer: member.name, outcome: word)
+        let refusal = result?.refusal.map { NodeReport.Refusal(reason: $0.reason.rawValue, message: $0.detail) }
+        return NodeReport.Dial(peer: member.name, outcome: word, tls: refusal)
     }
 
     // MARK: Traces

@@ -7,7 +7,7 @@ internal import GoferBrokeMembership
 final class Inspector: Sendable {
     private struct State {
         var arrivals: [TraceArrival] = []
-        var dials: [NodeName: NodePromise<ProbeOutcome>] = [:]
+        var dials: [NodeName: NodePromise<DialResult>] = [:]
     }
 
     private static let arrivalCountMax = 32
@@ -26,7 +26,7 @@ final class Inspector: Sendable {
     }
 
     /// The outcome of the next dial to this member that ends. Concurrent surveys share it.
-    func expectDial(to name: String) -> NodePromise<ProbeOutcome> {
+    func expectDial(to name: String) -> NodePromise<DialResult> {
         self.state.withLock { state in
             let outcome = state.dials[NodeName(name)] ?? NodePromise()
             state.dials[NodeName(name)] = outcome
@@ -34,12 +34,12 @@ final class Inspector: Sendable {
         }
     }
 
-    func note(_ outcome: ProbeOutcome, ofDialTo name: String) {
+    func note(_ outcome: DialResult, ofDialTo name: String) {
         self.state.withLock { $0.dials.removeValue(forKey: NodeName(name)) }?.fulfill(outcome)
     }
 
     /// Ends a wait. It matters if the dial did not start, or if its result was among dropped events.
-    func forget(_ outcome: NodePromise<ProbeOutcome>, ofDialTo name: String) {
+    func forget(_ outcome: NodePromise<DialResult>, ofDialTo name: String) {
         self.state.withLock { state in
             if state.dials[NodeName(name)] === outcome { state.dials[NodeName(name)] = nil }
         }

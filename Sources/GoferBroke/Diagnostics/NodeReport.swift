@@ -18,11 +18,20 @@ package struct NodeReport: Codable, Sendable, Hashable {
         }
     }
 
+    /// Why TLS refused a connection.
+    package struct Refusal: Codable, Sendable, Hashable {
+        /// The name of a ``SecurityStatus/Refusal``.
+        package var reason: String
+        package var message: String
+    }
+
     /// The outcome of a new connection to another member.
     package struct Dial: Codable, Sendable, Hashable {
         package var peer: String
         /// `answered`, `refused`, `unreachable`, `other_identity` or `restarted`.
         package var outcome: String
+        /// Set if TLS refused the connection. The outcome is then `unreachable`.
+        package var tls: Refusal?
     }
 
     /// What only a survey with `check` finds out. Each list has at most 16 names.
@@ -34,6 +43,8 @@ package struct NodeReport: Codable, Sendable, Hashable {
         /// Members that are live for this one and not for the asking node.
         package var unexpected: [String]
         package var dials: [Dial]
+        /// Members whose certificates this member's lists revoke. Nil from a release that does not check it.
+        package var revoked: [String]?
     }
 
     package var node: String

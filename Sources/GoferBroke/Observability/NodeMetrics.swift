@@ -48,6 +48,8 @@ final class NodeMetrics: Sendable {
     private let tlsLinks: Gauge
     private let plainLinks: Gauge
     private let certificateExpiry: Gauge
+    private let caExpiry: Gauge
+    private let listUpdate: Gauge
 
     init(prefix: String, node: String) {
         self.prefix = prefix
@@ -90,6 +92,8 @@ final class NodeMetrics: Sendable {
         self.tlsLinks = Gauge(label: label("tls_links"), dimensions: dimensions)
         self.plainLinks = Gauge(label: label("plain_links"), dimensions: dimensions)
         self.certificateExpiry = Gauge(label: label("certificate_expiry_timestamp_s"), dimensions: dimensions)
+        self.caExpiry = Gauge(label: label("ca_expiry_timestamp_s"), dimensions: dimensions)
+        self.listUpdate = Gauge(label: label("revocation_list_next_update_timestamp_s"), dimensions: dimensions)
     }
 
     /// Records the handshakes, reloads and refusals since the last call.
@@ -105,6 +109,8 @@ final class NodeMetrics: Sendable {
         self.tlsLinks.record(status.tlsLinks)
         self.plainLinks.record(status.plainLinks)
         self.certificateExpiry.record(status.certificate.map { ClientTime($0.validity.upperBound).milliseconds / 1_000 } ?? 0)
+        self.caExpiry.record(status.certificate?.caValidity.map { ClientTime($0.upperBound).milliseconds / 1_000 } ?? 0)
+        self.listUpdate.record(status.revocations.nextUpdate.map { ClientTime($0).milliseconds / 1_000 } ?? 0)
     }
 
     /// What the detector counts, and under which label.
@@ -203,7 +209,7 @@ final class NodeMetrics: Sendable {
         for gauge in [
             self.links, self.queuedBytes, self.keys, self.pacing, self.admittedRate, self.offeredRate, self.pendingChanges,
             self.membersAlive, self.membersSuspect, self.membersDead, self.membersLeft,
-            self.localHealth, self.tlsLinks, self.plainLinks, self.certificateExpiry,
+            self.localHealth, self.tlsLinks, self.plainLinks, self.certificateExpiry, self.caExpiry, self.listUpdate,
         ] {
             gauge.record(0)
         }

@@ -44,10 +44,23 @@ extension GossipNode {
             note(.certificateExpiring, subject: subject, expiring)
             note(.certificateExpired, subject: subject, expired)
         }
+        note(.revocationListOutdated, status.overdueUpdate(at: date).map { "its next update was due at \(ClientTime($0))" })
     }
 }
 
 extension SecurityStatus {
+    /// The date at which a revocation list should have been replaced, if that is overdue.
+    ///
+    /// Many CAs issue the next list only when it is due. So there is no warning before that date, and the new list has a tenth of
+    /// the period, at most an hour, to arrive.
+    fileprivate func overdueUpdate(at date: Date) -> Date? {
+        guard let due = self.revocations.nextUpdate else { return nil }
+        // The lists of `gofer cert` end with their CA, whose expiry is a problem of its own.
+        guard due != self.certificate?.caValidity?.upperBound else { return nil }
+        let period = max(due.timeIntervalSince(self.revocations.thisUpdate ?? due), 0)
+        return date.timeIntervalSince(due) > min(period / 10, 3_600) ? due : nil
+    }
+
     /// The problems of ports that other machines can reach.
     func exposures(isLoopback: Bool, hasClientPort: Bool) -> [Problem.Code] {
         guard !isLoopback else { return [] }

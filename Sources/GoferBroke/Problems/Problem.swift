@@ -46,6 +46,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let certificateExpiring = Self(rawValue: "certificate_expiring")
         /// The node's certificate or its CA has expired.
         public static let certificateExpired = Self(rawValue: "certificate_expired")
+        /// The next update of a revocation list is overdue. The list still applies.
+        public static let revocationListOutdated = Self(rawValue: "revocation_list_outdated")
         /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.
         public static let tlsFilesUnusable = Self(rawValue: "tls_files_unusable")
         /// The node advertises a loopback address, and its network type is not `LOCAL`.

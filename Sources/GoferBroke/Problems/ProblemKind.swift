@@ -20,7 +20,7 @@ struct ProblemKind: Sendable {
         .noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing, .gossipNotEncrypted, .clientPortOpen,
         .clientTokenNotEncrypted, .tlsReloadFailed, .certificateExpiring, .certificateExpired, .tlsFilesUnusable,
         .advertisedAddressLoopback, .advertisedAddressLost, .advertisedAddressUnreachable, .networkTypeMismatch, .linkStalls,
-        .discoveryFailed, .tooFewMembers,
+        .discoveryFailed, .tooFewMembers, .revocationListOutdated,
     ]
 
     static let noSeedAnswers = Self(
@@ -131,6 +131,13 @@ struct ProblemKind: Sendable {
         severity: .error,
         message: "a certificate has expired, so TLS connections that depend on it fail",
         advice: "renew it and replace the files, or correct this machine's clock"
+    )
+
+    static let revocationListOutdated = Self(
+        code: .revocationListOutdated,
+        severity: .warning,
+        message: "a revocation list is outdated; it still applies, but later revocations are unknown here",
+        advice: "get the current list from the CA and replace the file of --tls-crl; the node reloads it without a restart"
     )
 
     static let tlsFilesUnusable = Self(

@@ -29,8 +29,10 @@ extension GossipNode {
     /// The TLS status that each member has published, in the order of ``members``.
     public var memberSecurity: [MemberSecurity] {
         self.members.map { member in
-            self.handle.publishedSecurity(of: member.name).map { MemberSecurity(member: member, published: $0) }
-                ?? MemberSecurity(member: member)
+            guard let published = self.handle.publishedSecurity(of: member.name) else { return MemberSecurity(member: member) }
+            var security = MemberSecurity(member: member, published: published)
+            security.isRevoked = self.handle.isRevoked(published: published)
+            return security
         }
     }
 

@@ -28,6 +28,18 @@ public struct MemberSecurity: Sendable, Hashable {
     public var notBefore: Date?
     /// When its certificate expires.
     public var notAfter: Date?
+    /// When the first CA certificate of its chain expires; nil if it does not publish this.
+    public var caNotAfter: Date?
+    /// Its revocation lists; nil if it has no certificate or does not publish them.
+    public var revocations: SecurityStatus.Revocations?
+    /// Whether the lists of this node revoke its certificate or one of its CAs. False if it does not publish its serial numbers.
+    public var isRevoked = false
+    /// Fingerprints of the public keys of the CAs that it trusts; at most 16.
+    var trustedKeys: [String]?
+    /// Whether it trusts more CAs than ``trustedKeys`` lists.
+    var trustsMoreKeys = false
+    /// Fingerprints of the public keys of the CAs in its own chain.
+    var chainKeys: [String]?
 
     /// Creates the status of a member that has published nothing.
     public init(member: Member) {
@@ -43,6 +55,8 @@ public struct MemberSecurity: Sendable, Hashable {
     init(member: Member, published bytes: [UInt8]) {
         self.init(member: member)
         self.mode = .init(rawValue: "unknown")
+        var lists = SecurityStatus.Revocations()
+        var listCount: Int?
         for line in bytes.prefix(Self.sizeMax).split(separator: UInt8(ascii: "\n")) {
             let parts = line.split(separator: UInt8(ascii: "="), maxSplits: 1).map { String(decoding: $0, as: UTF8.self) }
             guard parts.count == 2 else { continue }
@@ -50,14 +64,28 @@ public struct MemberSecurity: Sendable, Hashable {
             switch parts[0] {
             case "mode": self.mode = .init(rawValue: Self.word(value))
             case "proof": self.proof = .init(rawValue: Self.word(value))
-            case "trusted": self.trustedIDs = Array(value.split(separator: ",").map(String.init).filter(Self.isID).prefix(16))
+            case "trusted": self.trustedIDs = Self.ids(value)
             case "own": self.ownID = Self.isID(value) ? value : nil
             case "issuer": self.issuer = Self.printable(value)
             case "not_before": self.notBefore = Self.date(value)
             case "not_after": self.notAfter = Self.date(value)
+            case "ca_not_after": self.caNotAfter = Self.date(value)
+            case "trusted_keys": (self.trustedKeys, self.trustsMoreKeys) = (Self.ids(value), value.hasSuffix("..."))
+            case "chain_keys": self.chainKeys = Self.ids(value)
+            case "crl_count": listCount = UInt32(value).map { Int($0) }
+            case "crl_next_update": lists.nextUpdate = Self.date(value)
+            case "revoked_count": lists.revokedCount = Int(UInt32(value) ?? 0)
+            case "revoked_id": lists.revokedID = Self.isID(value) ? value : nil
             default: break
             }
         }
+        guard let listCount else { return }
+        lists.listCount = listCount
+        self.revocations = lists
+    }
+
+    private static func ids(_ text: String) -> [String] {
+        Array(text.split(separator: ",").map(String.init).filter(Self.isID).prefix(16))
     }
 
     private static func word(_ text: String) -> String {

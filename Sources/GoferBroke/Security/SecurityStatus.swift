@@ -109,6 +109,23 @@ public struct SecurityStatus: Sendable, Hashable {
         }
     }
 
+    /// The revocation lists that a node applies.
+    public struct Revocations: Sendable, Hashable {
+        /// The number of lists.
+        public var listCount = 0
+        /// The number of certificates that they revoke.
+        public var revokedCount = 0
+        /// A fingerprint of the set of revoked certificates; nil if it is empty. Reissuing a list does not change it.
+        public var revokedID: String?
+        /// When the list that is due first was issued. Members do not publish it.
+        public var thisUpdate: Date?
+        /// When the next update of that list is due; nil if no list says so. An outdated list still applies.
+        public var nextUpdate: Date?
+
+        /// Creates the description of a node without lists.
+        public init() {}
+    }
+
     /// The mode in force. It is never `automatic`.
     public var mode = SecurityOptions.Mode.off
     /// What a peer that uses TLS must present.
@@ -121,6 +138,8 @@ public struct SecurityStatus: Sendable, Hashable {
     public var trustedIDs: [String] = []
     /// The fingerprint of the key that the node dials with, or of the CA that issued its certificate.
     public var ownID: String?
+    /// The revocation lists in force. ``SecurityOptions/check(cluster:name:)`` leaves this empty.
+    public var revocations = Revocations()
     /// Why the latest reload was refused; nil if it was not.
     public var reloadError: GoferBrokeError?
     /// The number of reloads that took effect.

@@ -134,6 +134,11 @@ extension MetricsText {
         for (name, validity) in periods {
             self.sample(real: validity.upperBound.timeIntervalSince1970, ["certificate": name])
         }
+        self.gauge("revocation_lists", status.revocations.listCount, "Revocation lists in force.")
+        self.gauge("revoked_certificates", status.revocations.revokedCount, "Certificates that those lists revoke.")
+        guard let due = status.revocations.nextUpdate else { return }
+        self.family("revocation_list_next_update_timestamp_seconds", .gauge, "When the first list is due to be replaced, in Unix time.")
+        self.sample(real: due.timeIntervalSince1970)
     }
 
     mutating func addCalls(_ counts: MessengerCounts) {

@@ -47,12 +47,14 @@ const tag = ([key, value]) => html("span", { class: "tag" }, `${key}=${value}`);
 function expiry(name) {
   const certificate = infoOf(name)?.security?.certificate ?? cluster.security.get(name);
   if (!certificate?.not_after) return "–";
-  const end = Date.parse(certificate.not_after);
+  const isCA = certificate.ca_not_after < certificate.not_after;
+  const date = isCA ? certificate.ca_not_after : certificate.not_after;
+  const end = Date.parse(date);
   const left = end - Date.now();
   const hours = Math.floor(left / 3600000);
   const tone = left <= 0 ? "toned error" : left < (end - Date.parse(certificate.not_before)) / 5 ? "toned warning" : "";
   const text = left <= 0 ? "expired" : hours < 1 ? "within an hour" : `in ${hours < 48 ? count(hours, "hour") : count(Math.floor(hours / 24), "day")}`;
-  return html("span", { class: tone, title: certificate.not_after }, text);
+  return html("span", { class: tone, title: date }, isCA ? `${text} (CA)` : text);
 }
 
 const pageOfMembers = pager("member", 15, () => renderMembers(problems()));

@@ -13,6 +13,10 @@ struct CertStatusCommand: ParsableCommand {
             OWN identifies the shared key that a member dials with, or the CA that issued its certificate. TRUSTED lists the keys \
             or CAs that it accepts. During a rotation, switch to a new key or CA only when every member trusts it.
 
+            EXPIRES is the earliest of three dates, and says which: the end of the member's certificate, the end of a CA in its \
+            chain, or the next update of one of its revocation lists. REVOKED counts the certificates in those lists, with a \
+            fingerprint that is equal on members that revoke the same ones.
+
             Examples:
 
               gofer cert status
@@ -27,28 +31,52 @@ struct CertStatusCommand: ParsableCommand {
         try self.client.print(payload) { Self.text(answer, for: $0) }
     }
 
-    /// A table of the members. Certificates that expired before `now` are marked.
+    /// A table of the members. Dates before `now` are marked.
     static func text(_ answer: SecurityAnswer, now: ClientTime = .now(), for terminal: Terminal) -> String {
         var table = Table(columns: [
             .name("MEMBER"), .fixed("STATUS", sacrifice: 2), .fixed("MODE"), .fixed("PROOF", sacrifice: 3),
             .flexible("ISSUER", least: 12, sacrifice: 4), .fixed("EXPIRES"), .fixed("OWN", sacrifice: 1),
-            .flexible("TRUSTED", least: 17, sacrifice: 1),
+            .flexible("TRUSTED", least: 17, sacrifice: 1), .fixed("REVOKED", sacrifice: 2),
         ])
         for member in answer.members {
-            // Times in RFC 3339 and UTC sort as text.
-            let isExpired = member.notAfter.map { $0 < now.description } ?? false
-            let expires = member.notAfter.map { "\($0.prefix(16))Z\(isExpired ? " (expired)" : "")" }
+            let expiry = Expiry(certificate: member.notAfter, ca: member.caNotAfter, list: member.revocations?.nextUpdate, now: now)
+            let expires = expiry.map { Table.Cell("\($0.date.prefix(16))Z (\($0.note))", $0.look) }
+            let revoked = member.revocations.map { $0.lists == 0 ? "no list" : "\($0.revoked)" + ($0.id.map { " (\($0))" } ?? "") }
             table.rows.append([
                 Table.Cell(member.name),
                 Table.Cell(member.status, MembersText.look(member.status)),
                 Table.Cell(member.mode, member.mode == "require" ? .good : .doubtful),
                 Table.Cell(member.proof),
                 Table.Cell(member.issuer ?? "-"),
-                Table.Cell(expires ?? "-", isExpired ? .bad : .plain),
+                expires ?? "-",
                 Table.Cell(member.own ?? "-"),
                 Table.Cell(member.trusted.isEmpty ? "-" : member.trusted.joined(separator: ",")),
+                Table.Cell(revoked ?? "-"),
             ])
         }
-        return table.rendered(for: terminal)
+        let revoked = answer.members.filter { $0.isRevoked == true }.map(\.name)
+        let note = "the lists of \(answer.selfName) revoke \(SurveyText.names(revoked))"
+        return table.rendered(for: terminal) + (revoked.isEmpty ? "" : SurveyText.paragraph(note, for: terminal))
     }
+}
+
+/// The earliest date at which a part of a node's credentials must be replaced.
+struct Expiry {
+    /// In RFC 3339 and UTC, which sorts as text.
+    let date: String
+    /// `certificate`, `CA` or `list`.
+    let part: String
+    let hasPassed: Bool
+
+    /// Of equal dates the first counts. An expired certificate comes before an older outdated list, because only it stops connections.
+    init?(certificate: String?, ca: String?, list: String? = nil, now: ClientTime) {
+        let isExpired = [certificate, ca].contains { date in date.map { $0 < now.description } ?? false }
+        let parts: [(String, String?)] = [("certificate", certificate), ("CA", ca), ("list", isExpired ? nil : list)]
+        let dated = parts.compactMap { part, date in date.map { (part: part, date: $0) } }
+        guard let first = dated.min(by: { $0.date < $1.date }) else { return nil }
+        (self.date, self.part, self.hasPassed) = (first.date, first.part, first.date < now.description)
+    }
+
+    var note: String { self.part + (!self.hasPassed ? "" : self.part == "list" ? ", outdated" : ", expired") }
+    var look: Look { !self.hasPassed ? .plain : self.part == "list" ? .doubtful : .bad }
 }

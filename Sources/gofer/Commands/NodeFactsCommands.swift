@@ -99,7 +99,15 @@ enum InfoText {
             ]
         }
         if let certificate = security.certificate {
-            facts += [("certificate", certificate.subject), ("issuer", certificate.issuer), ("expires", certificate.notAfter)]
+            facts += [("certificate", certificate.subject), ("issuer", certificate.issuer)]
+            let list = security.revocations?.nextUpdate
+            let expiry = Expiry(certificate: certificate.notAfter, ca: certificate.caNotAfter, list: list, now: .now())
+            if let expiry { facts.append(("expires", "\(expiry.date) (\(expiry.note))")) }
+            if expiry?.part != "certificate" { facts.append(("valid until", certificate.notAfter)) }
+        }
+        if let lists = security.revocations {
+            let revoked = "\(self.count(lists.lists, "list")), \(lists.revoked) revoked" + (lists.id.map { " (\($0))" } ?? "")
+            facts.append(("revocations", lists.lists == 0 ? "no list" : revoked + (lists.nextUpdate.map { ", next update \($0)" } ?? "")))
         }
         if security.clientAccess != "open" { facts.append(("client access", security.clientAccess)) }
         let refusals = security.refusals.filter { $0.value > 0 }.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }
@@ -183,19 +191,25 @@ struct ExplainCommand: ParsableCommand {
 
     func run() throws {
         let message = ClientRequestMessage(.explain, node: self.member)
-        let (answer, payload) = try self.client.session().ask(message, ExplainAnswer.self)
-        try self.client.print(payload) { ExplainText.text(answer, isVerbose: self.verbose, for: $0) }
+        let session = try self.client.session()
+        let (answer, payload) = try session.ask(message, ExplainAnswer.self)
+        // A node of release 0.1 does not know the verb.
+        let isAbsent = ["suspect", "dead"].contains(answer.member.status)
+        let security = isAbsent ? try? session.ask(ClientRequestMessage(.security), SecurityAnswer.self).answer : nil
+        let cause = security.flatMap { TLSDiagnosis(survey: Survey(), security: $0).cause(ofSilence: answer.member.name) }
+        try self.client.print(payload) { ExplainText.text(answer, isVerbose: self.verbose, tlsCause: cause, for: $0) }
     }
 }
 
 /// A story as people read it.
 enum ExplainText {
     /// Both the summary and the story start with the conclusion. A node of release 0.1 sends only the story.
-    static func text(_ answer: ExplainAnswer, isVerbose: Bool, for terminal: Terminal) -> String {
+    static func text(_ answer: ExplainAnswer, isVerbose: Bool, tlsCause: String? = nil, for terminal: Terminal) -> String {
         let summary = isVerbose ? nil : answer.summary
         var lines = (summary ?? answer.story).enumerated().map { index, line in
             index == 0 ? terminal.styled(line.shown(), MembersText.look(answer.member.status)) : "  \(line.shown())"
         }
+        if let tlsCause { lines.append("  TLS does not allow a connection: \(tlsCause.shown()). Run `gofer doctor` for advice.") }
         if summary != nil { lines.append(terminal.styled("Use --verbose for the history.", .faint)) }
         return lines.joined(separator: "\n") + "\n"
     }

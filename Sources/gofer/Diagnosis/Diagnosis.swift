@@ -12,22 +12,26 @@ struct Diagnosis {
     private let members: [String: MemberAnswer]
     private let reports: [String: NodeReport]
     private let versions: [String: String]
+    private let tls: TLSDiagnosis
 
     /// - Parameters:
     ///   - survey: The answers to a survey with `check`.
     ///   - members: The asking node's view after the survey, so that members that joined or left meanwhile are not faults.
     ///   - versions: The version that each member has published in the group `system`.
-    init(survey: Survey, members: MembersAnswer, versions: [String: String]) {
+    ///   - security: The TLS status that each member has published.
+    ///   - now: The time by which certificates have expired.
+    init(survey: Survey, members: MembersAnswer, versions: [String: String], security: SecurityAnswer, now: ClientTime = .now()) {
         self.survey = survey
         self.asking = members.selfName
         self.members = Dictionary(members.members.map { ($0.name, $0) }) { first, _ in first }
         self.reports = Dictionary(survey.reports.map { ($0.node, $0) }) { first, _ in first }
         self.versions = versions
+        self.tls = TLSDiagnosis(survey: survey, security: security, now: now)
     }
 
     /// One finding for each code and severity, the critical ones first.
     var findings: [Finding] {
-        var cases = self.problems()
+        var cases = self.problems() + self.tls.findings
         for more in [self.statuses(), self.disagreements(), self.mixedVersions(), self.skews(), self.failedDials()] { cases += more }
         let groups = Dictionary(grouping: cases) { "\($0.severity.rawValue) \($0.code)" }
         return groups.keys.sorted().compactMap { key in
@@ -58,6 +62,8 @@ struct Diagnosis {
         for report in self.survey.reports {
             if !report.info.isJoined { found.append(Finding.notJoined.about([report.node])) }
             for problem in report.info.problems ?? [] {
+                // The node itself cannot tell a firewall from dials that TLS refuses.
+                if problem.code == "advertised_address_unreachable", self.tls.refusesDials(to: report.node) { continue }
                 let severity: Finding.Severity = problem.severity == "error" ? .critical : .warning
                 let finding = Finding(code: problem.code, severity: severity, summary: problem.summary, advice: problem.advice)
                 found.append(finding.about([report.node]))
@@ -71,7 +77,13 @@ struct Diagnosis {
         var found: [Finding] = []
         for (name, member) in self.members.sorted(by: { $0.key < $1.key }) where member.status != "left" {
             let place = "\(name) at \(self.address(of: name))"
-            if member.status == "dead" {
+            if self.tls.takesPartThoughRevoked(name) { continue }
+            let isSilent = member.status == "dead" || (self.reports[name] == nil && (member.status == "suspect" || failures[name] != nil))
+            if isSilent, let cause = self.tls.cause(ofSilence: name) {
+                found.append(
+                    Finding.tlsMemberCutOff.about([name], "\(place) \(member.status == "dead" ? "is dead" : "does not answer"): \(cause)")
+                )
+            } else if member.status == "dead" {
                 found.append(Finding.memberDead.about([name], place))
             } else if member.status == "suspect" {
                 let kind: Finding = self.reports[name] == nil ? .memberUnresponsive : .memberSuspect
@@ -158,10 +170,11 @@ struct Diagnosis {
         return found
     }
 
-    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone.
+    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone, or TLS is the cause.
     private func canDial(from source: NodeReport, to target: String) -> Bool? {
         guard let dial = source.check?.dials.first(where: { $0.peer == target }), dial.outcome != "restarted" else { return nil }
         if dial.outcome == "answered" { return true }
+        if self.tls.explainsFailure(between: source.node, and: target) { return nil }
         return self.isLive(target) && self.members[target]?.reachability != "nat" ? false : nil
     }
 

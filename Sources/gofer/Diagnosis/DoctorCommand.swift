@@ -11,8 +11,9 @@ struct DoctorCommand: ParsableCommand {
         abstract: "Checks the whole cluster, and says what is wrong and what to do.",
         discussion: """
             It reports the problems of every node, members that are dead or do not answer, nodes that disagree on members or lack \
-            state, mixed versions, clock skew, and connections that fail in one or both directions. Each node opens a test \
-            connection to at most 16 others. Nothing is changed, so a read-only client may run it.
+            state, mixed versions, clock skew, TLS settings, keys, CAs and revocation lists that differ, and connections \
+            that fail in one or both directions. Each node opens a test connection to at most 20 others. \
+            Nothing is changed, so a read-only client may run it.
 
             Members of release 0.1 and members written in C, Go or Python cannot report. They are listed as not checked.
 
@@ -31,6 +32,7 @@ struct DoctorCommand: ParsableCommand {
     func run() throws {
         let (survey, session) = try Survey.take(.survey, check: true, command: "doctor", client: self.client)
         let members = try session.ask(ClientRequestMessage(.members), MembersAnswer.self).answer
+        let security = try session.ask(ClientRequestMessage(.security), SecurityAnswer.self).answer
         var versions: [String: String] = [:]
         try session.readAll(ClientRequestMessage(.list, group: "system", key: "version")) { payload throws(CommandFailure) in
             let delta: DeltaAnswer = try NodeSession.decode(payload)
@@ -40,7 +42,7 @@ struct DoctorCommand: ParsableCommand {
             cluster: members.cluster,
             checked: survey.reports.count,
             notChecked: survey.unsupported,
-            findings: Diagnosis(survey: survey, members: members, versions: versions).findings
+            findings: Diagnosis(survey: survey, members: members, versions: versions, security: security).findings
         )
         try self.client.print(try ClientJSON.encode(result), result.text)
         let critical = result.findings.filter { $0.severity == .critical }.map(\.code)

@@ -93,6 +93,59 @@ struct Finding: Encodable, Equatable {
         summary: "two nodes cannot connect in either direction, as when a link drops all packets one way or both ways",
         advice: "check the routes and firewalls in both directions, and allow TCP to both addresses"
     )
+    static let tlsKeysDiffer = Finding(
+        code: "tls_keys_differ",
+        severity: .critical,
+        summary: "a node dials with a shared key that others do not have, so they refuse its new TLS connections",
+        advice: "copy the current key file (--cluster-key-file) to the nodes that have an older one, and remove no key until "
+            + "`gofer cert status` shows the same OWN for all members"
+    )
+    static let tlsCAsDiffer = Finding(
+        code: "tls_cas_differ",
+        severity: .critical,
+        summary: "a node's certificate is from a CA that others do not trust, so TLS connections between them fail",
+        advice: "add that CA to the file of --tls-ca on the nodes that lack it, or give the node a certificate from a CA that all trust"
+    )
+    static let tlsModesDiffer = Finding(
+        code: "tls_modes_differ",
+        severity: .critical,
+        summary: "the TLS settings of some nodes do not allow connections between them",
+        advice: "give all nodes the same kind of credentials, and move all to TLS.Mode accept, then all to prefer, then all to require; "
+            + "send SIGHUP after each change"
+    )
+    static let tlsRotationUnfinished = Finding(
+        code: "tls_rotation_unfinished",
+        severity: .warning,
+        summary: "all nodes can connect, but a change of the shared keys or CAs has not reached all of them",
+        advice: "finish this step of the rotation on every node before you begin the next: first all trust the new key or CA, "
+            + "then all use it, then all drop the old one"
+    )
+    static let revocationListsDiffer = Finding(
+        code: "revocation_lists_differ",
+        severity: .warning,
+        summary: "nodes have different revocation lists, so some admit certificates that others refuse",
+        advice: "copy the current lists to the file of --tls-crl on these nodes; lists are not gossiped"
+    )
+    static let revokedMemberActive = Finding(
+        code: "revoked_member_active",
+        severity: .critical,
+        summary: "a member with a revoked certificate still reads and writes through nodes that lack the revocation",
+        advice: "copy the current lists to the file of --tls-crl on every node; if the member is to stay, first give it a new certificate"
+    )
+    static let tlsRefused = Finding(
+        code: "tls_refused",
+        severity: .critical,
+        summary: "a node reaches a member, but TLS refuses the connection",
+        advice: "run `gofer cert verify` on the files of both nodes; renew a certificate that has expired, correct the clock if one is "
+            + "not yet valid, and compare the certificate's names with --tls-identity"
+    )
+    static let tlsMemberCutOff = Finding(
+        code: "tls_member_cut_off",
+        severity: .critical,
+        summary: "a member is dead or does not answer, and TLS does not allow connections with it",
+        advice: "correct the key, certificate or TLS mode that is named, and a member that still runs returns by itself; "
+            + "if it is meant to stay out, stop it and run `gofer forget NAME`"
+    )
     static let dialFailed = Finding(
         code: "dial_failed",
         severity: .warning,

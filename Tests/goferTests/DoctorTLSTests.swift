@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+// The findings of gofer doctor about TLS modes, shared keys, CAs and revocation lists.
+
+import Testing
+
+@testable import GoferBroke
+@testable import gofer
+
+/// Each digit stands for the fingerprint that repeats it.
+private func ids(_ digits: String) -> String {
+    digits.map { String(repeating: $0, count: 8) }.joined(separator: ",")
+}
+
+private func keys(_ digits: String, mode: String = "require") -> String {
+    "mode=\(mode)\nproof=shared-key\ntrusted=\(ids(digits))\nown=\(ids(String(digits.prefix(1))))\n"
+}
+
+/// The status of a release that publishes only the fingerprints of CA certificates.
+private func oldCertificate(own: String, trusted: String) -> String {
+    "mode=require\nproof=ca\ntrusted=\(ids(trusted))\nown=\(ids(own))\n"
+}
+
+private func certificate(chain: String = "1", trusted: String = "1", more: String = "") -> String {
+    oldCertificate(own: String(chain.suffix(1)), trusted: trusted) + "chain_keys=\(ids(chain))\ntrusted_keys=\(ids(trusted))\(more)\n"
+}
+
+private func lists(_ count: Int, revoked: Int = 0, id: String = "") -> String {
+    "crl_count=\(count)\nrevoked_count=\(revoked)\nrevoked_id=\(ids(id))\n"
+}
+
+extension Patient {
+    /// Members a, b and c with these statuses. No dial has been tried.
+    fileprivate init(statuses: [String]) throws {
+        try self.init()
+        self.published = Dictionary(uniqueKeysWithValues: zip(["a", "b", "c"], statuses))
+        for index in 0..<3 { self.survey.reports[index].check?.dials = [] }
+    }
+
+    fileprivate mutating func dial(_ source: Int, _ target: String, _ outcome: String = "unreachable", tls: String? = nil) {
+        let refusal = tls.map { NodeReport.Refusal(reason: "certificate", message: $0) }
+        self.survey.reports[source].check?.dials.append(.init(peer: target, outcome: outcome, tls: refusal))
+    }
+
+    fileprivate mutating func killLast() {
+        self.members.members[2].status = "dead"
+        self.survey.reports.removeLast()
+    }
+}
+
+@Suite("Doctor and TLS")
+struct DoctorTLSTests {
+    private static let healthy: [[String]] = [
+        [
+            keys("12"), keys("12"),
+            keys("12") + "not_after=1\nchain_keys=\(ids("3"))\ntrusted_keys=\(ids("3"))\n" + lists(1, revoked: 1, id: "9"),
+        ],
+        [keys("1", mode: "accept"), keys("1", mode: "prefer"), keys("1", mode: "accept")],
+        [keys("1", mode: "accept"), "mode=off", "mode=off"],
+        [certificate(chain: "21"), certificate(chain: "31", trusted: "31"), certificate()],
+        [certificate(chain: "1", trusted: "12"), certificate(chain: "2", trusted: "21"), certificate(chain: "2", trusted: "12")],
+        [certificate(), certificate(), certificate() + "own=\(ids("7"))\ntrusted=\(ids("7"))"],
+        [certificate(), certificate(), oldCertificate(own: "7", trusted: "7")],
+        [certificate(trusted: "23", more: ",..."), certificate(trusted: "45", more: ",..."), certificate(trusted: "1", more: ",...")],
+        [
+            certificate() + lists(1, revoked: 2, id: "9"), certificate() + lists(2, revoked: 2, id: "9"),
+            oldCertificate(own: "1", trusted: "1"),
+        ],
+        [keys("1"), keys("1"), "mode=later\nproof=other"],
+    ]
+
+    @Test(arguments: Self.healthy) func aHealthyClusterHasNoFinding(statuses: [String]) throws {
+        #expect(try Patient(statuses: statuses).brief == [])
+    }
+
+    private static let faults: [([String], String, [String])] = [
+        ([keys("12"), keys("12"), keys("1")], "warning tls_rotation_unfinished c", ["the key 22222222 is trusted by a, b, but not by c"]),
+        (
+            [keys("21"), keys("21"), keys("12")], "warning tls_rotation_unfinished a,b,c",
+            ["the key 11111111 is the first key of c", "the key 22222222 is the first key of a, b"]
+        ),
+        ([keys("21"), keys("21"), keys("1")], "critical tls_keys_differ a,b,c", ["the key 22222222 of a, b is missing on c"]),
+        (
+            [certificate(trusted: "12"), certificate(trusted: "21"), certificate()], "warning tls_rotation_unfinished c",
+            ["the CA with the public key 22222222 is trusted by a, b, but not by c"]
+        ),
+        (
+            [certificate(trusted: "12"), certificate(chain: "2", trusted: "12"), certificate()], "critical tls_cas_differ b,c",
+            ["the CA 22222222 of b is not trusted by c"]
+        ),
+        (
+            [keys("1", mode: "prefer"), keys("1"), keys("1", mode: "accept")], "critical tls_modes_differ b,c",
+            ["plain TCP from c (mode accept) is refused by b (mode require)"]
+        ),
+        (
+            [keys("1", mode: "accept"), keys("1", mode: "prefer"), "mode=off"], "critical tls_modes_differ b,c",
+            ["TLS from b (mode prefer) is refused by c (mode off)"]
+        ),
+        (
+            [keys("1"), keys("1"), certificate()], "critical tls_modes_differ a,b,c",
+            ["a shared key is used by a, b, and certificates by c"]
+        ),
+        (
+            [certificate() + lists(1, revoked: 2, id: "9"), certificate() + lists(1, revoked: 1, id: "8"), certificate() + lists(0)],
+            "warning revocation_lists_differ b,c", ["a shorter list (1 revoked) on b; 2 revoked on a", "no list on c; 2 revoked on a"]
+        ),
+    ]
+
+    @Test(arguments: Self.faults) func aDifferenceIsNamedAlsoForAMemberThatCannotReport(
+        statuses: [String],
+        finding: String,
+        details: [String]
+    ) throws {
+        var patient = try Patient(statuses: statuses)
+        #expect(patient.brief == [finding] && patient.details == details)
+        patient.fail("c", "no_handler")
+        #expect(patient.brief == [finding] && patient.details == details)
+    }
+
+    @Test func keysThatDifferInTheModeAcceptAreAWarning() throws {
+        let patient = try Patient(statuses: ["1", "1", "2"].map { keys($0, mode: "accept") })
+        #expect(patient.brief.first == "warning tls_keys_differ a,b,c")
+    }
+
+    @Test func aDialOfAnOlderReleaseIsExplainedByTheStatus() throws {
+        var patient = try Patient(statuses: [certificate(), certificate(), oldCertificate(own: "2", trusted: "12")])
+        patient.dial(0, "c")
+        patient.dial(2, "a")
+        let advice = ProblemAnswer(code: "advertised_address_unreachable", severity: "warning", summary: "", advice: "", since: "")
+        patient.survey.reports[2].info.problems = [advice]
+        #expect(patient.brief == ["critical tls_cas_differ a,b,c"])
+    }
+
+    @Test func countersStandInOnlyForTheMissingReasonOfAnOlderRelease() throws {
+        var patient = try Patient(statuses: [certificate(), certificate(), certificate()])
+        var status = SecurityStatus()
+        status.refusals[.certificate] = 1
+        for index in 1...2 { patient.survey.reports[index].info.security = SecurityInfoAnswer(status) }
+        patient.dial(1, "c")
+        #expect(patient.brief == ["critical tls_refused b,c"])
+        patient.survey.reports[1].check?.revoked = []
+        #expect(patient.brief == ["warning dial_failed b,c"])
+    }
+
+    @Test func anAnsweredDialOverrulesTheStatus() throws {
+        var patient = try Patient(statuses: [certificate(), certificate(), certificate(chain: "2", trusted: "2")])
+        patient.dial(0, "c", "answered")
+        #expect(patient.brief == [])
+    }
+
+    @Test func aFirewallIsStillFoundInAClusterWithTLS() throws {
+        var patient = try Patient(statuses: [keys("1"), keys("1"), keys("1")])
+        patient.dial(1, "c")
+        patient.dial(2, "b", "answered")
+        #expect(patient.brief == ["warning one_way_link b,c"])
+    }
+
+    @Test func aRefusedDialHasItsTextAndNoFirewallAdvice() throws {
+        var patient = try Patient(statuses: [certificate(), certificate(), certificate()])
+        patient.dial(1, "c", tls: "the peer's certificate is not yet valid")
+        patient.dial(2, "b")
+        #expect(patient.brief == ["critical tls_refused b,c"])
+        #expect(patient.details == ["b cannot dial c: the peer's certificate is not yet valid"])
+    }
+
+    @Test(arguments: ["asking node", "report", "dial"]) func aRevokedMemberThatTakesPartIsCritical(evidence: String) throws {
+        let current = certificate() + lists(1, revoked: 1, id: "9")
+        var patient = try Patient(statuses: [current, certificate() + lists(1), certificate() + lists(1)])
+        if evidence == "asking node" { patient.revoked = ["c"] }
+        if evidence == "report" { patient.survey.reports[0].check?.revoked = ["c"] }
+        patient.dial(0, "c", tls: evidence == "dial" ? "the peer's certificate has been revoked; subject CN=c" : nil)
+        patient.dial(2, "a")
+        #expect(patient.brief == ["critical revoked_member_active b,c", "warning revocation_lists_differ b"])
+        #expect(patient.details.first == "c is revoked on a, but not on b")
+        patient.published["b"] = current
+        patient.killLast()
+        #expect(patient.brief == ["critical tls_member_cut_off c"])
+    }
+
+    private static let deaths: [([String], String)] = [
+        ([keys("2"), keys("2"), keys("1")], "the key 11111111 of c is missing on a"),
+        ([certificate(), certificate(), certificate(chain: "2", trusted: "12")], "the CA 22222222 of c is not trusted by a"),
+        ([certificate(), certificate(), certificate() + "ca_not_after=0"], "the CA of c expired at 1970-01-01T00:00:00.000Z"),
+        ([keys("1"), keys("1"), "mode=off"], "plain TCP from c (mode off) is refused by a (mode require)"),
+    ]
+
+    @Test(arguments: Self.deaths) func aMemberThatTLSCutsOffIsExplained(statuses: [String], cause: String) throws {
+        var patient = try Patient(statuses: statuses)
+        patient.killLast()
+        #expect(patient.details.contains("c at c:8081 is dead: \(cause)"))
+        #expect(!patient.brief.contains("critical member_dead c"))
+    }
+
+    @Test func aCrashInAClusterWithTLSIsStillACrash() throws {
+        var patient = try Patient(statuses: [keys("12"), keys("12"), keys("1")])
+        patient.killLast()
+        #expect(patient.brief == ["critical member_dead c"])
+    }
+}
