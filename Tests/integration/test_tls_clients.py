@@ -161,10 +161,10 @@ class PolicyTests(ClientChecks, TLSCase):
         self.assertNotEqual(self.remote(self.token_flags(removed), "members").code, 0)
 
     def test_a_stray_line_leaves_the_old_tokens_in_force(self):
-        old, stray = secrets.token_hex(16), "grafana-dashboard-production"
+        old, stray = "the-only-token-may-be-words", "grafana-dashboard-production"
         tokens = replace(self.folder / "tokens", f"{old}\n")
         self.start("--client-token-file", str(tokens))
-        replace(tokens, f"# tokens\n{stray}\n")
+        replace(tokens, f"{secrets.token_hex(16)}\n{stray}\n")
         wait_until(lambda: "tls_reload_failed" in self.node.ask("info", "--json").output, "the problem is listed")
         info = self.node.ask("info", "--json").output
         self.assertIn("line 2 is not clearly a token", info)

@@ -73,7 +73,7 @@ typedef struct gb_security_options {
      * first is used for dialling. If a certificate is given too, it serves only the client port. */
     gb_source cluster_keys;
 
-    gb_source ca;           /* PEM: one or more trusted CAs. The system's store is never used. */
+    gb_source ca;           /* PEM: trusted CAs; a chain is checked up to the highest of them */
     gb_source certificate;  /* PEM: this node's certificate, then any intermediate CAs */
     gb_source key;          /* PEM: PKCS#1, SEC1 or PKCS#8, optionally encrypted */
     gb_source key_password; /* its first line decrypts `key` */
@@ -83,8 +83,8 @@ typedef struct gb_security_options {
     const char *identity;
 
     /* Up to 256 lines "TOKEN [read-write|read-only]". A token has 16 to 255 printable ASCII
-     * characters and no spaces. The default role is read-write. A node whose source has no
-     * token accepts none. */
+     * characters and no spaces. The default role is read-write. A line that is not clearly a token
+     * is an error; see docs/SECURITY.md. A node whose source has no token accepts none. */
     gb_source client_tokens;
     /* Users who may use the Unix socket, in addition to root, this process's user and the owner of
      * the socket file. */
@@ -150,7 +150,9 @@ GB_EXTERN bool gb_tls_is_available(void);
 /* Reads and checks credentials as gb_node_open would for the node `name` of `cluster`. A NULL
  * `cluster` or `name` matches any. `status` and `info` may be NULL.
  * Errors: GB_EINVAL (the options contradict each other or are out of range), GB_ETLS (a file cannot
- * be read or used; `info` says what to change), GB_ENOMEM. */
+ * be read or used; `info` says what to change), GB_ENOMEM.
+ * A later attempt may succeed if `info->system_code` is -ENOENT (a file is missing), -ENODATA (it
+ * is empty) or -EAGAIN (a certificate is not yet valid). */
 GB_EXTERN gb_err gb_security_check(const gb_security_options *options, const char *cluster,
                                    const char *name, gb_security_status *status, gb_err_info *info);
 
@@ -166,7 +168,7 @@ GB_EXTERN gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t c
  * has lines "NAME=VALUE": mode (accept, prefer, require), proof (shared-key, ca, identity), trusted
  * and own (as in gb_security_status). With a certificate it also has issuer, not_before, not_after
  * and ca_not_after; crl_count and revoked_count (as in gb_revocation_status); crl_next_update and
- * revoked_id, unless they are 0 or empty; and serials, which is for gb_node_is_revoked.
+ * revoked_id, unless they are 0 or empty; and trusted_keys, chain_keys and serials (docs/WIRE.md).
  * Readers must ignore unknown names. A node that turns TLS off publishes "mode=off". */
 #define GB_GROUP_TLS "tls"
 #define GB_KEY_TLS_STATUS "status"

@@ -116,7 +116,7 @@ static bool is_generated_key(gb_slice word)
     return is_key;
 }
 
-static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, bool is_client,
+static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_token_origin origin,
                           gb_token *out, gb_err_info *info)
 {
     for (size_t i = 0; i < word.len; i++) {
@@ -147,8 +147,10 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, bool is
                                "\"TOKEN read-only\", and begin a comment with #",
                                number);
     }
-    /* A client's file grants nothing, and its token may have a role in the node's file. */
-    if (role.len == 0 && !is_client && !is_key && !gb_token_looks_generated(word)) {
+    bool is_clear = role.len > 0 || is_key || origin == GB_TOKENS_OF_CLIENT ||
+                    (origin == GB_TOKENS_CHOSEN ? gb_token_may_be_chosen(word)
+                                                : gb_token_looks_generated(word));
+    if (!is_clear) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "line %u is not clearly a token; if it is one, add a space and its "
                                "role (read-write or read-only); if not, begin it with #",
@@ -160,7 +162,8 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, bool is
     return GB_OK;
 }
 
-static gb_err parse_tokens(gb_slice text, bool is_client, gb_token *items, gb_err_info *info)
+static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *items,
+                           gb_err_info *info)
 {
     gb_tokens earlier = {.items = items};
     gb_lines lines = gb_lines_make(text);
@@ -170,7 +173,7 @@ static gb_err parse_tokens(gb_slice text, bool is_client, gb_token *items, gb_er
             continue;
         }
         gb_token *token = &items[earlier.count];
-        gb_err err = parse_token(word, line, lines.number, is_client, token, info);
+        gb_err err = parse_token(word, line, lines.number, origin, token, info);
         if (err != GB_OK) {
             return err;
         }
@@ -195,8 +198,8 @@ size_t gb_tokens_count(gb_slice text)
     return count;
 }
 
-gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, bool is_client, gb_tokens *out,
-                       gb_err_info *info)
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_origin origin,
+                       gb_tokens *out, gb_err_info *info)
 {
     *out = (gb_tokens){0};
     size_t count = gb_tokens_count(text);
@@ -211,7 +214,7 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, bool is_cli
         return gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
     }
     out->count = count;
-    gb_err err = parse_tokens(text, is_client, out->items, info);
+    gb_err err = parse_tokens(text, origin, out->items, info);
     if (err != GB_OK) {
         gb_tokens_deinit(allocator, out);
     }

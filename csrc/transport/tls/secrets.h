@@ -26,16 +26,22 @@ typedef struct gb_tokens {
     gb_token *items;
 } gb_tokens;
 
+/* Decides which words count as a token without a role. */
+typedef enum gb_token_origin {
+    GB_TOKENS_IN_LIST,   /* a file of several lines, in which a word may be a label */
+    GB_TOKENS_CHOSEN,    /* a file's only token, or bytes from a program */
+    GB_TOKENS_OF_CLIENT, /* they grant nothing, and may have a role in the node's file */
+} gb_token_origin;
+
 /* Overwrites memory with zeros in a way that the compiler cannot remove. */
 void gb_wipe(void *memory, size_t size);
 
 /* Reads at least one key. The caller wipes `out`, also after an error. Errors: GB_ETLS. */
 gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *info);
 
-/* Reads at least one token. In a node's file, one without a role must look generated. `out` is
- * empty after an error. Errors: GB_ETLS, GB_ENOMEM. */
-gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, bool is_client, gb_tokens *out,
-                       gb_err_info *info);
+/* Reads at least one token. `out` is empty after an error. Errors: GB_ETLS, GB_ENOMEM. */
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_origin origin,
+                       gb_tokens *out, gb_err_info *info);
 /* The lines of a token file that are neither empty nor a comment. */
 size_t gb_tokens_count(gb_slice text);
 /* Wipes and frees the tokens. */

@@ -14,8 +14,13 @@ static gb_err load_tokens(gb_security *security, const gb_sources *sources, gb_e
         return GB_OK; /* removing the last token must revoke it */
     }
     gb_err_info cause;
-    gb_err err = gb_tokens_parse(security->allocator, text, sources->settings.is_client,
-                                 &security->tokens, &cause);
+    gb_token_origin origin = GB_TOKENS_IN_LIST;
+    if (sources->settings.is_client) {
+        origin = GB_TOKENS_OF_CLIENT;
+    } else if (sources->items[GB_SOURCE_TOKENS].path == NULL || gb_tokens_count(text) == 1) {
+        origin = GB_TOKENS_CHOSEN;
+    }
+    gb_err err = gb_tokens_parse(security->allocator, text, origin, &security->tokens, &cause);
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
     }

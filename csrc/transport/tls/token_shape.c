@@ -175,7 +175,7 @@ static bool is_padded_base64(gb_slice word)
            is_among(digits.base[digits.len - 1], padding == 2 ? "AQgw" : "AEIMQUYcgkosw048");
 }
 
-bool gb_token_looks_generated(gb_slice word)
+bool gb_token_may_be_chosen(gb_slice word)
 {
     static const char *const roles[] = {
         "readonly", "readwrite", "read_only", "read_write", "read.only", "read.write",
@@ -184,6 +184,18 @@ bool gb_token_looks_generated(gb_slice word)
         if (ends_in(word, roles[i])) {
             return false;
         }
+    }
+    bool has_alphanumeric = false;
+    for (size_t i = 0; i < word.len; i++) {
+        has_alphanumeric = has_alphanumeric || gb_text_is_alphanumeric_or(word.base[i], "");
+    }
+    return has_alphanumeric && !(word.base[0] == '[' && gb_text_has_suffix(word, "]"));
+}
+
+bool gb_token_looks_generated(gb_slice word)
+{
+    if (!gb_token_may_be_chosen(word)) {
+        return false;
     }
     if (is_padded_base64(word)) {
         return true;

@@ -10,6 +10,10 @@
  * NULL. */
 const char *gb_token_find_mistake(gb_slice word);
 
+/* Whether a person may have chosen `word` as a token: it is no ruler or section header, and has no
+ * role attached. */
+bool gb_token_may_be_chosen(gb_slice word);
+
 /* Whether `word` looks like the output of a generator of secrets, and not like a label, a ruler, a
  * path or other text that people write. */
 bool gb_token_looks_generated(gb_slice word);

@@ -392,7 +392,7 @@ GB_TEST(secure_node, a_client_gets_the_role_of_its_token_until_the_token_is_remo
     kit_open(&k, t);
     gb_security_options security = with_keys(GB_TLS_MODE_DEFAULT, KEY_A);
     security.client_tokens.bytes =
-        gb_slice_from_str("the-token-of-a-writer read-write\nthe-token-of-a-reader read-only\n");
+        gb_slice_from_str("the-token-of-a-writer\nthe-token-of-a-reader read-only\n");
     gb_node *node = join(&k, "a", &security, NULL);
     gb_client *writer = NULL;
     gb_client *reader = NULL;

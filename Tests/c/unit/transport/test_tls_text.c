@@ -52,7 +52,7 @@ GB_TEST(tls_text, only_the_exact_token_gives_its_role)
     gb_tokens tokens;
     expect_ok(gb_tokens_parse(
         t->allocator, gb_slice_from_str(TOKEN "w # admin\r\n" TOKEN "#r\tread-only # dashboard"),
-        false, &tokens, NULL));
+        GB_TOKENS_IN_LIST, &tokens, NULL));
     expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN "w")), GB_ACCESS_READ_WRITE);
     expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN "#r")), GB_ACCESS_READ_ONLY);
     expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN)), GB_ACCESS_NONE);
@@ -77,22 +77,21 @@ GB_TEST(tls_text, an_unclear_token_file_is_refused)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         gb_tokens tokens;
         gb_err_info info;
-        expect_err(
-            gb_tokens_parse(t->allocator, gb_slice_from_str(texts[i]), false, &tokens, &info),
-            GB_ETLS);
+        expect_err(gb_tokens_parse(t->allocator, gb_slice_from_str(texts[i]), GB_TOKENS_IN_LIST,
+                                   &tokens, &info),
+                   GB_ETLS);
         expect_null(strstr(info.text, TOKEN));
     }
 }
 
 /* Reads a file whose second line is `word` and `rest`. An error must name that line only. */
-static bool is_token(gb_test *t, const char *word, const char *rest, bool is_client)
+static bool is_token(gb_test *t, const char *word, const char *rest, gb_token_origin origin)
 {
     char text[512];
     (void)snprintf(text, sizeof text, "# tokens\n%s%s\n", word, rest);
     gb_tokens tokens;
     gb_err_info info;
-    if (gb_tokens_parse(t->allocator, gb_slice_from_str(text), is_client, &tokens, &info) !=
-        GB_OK) {
+    if (gb_tokens_parse(t->allocator, gb_slice_from_str(text), origin, &tokens, &info) != GB_OK) {
         expect_not_null(strstr(info.text, "line 2 "));
         expect_null(strstr(info.text, word));
         return false;
@@ -104,9 +103,9 @@ static bool is_token(gb_test *t, const char *word, const char *rest, bool is_cli
 
 static void expect_token(gb_test *t, const char *word, bool without_role, bool with_role)
 {
-    if (is_token(t, word, "", false) != without_role ||
-        is_token(t, word, " read-only", false) != with_role ||
-        is_token(t, word, "", true) != with_role) {
+    if (is_token(t, word, "", GB_TOKENS_IN_LIST) != without_role ||
+        is_token(t, word, " read-only", GB_TOKENS_IN_LIST) != with_role ||
+        is_token(t, word, "", GB_TOKENS_OF_CLIENT) != with_role) {
         gb_test_fail(t, __FILE__, __LINE__, "misjudged: %s", word);
     }
 }
@@ -172,6 +171,17 @@ GB_TEST(tls_text, other_text_is_a_token_only_with_a_role)
     }
 }
 
+GB_TEST(tls_text, a_chosen_token_may_consist_of_words)
+{
+    expect_true(is_token(t, "my-secret-token-for-tests", "", GB_TOKENS_CHOSEN));
+    expect_true(is_token(t, "S3cr3t!Passw0rd@2026", "", GB_TOKENS_CHOSEN));
+    static const char *const strays[] = {"====================", "[production-tokens]",
+                                         "grafana-dashboard:", (TOKEN ",readonly"), ("//" BASE64)};
+    for (size_t i = 0; i < sizeof strays / sizeof strays[0]; i++) {
+        expect_false(is_token(t, strays[i], "", GB_TOKENS_CHOSEN));
+    }
+}
+
 GB_TEST(tls_text, a_disabled_quoted_or_unexpanded_token_is_refused_even_with_a_role)
 {
     static const char *const words[] = {
@@ -206,7 +216,7 @@ GB_TEST(tls_text, a_disabled_quoted_or_unexpanded_token_is_refused_even_with_a_r
 
 GB_TEST(tls_text, invisible_spaces_are_not_part_of_a_secret)
 {
-    expect_true(is_token(t, TOKEN, "\xC2\xA0read-only\xE2\x80\x8B", false));
+    expect_true(is_token(t, TOKEN, "\xC2\xA0read-only\xE2\x80\x8B", GB_TOKENS_IN_LIST));
     gb_shared_keys keys;
     expect_ok(gb_shared_keys_parse(gb_slice_from_str("\xC2\xA0" BASE64 "\xC2\xA0\n"), &keys, NULL));
 }
