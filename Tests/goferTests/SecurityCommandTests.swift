@@ -39,11 +39,17 @@ struct SecurityCommandTests {
         #expect(#expect(throws: CommandFailure.self) { try self.settings([flag, ""]) }?.status == .usage)
     }
 
-    @Test(arguments: [["--cluster-key-file", "/nonexistent/key"], ["--tls-mode", "require"], ["--tls-cert", "/nonexistent/crt"]])
+    @Test(arguments: [["--cluster-key-file", "/"], ["--tls-mode", "require"], ["--tls-cert", "/nonexistent/crt"]])
     func badCredentialsAreAConfigurationError(arguments: [String]) throws {
         let settings = try self.settings(arguments)
         let failure = #expect(throws: CommandFailure.self) { try NodeCommand.makeNode(settings, logger: self.sink().logger(label: "x")) }
         #expect(failure?.status == .configuration)
+    }
+
+    @Test func aMissingSecretIsATemporaryFailure() throws {
+        let settings = try self.settings(["--cluster-key-file", "/nonexistent/key"])
+        let failure = #expect(throws: CommandFailure.self) { try NodeCommand.makeNode(settings, logger: self.sink().logger(label: "x")) }
+        #expect(failure?.status == .temporary)
     }
 
     @Test func aReloadAppliesAllSecurityKeysOrNone() async throws {

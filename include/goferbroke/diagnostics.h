@@ -18,7 +18,8 @@ GB_EXTERN gb_err gb_node_trace(gb_node *node, gb_slice mark);
 
 /* Tests whether a new connection reaches this generation of a member, without involving the failure
  * detector. GB_EVENT_DIAL_RESULT follows within about `timeout_us`, which is limited as for
- * GB_ACT_PROBE. Waits for the loop, but not for the result.
+ * GB_ACT_PROBE. Waits for the loop, but not for the result. If TLS refused the dial, the outcome is
+ * GB_PROBE_UNREACHABLE, `code` is GB_ETLS, and `reason` (GB_REFUSAL_…) and `text` say why.
  * Errors: GB_EINVAL (not a name), GB_ECLOSED, GB_EFULL, GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_dial(gb_node *node, gb_slice name, uint64_t generation,
                               gb_time_us timeout_us);
