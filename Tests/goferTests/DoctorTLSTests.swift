@@ -162,6 +162,12 @@ struct DoctorTLSTests {
         #expect(patient.details == ["b cannot dial c: the peer's certificate is not yet valid"])
     }
 
+    @Test func aMissingIntermediateIsAboutTheCAs() throws {
+        var patient = try Patient(statuses: [certificate(), certificate(), certificate()])
+        patient.dial(1, "c", tls: "the peer's certificate is from another CA, which is not trusted (issuer CN=issuing)")
+        #expect(patient.brief == ["critical tls_cas_differ b,c"])
+    }
+
     @Test(arguments: ["asking node", "report", "dial"]) func aRevokedMemberThatTakesPartIsCritical(evidence: String) throws {
         let current = certificate() + lists(1, revoked: 1, id: "9")
         var patient = try Patient(statuses: [current, certificate() + lists(1), certificate() + lists(1)])

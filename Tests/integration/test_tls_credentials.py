@@ -10,8 +10,8 @@ import network
 from client import WELCOME
 from support import interrupt, wait_until
 from tls_support import (
-    DAY, REJECT, RELOAD_SECONDS, Authority, Pair, SharedKey, TLSCase, client_port, member_hello, openssl, problems, replace, request,
-    security, send_over_tls, send_plain, wait_for_exchange, wait_for_reload,
+    DAY, REJECT, RELOAD_SECONDS, Authority, Pair, SharedKey, TLSCase, client_port, hang_up, member_hello, openssl, problems, replace,
+    request, security, send_over_tls, send_plain, wait_for_exchange, wait_for_reload,
 )
 
 
@@ -110,6 +110,7 @@ class StartTests(TLSCase):
             (good.flags(self.folder / "missing.pem"), "missing.pem"),
             (Pair(good.certificate, replace(self.folder / "empty.key")).flags(self.ca.certificate), "empty.key"),
             ([*good.flags(self.ca.certificate), "--tls-crl", str(self.folder / "missing.crl")], "missing.crl"),
+            (["--cluster-key-file", self.place.file("blank.keys", "\n")], "blank.keys"),
             (["--cluster-key-file", str(self.folder / "unmounted/keys")], "unmounted/keys"),
             (["--client-token-file", str(self.folder / "unmounted/tokens")], "unmounted/tokens"),
         ):
@@ -128,6 +129,15 @@ class StartTests(TLSCase):
                 if is_expected:
                     node.expect("problem=certificate_expiring")
                 self.assertEqual("certificate_expiring" in problems(node), is_expected)
+
+    def test_a_list_of_an_unknown_ca_alone_is_a_problem(self):
+        own, sibling = (Authority(self.folder, name, issuer=self.ca) for name in ("Own", "Sibling"))
+        pair, bundle = own.issue("n1"), replace(self.folder / "bundle.pem", self.ca.certificate, own.certificate)
+        node = self.place.found("n1", *pair.flags(bundle), "--tls-crl", str(sibling.revoke()))
+        node.expect("problem=revocation_list_unmatched")
+        replace(bundle, bundle, sibling.certificate)
+        hang_up(node)
+        wait_until(lambda: not problems(node), "the problem ends")
 
     def test_unprotected_ports_beyond_loopback_are_problems(self):
         if reason := network.obstacle():

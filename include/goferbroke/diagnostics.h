@@ -40,7 +40,7 @@ GB_EXTERN gb_err gb_node_read_versions(gb_node *node, gb_member_versions *entrie
  * result is true. Without client tokens the result is false. */
 GB_EXTERN bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only);
 
-/* Describes the revocation lists in force; all zero without any. Errors: GB_EINVAL (`size`). */
+/* Describes the revocation lists; all zero without any. Errors: GB_EINVAL (`size`). */
 GB_EXTERN gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out);
 
 /* Whether this node's revocation lists revoke a certificate in the chain of the member that

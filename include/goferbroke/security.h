@@ -129,15 +129,19 @@ typedef struct gb_security_status {
     uint32_t plain_links;
 } gb_security_status;
 
-/* The revocation lists in force. A list of a CA that is no longer trusted, or that a newer list
- * replaces, does not count. The caller sets `size`, and the library fills that many bytes. */
+/* A node's revocation lists. A list is in force if its CA is in the CA file or the certificate
+ * file, and no newer list replaces it. The caller sets `size`, and the library fills that many
+ * bytes. */
 typedef struct gb_revocation_status {
     size_t size; /* sizeof(gb_revocation_status) */
-    /* Seconds since 1970, of the list whose next update is due first; 0 if no list has one. */
+    /* Seconds since 1970, of the list in force whose next update is due first; 0 if none has one.
+     */
     int64_t this_update;
     int64_t next_update;
-    uint32_t list_count;
-    uint32_t revoked_count; /* certificates in those lists */
+    uint32_t list_count;    /* in force */
+    uint32_t unknown_count; /* of other CAs; such a list applies if a peer presents its CA */
+    uint32_t revoked_count; /* certificates in all lists of the file */
+    uint32_t reserved;
     /* A fingerprint (8 hexadecimal digits) of the set of revoked certificates. It does not change
      * when a list is reissued with the same entries. Empty if nothing is revoked. */
     char revoked_id[16];

@@ -92,6 +92,7 @@ extension SecurityStatus.Revocations {
     fileprivate init(_ c: gb_revocation_status) {
         self.init()
         self.listCount = Int(c.list_count)
+        self.unknownCount = Int(c.unknown_count)
         self.revokedCount = Int(c.revoked_count)
         self.revokedID = c.revoked_id.0 == 0 ? nil : text(c.revoked_id)
         guard c.next_update != 0 else { return }

@@ -44,6 +44,8 @@ extension GossipNode {
             note(.certificateExpiring, subject: subject, expiring)
             note(.certificateExpired, subject: subject, expired)
         }
+        let lists = status.revocations
+        note(.revocationListUnmatched, lists.listCount == 0 && lists.unknownCount > 0 ? "lists of other CAs: \(lists.unknownCount)" : nil)
         note(.revocationListOutdated, status.overdueUpdate(at: date).map { "its next update was due at \(ClientTime($0))" })
     }
 }

@@ -48,6 +48,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let certificateExpired = Self(rawValue: "certificate_expired")
         /// The next update of a revocation list is overdue. The list still applies.
         public static let revocationListOutdated = Self(rawValue: "revocation_list_outdated")
+        /// The node has revocation lists, but none from a CA that it knows.
+        public static let revocationListUnmatched = Self(rawValue: "revocation_list_unmatched")
         /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.
         public static let tlsFilesUnusable = Self(rawValue: "tls_files_unusable")
         /// The node advertises a loopback address, and its network type is not `LOCAL`.

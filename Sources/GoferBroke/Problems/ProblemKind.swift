@@ -20,7 +20,7 @@ struct ProblemKind: Sendable {
         .noSeedAnswers, .dataDirectoryFull, .dataDirectoryUnwritable, .limitReached, .sustainedPacing, .gossipNotEncrypted, .clientPortOpen,
         .clientTokenNotEncrypted, .tlsReloadFailed, .certificateExpiring, .certificateExpired, .tlsFilesUnusable,
         .advertisedAddressLoopback, .advertisedAddressLost, .advertisedAddressUnreachable, .networkTypeMismatch, .linkStalls,
-        .discoveryFailed, .tooFewMembers, .revocationListOutdated,
+        .discoveryFailed, .tooFewMembers, .revocationListOutdated, .revocationListUnmatched,
     ]
 
     static let noSeedAnswers = Self(
@@ -131,6 +131,13 @@ struct ProblemKind: Sendable {
         severity: .error,
         message: "a certificate has expired, so TLS connections that depend on it fail",
         advice: "renew it and replace the files, or correct this machine's clock"
+    )
+
+    static let revocationListUnmatched = Self(
+        code: .revocationListUnmatched,
+        severity: .warning,
+        message: "no revocation list is from a CA that this node knows, so the file may revoke nothing",
+        advice: "add the current CA's list to the CRL file, or add the intermediate CA that signed the list to the CA file"
     )
 
     static let revocationListOutdated = Self(

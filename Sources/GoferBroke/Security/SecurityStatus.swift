@@ -113,7 +113,9 @@ public struct SecurityStatus: Sendable, Hashable {
     public struct Revocations: Sendable, Hashable {
         /// The number of lists.
         public var listCount = 0
-        /// The number of certificates that they revoke.
+        /// The number of further lists, whose CAs are in neither the CA file nor the certificate file. Members do not publish it.
+        var unknownCount = 0
+        /// The number of certificates that all lists revoke.
         public var revokedCount = 0
         /// A fingerprint of the set of revoked certificates; nil if it is empty. Reissuing a list does not change it.
         public var revokedID: String?

@@ -314,7 +314,12 @@ struct TLSDiagnosis {
             sources[[pair.target, cause], default: []].append(pair.source)
         }
         return sources.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { key, names in
-            Finding.tlsRefused.about(names + [key[0]], "\(SurveyText.names(names.sorted())) cannot dial \(key[0]): \(key[1])")
+            // The profiles do not show this if only an intermediate CA is missing.
+            let isAboutCA = ["the peer's certificate is from another CA", "the peer does not trust the CA"].contains(
+                where: key[1].hasPrefix
+            )
+            let kind: Finding = isAboutCA ? .tlsCAsDiffer : .tlsRefused
+            return kind.about(names + [key[0]], "\(SurveyText.names(names.sorted())) cannot dial \(key[0]): \(key[1])")
         }
     }
 }

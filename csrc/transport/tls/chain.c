@@ -39,7 +39,7 @@ static bool is_root(X509 *certificate)
     return (X509_get_extension_flags(certificate) & EXFLAG_SS) != 0;
 }
 
-static bool contains(STACK_OF(X509) * certificates, const X509 *wanted)
+bool gb_chain_contains(STACK_OF(X509) * certificates, const X509 *wanted)
 {
     for (int i = 0; i < sk_X509_num(certificates); i++) {
         if (X509_cmp(sk_X509_value(certificates, i), wanted) == 0) {
@@ -132,20 +132,30 @@ static STACK_OF(X509) * validate_path(const search *s, gb_fault *fault)
     return chain;
 }
 
+static bool refuse_withdrawn(gb_fault *fault, int error, STACK_OF(X509) * chain, int index,
+                             const char *what)
+{
+    if (index == 0) {
+        return gb_fault_set(fault, error, "issue a new one", "%s", what);
+    }
+    char name[GB_FAULT_NAME_SIZE];
+    gb_x509_describe_subject(sk_X509_value(chain, index), name, sizeof name);
+    return gb_fault_set(fault, error, "use one from another CA",
+                        "depends on a CA that %s; that CA is %s", what, name);
+}
+
 static bool check_not_withdrawn(const search *s, STACK_OF(X509) * chain, gb_fault *fault)
 {
     for (int i = 0; i < sk_X509_num(chain); i++) {
         X509 *certificate = sk_X509_value(chain, i);
-        const char *whose = i == 0 ? "" : "depends on a CA that ";
         X509 *issuer = is_root(certificate) ? certificate : sk_X509_value(chain, i + 1);
         if (issuer != NULL && gb_revocation_applies(s->credentials, certificate, issuer)) {
-            return gb_fault_set(fault, X509_V_ERR_CERT_REVOKED, "issue a new one",
-                                "%shas been revoked", whose);
+            return refuse_withdrawn(fault, X509_V_ERR_CERT_REVOKED, chain, i, "has been revoked");
         }
         /* OpenSSL reads the settings of a TRUSTED CERTIFICATE block only for the anchor. */
         if (X509_check_trust(certificate, X509_TRUST_DEFAULT, 0) == X509_TRUST_REJECTED) {
-            return gb_fault_set(fault, X509_V_ERR_CERT_REJECTED, "issue a new one",
-                                "%sis marked as rejected in the CA file", whose);
+            return refuse_withdrawn(fault, X509_V_ERR_CERT_REJECTED, chain, i,
+                                    "is marked as rejected in the CA file");
         }
     }
     return true;
@@ -181,6 +191,12 @@ static outcome try_path(search *s)
     if (++s->path_count > PATHS_MAX) {
         return give_up(s);
     }
+    /* OpenSSL skips certificates that it does not need. With junk in between, it would accept a
+     * path to an intermediate CA whose continuation to the root was dismissed because of that junk.
+     */
+    if (!is_root(s->path[s->length - 1]) && !has_correct_signatures(s)) {
+        return OUTCOME_UNRELATED;
+    }
     gb_fault fault;
     STACK_OF(X509) *chain = validate_path(s, &fault);
     if (chain == NULL) {
@@ -210,7 +226,7 @@ static outcome extend_path(search *s, bool has_reached_file)
 {
     STACK_OF(X509) *cas = s->credentials->cas;
     X509 *top = s->path[s->length - 1];
-    bool is_in_file = contains(cas, top);
+    bool is_in_file = gb_chain_contains(cas, top);
     if (is_in_file && is_root(top)) {
         return try_path(s);
     }
@@ -223,8 +239,8 @@ static outcome extend_path(search *s, bool has_reached_file)
         for (int i = 0; i < sk_X509_num(sources[k]); i++) {
             X509 *next = sk_X509_value(sources[k], i);
             if (!may_have_issued(next, top) || is_on_path(s, next) ||
-                (k > 0 && (is_root(next) || contains(cas, next))) ||
-                (k > 1 && contains(own, next))) {
+                (k > 0 && (is_root(next) || gb_chain_contains(cas, next))) ||
+                (k > 1 && gb_chain_contains(own, next))) {
                 continue;
             }
             if (s->length == GB_CHAIN_LENGTH_MAX || ++s->step_count > STEPS_MAX) {

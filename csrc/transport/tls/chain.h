@@ -16,6 +16,9 @@
 STACK_OF(X509) * gb_chain_build(const gb_credentials *credentials, X509 *leaf,
                                 STACK_OF(X509) * intermediates, gb_fault *fault);
 
+/* `certificates` may be NULL. */
+bool gb_chain_contains(STACK_OF(X509) * certificates, const X509 *wanted);
+
 /* The certificate that expires first, among those from index `first` on. */
 X509 *gb_chain_first_to_expire(STACK_OF(X509) * chain, int first);
 

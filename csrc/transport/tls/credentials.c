@@ -153,20 +153,41 @@ static gb_err check_key(const gb_sources *sources, X509 *leaf, STACK_OF(X509) * 
                            "certificate was issued for");
 }
 
-/* Lists the ids of the keys from index `first` on, each once, and ends with "..." if some are left.
- */
-static bool list_keys(STACK_OF(X509) * certificates, int first, char *out, size_t capacity)
+static bool is_under_another(STACK_OF(X509) * cas, X509 *ca)
 {
-    for (int i = first; i < sk_X509_num(certificates); i++) {
-        char id[GB_SHORT_ID_SIZE];
-        if (!gb_x509_key_id(sk_X509_value(certificates, i), id)) {
-            return false;
-        }
-        if (strstr(out, id) == NULL && !gb_ids_append(out, capacity - strlen(",..."), id)) {
-            return gb_ids_append(out, capacity, "...");
+    for (int i = 0; i < sk_X509_num(cas) && (X509_get_extension_flags(ca) & EXFLAG_SI) == 0; i++) {
+        if (X509_check_issued(sk_X509_value(cas, i), ca) == X509_V_OK) {
+            return true;
         }
     }
-    return true;
+    return false;
+}
+
+/* Adds the id of the certificate's key, unless the list has it. A full list ends with "...". */
+static void add_key(const X509 *certificate, char *list, size_t capacity)
+{
+    char id[GB_SHORT_ID_SIZE];
+    if (gb_x509_key_id(certificate, id) && strstr(list, id) == NULL && strchr(list, '.') == NULL &&
+        !gb_ids_append(list, capacity - strlen(",..."), id)) {
+        (void)gb_ids_append(list, capacity, "...");
+    }
+}
+
+/* An intermediate under a trusted CA adds no trust, so it is listed only if this node uses it. */
+static void describe_keys(gb_security *security, STACK_OF(X509) * chain)
+{
+    for (int i = sk_X509_num(chain) > 1 ? 1 : 0; i < sk_X509_num(chain); i++) {
+        add_key(sk_X509_value(chain, i), security->chain_keys, sizeof security->chain_keys);
+    }
+    STACK_OF(X509) *cas = security->credentials->cas;
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        X509 *ca = sk_X509_value(cas, i);
+        char id[GB_SHORT_ID_SIZE];
+        if (!is_under_another(cas, ca) ||
+            (gb_x509_key_id(ca, id) && strstr(security->chain_keys, id) != NULL)) {
+            add_key(ca, security->trusted_keys, sizeof security->trusted_keys);
+        }
+    }
 }
 
 static bool describe_chain(gb_security *security, STACK_OF(X509) * chain)
@@ -185,10 +206,13 @@ static bool describe_chain(gb_security *security, STACK_OF(X509) * chain)
         return true;
     }
     gb_revocation_format_serials(chain, security->serials, sizeof security->serials);
-    return gb_x509_id(sk_X509_value(chain, top), status->own_id) &&
-           list_keys(chain, top > 0 ? 1 : 0, security->chain_keys, sizeof security->chain_keys) &&
-           list_keys(security->credentials->cas, 0, security->trusted_keys,
-                     sizeof security->trusted_keys);
+    describe_keys(security, chain);
+    /* The lowest one shows whether a rotation of the issuing CA has reached this node. */
+    int own = top > 0 ? 1 : 0;
+    while (own < top && !gb_chain_contains(security->credentials->cas, sk_X509_value(chain, own))) {
+        own++;
+    }
+    return gb_x509_id(sk_X509_value(chain, own), status->own_id);
 }
 
 static gb_err check_certificate(gb_security *security, const gb_sources *sources, X509 *leaf,

@@ -148,13 +148,6 @@ static bool is_replaced(const gb_credentials *credentials, int index)
     return false;
 }
 
-static bool is_in_force(const gb_credentials *credentials, int index)
-{
-    const gb_crl_origin *origin = &credentials->crl_origins[index];
-    bool may_be_sibling = !origin->is_name_known && has_intermediate_ca(credentials);
-    return (origin->signer != NULL || may_be_sibling) && !is_replaced(credentials, index);
-}
-
 /* An entry of a delta list can also end a suspension, for which OpenSSL returns 2. */
 static bool lists_serial(X509_CRL *crl, const ASN1_INTEGER *serial)
 {
@@ -209,7 +202,11 @@ static void describe_dates(const gb_credentials *credentials, gb_revocation_stat
     int64_t earliest = INT64_MAX;
     for (int i = 0; i < sk_X509_CRL_num(credentials->crls); i++) {
         const X509_CRL *crl = sk_X509_CRL_value(credentials->crls, i);
-        if (!is_in_force(credentials, i)) {
+        if (credentials->crl_origins[i].signer == NULL) {
+            status->unknown_count++;
+            continue;
+        }
+        if (is_replaced(credentials, i)) {
             continue;
         }
         status->list_count++;

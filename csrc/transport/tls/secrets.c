@@ -127,6 +127,12 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
                                    number);
         }
     }
+    if (gb_text_equal_folded(word, "read-only") || gb_text_equal_folded(word, "read-write")) {
+        return gb_err_info_set(
+            info, GB_ETLS, 0,
+            "line %u begins with a role; write the token first, and its role on the same line",
+            number);
+    }
     if (word.len < GB_TOKEN_SIZE_MIN || word.len > GB_TOKEN_SIZE_MAX) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "the token on line %u must have %d to %d characters; make one with "
@@ -137,6 +143,14 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     const char *mistake = is_key ? NULL : gb_token_find_mistake(word);
     if (mistake != NULL) {
         return gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
+    }
+    gb_slice comment = gb_text_trim(rest);
+    comment = gb_text_skip(comment, gb_text_has_prefix(comment, "#") ? 1 : comment.len);
+    if (origin != GB_TOKENS_OF_CLIENT &&
+        gb_text_equal_folded(gb_text_take_word(&comment), "read-only")) {
+        return gb_err_info_set(
+            info, GB_ETLS, 0, "line %u has its role only in a comment; write the role before the #",
+            number);
     }
     gb_slice role = gb_text_take_word(&rest);
     bool is_read_only = gb_text_equal_folded(role, "read-only");

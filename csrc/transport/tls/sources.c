@@ -401,6 +401,17 @@ bool gb_sources_equal(const gb_sources *a, const gb_sources *b)
     return gb_sources_have_same_options(a, b);
 }
 
+static bool is_blank(gb_slice text)
+{
+    gb_lines lines = gb_lines_make(text);
+    for (gb_slice line; gb_lines_next(&lines, &line);) {
+        if (gb_text_trim(line).len > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 gb_err gb_sources_fail(const gb_sources *sources, gb_source_id id, gb_err_info *info,
                        const char *format, ...)
 {
@@ -421,7 +432,7 @@ gb_err gb_sources_fail(const gb_sources *sources, gb_source_id id, gb_err_info *
         shown++;
     }
     /* An empty file is often one that its writer has only just created. */
-    return gb_err_info_set(info, GB_ETLS, sources->items[id].len == 0 ? -ENODATA : 0,
+    return gb_err_info_set(info, GB_ETLS, is_blank(gb_sources_text(sources, id)) ? -ENODATA : 0,
                            "%s file %s%s: %s", kinds[id], shown == path ? "" : "...", shown,
                            message);
 }

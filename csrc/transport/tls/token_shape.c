@@ -29,14 +29,15 @@ static bool is_among(uint8_t c, const char *set)
 
 static bool is_disabled(gb_slice word)
 {
-    /* One in 4,096 random tokens in base64 begins with "//", or in the URL alphabet with "--".
-     * Such a mark in front of a whole token gives another length. */
+    /* One in 4,096 random tokens in base64 begins with "//". Its padding shows that nothing was
+     * added. */
     if (gb_text_has_prefix(word, "//")) {
-        return word.len % 4 != 0 || !has_only(word, "+/=") || gb_text_has_prefix(word, "////");
+        return word.len % 4 != 0 || !gb_text_has_suffix(word, "=") || !has_only(word, "+/=") ||
+               gb_text_has_prefix(word, "////");
     }
     if (gb_text_has_prefix(word, "--")) {
-        bool is_whole = word.len % 4 == 0 || word.len == UNPADDED_KEY_SIZE;
-        return !is_whole || !has_only(word, "-_=") || gb_text_has_prefix(word, "----");
+        return word.len != UNPADDED_KEY_SIZE || !has_only(word, "-_") ||
+               gb_text_has_prefix(word, "----");
     }
     /* A generated password can begin with a semicolon, but then it has other symbols too. */
     return word.base[0] == ';' && has_only(word, PUNCTUATION "=;");

@@ -100,7 +100,7 @@ GB_TEST(tls_chain, a_chain_file_is_checked_up_to_its_highest_ca)
     expect_peer(f, "", leaf_of(t, issuing));
     expect_peer(f, "name constraints", outside);
     f.crls = pki_crl(t, root, policy);
-    expect_peer(f, "a CA that has been revoked", leaf_of(t, issuing));
+    expect_peer(f, "a CA that has been revoked; that CA is CN=policy", leaf_of(t, issuing));
 
     f = (files){.cas = pki_bundle(issuing, policy), .own = leaf_of(t, policy)};
     expect_peer(f, "", outside, issuing, policy, root);
@@ -134,6 +134,14 @@ GB_TEST(tls_chain, a_revoked_ca_cannot_hide_the_root)
     expect_peer(f, "another CA", leaf_of(t, namesake), namesake);
     const pki_certificate *below = ca_under(t, stolen, "root");
     expect_peer(f, "cannot be verified", leaf_of(t, below), below);
+
+    /* These two need no CA's key. With them in between, no path to the root has correct signatures.
+     */
+    const pki_certificate *junk[] = {ca_under(t, pki_ca(t, "pad"), "issuing"),
+                                     ca_under(t, pki_ca(t, "issuing"), "pad")};
+    expect_peer(f, "revoked", leaf_of(t, stolen), junk[0], junk[1]);
+    expect_peer(f, "revoked", leaf_of(t, stolen), ca_under(t, pki_ca(t, "x"), "issuing"),
+                ca_under(t, stolen, "x"));
 
     /* The chain reaches the revoked CA at each length, also exactly at the limit. */
     const pki_certificate *chain[GB_CHAIN_LENGTH_MAX + 2] = {NULL};
@@ -260,7 +268,38 @@ GB_TEST(tls_chain, the_list_of_a_sibling_ca_is_enough)
                .crls = pki_crl(t, sibling, revoked)};
     expect_peer(f, "has been revoked", revoked, sibling);
     expect_peer(f, "", leaf_of(t, sibling), sibling);
+    expect_uint(lists_of(t, f).list_count, 0);
+    expect_uint(lists_of(t, f).unknown_count, 1);
+    f.cas = pki_bundle(root, sibling);
     expect_uint(lists_of(t, f).list_count, 1);
+    expect_uint(lists_of(t, f).unknown_count, 0);
+}
+
+GB_TEST(tls_chain, a_chain_file_and_its_root_are_published_alike)
+{
+    const pki_certificate *root = pki_ca(t, "root");
+    const pki_certificate *own = leaf_of(t, root);
+    gb_security *plain = load(t, (files){.cas = root->pem, .own = own});
+    gb_security *bundle =
+        load(t, (files){.cas = pki_bundle(ca_under(t, root, "us"), root), .own = own});
+    expect_str(bundle->trusted_keys, plain->trusted_keys);
+    expect_str(bundle->trusted_keys, plain->chain_keys);
+    gb_security_release(plain);
+    gb_security_release(bundle);
+}
+
+GB_TEST(tls_chain, the_own_id_is_that_of_the_lowest_ca_in_the_file)
+{
+    const pki_certificate *root = pki_ca(t, "root");
+    const pki_certificate *issuing = ca_under(t, root, "issuing");
+    const char *layouts[] = {pki_bundle(root, issuing), pki_bundle(pki_ca(t, "other"), root)};
+    for (size_t i = 0; i < 2; i++) {
+        gb_security *security = load(
+            t,
+            (files){.cas = layouts[i], .own = leaf_of(t, issuing), .intermediates = issuing->pem});
+        expect_str(security->status.own_id, security->status.trusted_ids + GB_SHORT_ID_SIZE);
+        gb_security_release(security);
+    }
 }
 
 static bool is_published_as_revoked(gb_test *t, files reader, files member)

@@ -122,7 +122,7 @@ GB_TEST(tls_text, a_generated_token_needs_no_role)
         "//////////////////////////////////////////8=",
         "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",
         "GrafanaDashboardProductionEuropeWestReaders=",
-        "//k3Zr0Qm+Vd7XbT1yLw9HcN",
+        "//k3Zr0Qm+Vd7XbT1yLw9A==",
         "--8CAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8",
         "kPzRmWqTbXnLcVhG",
         "Hofa/Tibeluna/Karemosw==",
@@ -171,6 +171,14 @@ GB_TEST(tls_text, other_text_is_a_token_only_with_a_role)
     }
 }
 
+GB_TEST(tls_text, a_role_in_a_comment_does_not_give_write_access)
+{
+    expect_false(is_token(t, HEX, " #read-only", GB_TOKENS_CHOSEN));
+    expect_false(is_token(t, HEX, " # Read-Only for dashboards", GB_TOKENS_IN_LIST));
+    expect_true(is_token(t, HEX, " read-write # read-only until May", GB_TOKENS_IN_LIST));
+    expect_true(is_token(t, HEX, " # for deployments", GB_TOKENS_IN_LIST));
+}
+
 GB_TEST(tls_text, a_chosen_token_may_consist_of_words)
 {
     expect_true(is_token(t, "my-secret-token-for-tests", "", GB_TOKENS_CHOSEN));
@@ -189,6 +197,8 @@ GB_TEST(tls_text, a_disabled_quoted_or_unexpanded_token_is_refused_even_with_a_r
         "//" HEX,
         "////" BASE64,
         "//old-token-0123456789",
+        "//Zk3Jq8Xw2LmN9pRt5VbY7c",
+        "--Zk3Jq8Xw2LmN9pRt5VbY7c",
         "--" BASE64,
         "--" HEX,
         ";" BASE64,
