@@ -4,7 +4,7 @@
 #ifndef GB_BRIDGE_H
 #define GB_BRIDGE_H
 
-#include <goferbroke/node.h>
+#include <goferbroke/monitoring.h>
 
 /* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns
  * true if it did; the event is then not queued. It must not wait or run application code.
@@ -30,6 +30,10 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change);
  * gb_node_read_config has the change on return. Further errors: GB_ECLOSED, GB_EBUSY, GB_EFULL. */
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
 gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
+
+/* Describes the problem code with this index, without `detail` and `since_ms`. Its texts are
+ * static. False beyond the last code. */
+bool gb_bridge_problem_kind(size_t index, gb_problem *out);
 
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */

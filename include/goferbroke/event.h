@@ -93,7 +93,14 @@ enum {
                                       context */
     GB_EVENT_CONFIG_REFUSED = 62,  /* name (the publisher), payload (the key), text (the reason): an
                                       invalid entry was ignored */
+    /* --- problems (monitoring.h) --- */
+    GB_EVENT_PROBLEM = 70, /* name (its code), text (message), payload (detail), context (advice),
+                              reason (GB_SEVERITY_…), flags (GB_PROBLEM_…): a problem has begun or
+                              ended. Write it to the log */
 };
+
+/* gb_event.flags of GB_EVENT_PROBLEM */
+#define GB_PROBLEM_HAS_ENDED 0x01u
 
 /* gb_event.flags of GB_EVENT_JOINED */
 #define GB_JOINED_IS_NEW 0x01u /* nobody that this node met was part of a cluster before */

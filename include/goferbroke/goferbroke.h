@@ -8,8 +8,8 @@
  *     to its sizeof, then set the fields you need. The library accepts the size of every earlier
  *     release and uses defaults for the missing fields. It accepts a larger size only if all the
  *     bytes that it does not know are zero. Otherwise it returns GB_EINVAL.
- *   - gb_event and gb_known are allocated by the library and may grow at the end. Do not pass a
- *     copy of one back to the library.
+ *   - gb_event, gb_known and gb_problem are allocated by the library and may grow at the end. Do
+ * not pass a copy of one back to the library.
  *   - All other structs are frozen: their size and layout never change. New settings and statistics
  *     come as new functions, or as new structs that begin with `size`. */
 #ifndef GOFERBROKE_GOFERBROKE_H
@@ -45,5 +45,6 @@
 #include "goferbroke/config.h"
 #include "goferbroke/values.h"
 #include "goferbroke/diagnostics.h"
+#include "goferbroke/monitoring.h"
 
 #endif

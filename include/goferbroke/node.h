@@ -138,7 +138,19 @@ GB_EXTERN gb_err gb_node_join(gb_node *node);
  * starts no cluster if none answers. Does nothing if the node has seeds or no stored addresses, or
  * after gb_node_join. gb_node_set_seeds replaces these addresses. */
 GB_EXTERN gb_err gb_node_join_stored(gb_node *node);
-/* Asynchronous; GB_EVENT_LEFT tells the end of it. */
+/* Adds seeds, "HOST:PORT,…" as in the key "Seeds", and dials each of them at once. Two separate
+ * clusters with the same name merge. It does not wait: like a call of gb_node_call, it sets `*id`,
+ * can be cancelled, and ends with one GB_EVENT_CALL_DONE. That has GB_OK and the `count` of
+ * addresses at which a member answered, once all have had their outcome or `timeout_us` (1 …
+ * GB_CALL_TIMEOUT_MAX_US) is over. If none answered, it has the last failure's code, and its text
+ * as `payload`. A seed that failed stays in the list. `info` may be NULL.
+ * Errors, after which no event follows: GB_EINVAL (an address, more than 64 seeds), and as
+ * gb_node_call. */
+GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeout_us,
+                                      uint64_t *id, gb_err_info *info);
+/* Drains, and then leaves. New requests and queries are refused with GB_ENO_HANDLER, which is safe
+ * to retry elsewhere, while those that the host has taken may still be answered. Keep taking events
+ * until GB_EVENT_LEFT, which comes within leave_timeout_us. */
 GB_EXTERN gb_err gb_node_leave(gb_node *node);
 /* As gb_engine_forget, but asynchronous: GB_CHANGE_FORGOTTEN follows, unless the member comes back
  * first. Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */
