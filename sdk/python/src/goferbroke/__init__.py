@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Decentralized clusters by gossip. Start with Node, or with AsyncNode for asyncio."""
+"""Decentralized clusters by gossip. Start with Node, or with AsyncNode for asyncio.
 
-from ._asyncio import AsyncNode
-from ._base import BaseNode
-from ._blocking import Node
+goferbroke.client talks to a running `gofer node` instead, and works without the compiled extension.
+"""
+
+from typing import TYPE_CHECKING
+
 from ._errors import (
     CallError,
     ClosedError,
@@ -22,13 +24,34 @@ from ._errors import (
     UnknownMemberError,
     WrongTypeError,
 )
-from ._native import VERSION
-from ._placement import ShardTable
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, Status, UserEvent
 from ._values import Payload, Value, ValueType
 from ._waiting import Stream
 
-__version__ = VERSION
+try:
+    from ._native import VERSION
+except ImportError as error:
+    _missing_extension = error
+
+    # Hidden from type checkers, which would otherwise accept any attribute of this module.
+    if not TYPE_CHECKING:
+
+        def __getattr__(name: str) -> object:
+            if name not in __all__:
+                raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+            raise ImportError(
+                f"goferbroke.{name} needs the compiled extension, which cannot be loaded: {_missing_extension}. "
+                "Install the package with its extension, or use goferbroke.client with a running `gofer node`."
+            ) from _missing_extension
+
+else:
+    from ._asyncio import AsyncNode
+    from ._base import BaseNode
+    from ._blocking import Node
+    from ._placement import ShardTable
+
+    __version__ = VERSION
+
 __all__ = [
     "AsyncNode",
     "BaseNode",

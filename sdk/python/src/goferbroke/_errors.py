@@ -3,7 +3,10 @@
 
 from typing import TYPE_CHECKING
 
-from ._native import describe_error
+try:
+    from ._native import describe_error
+except ImportError:
+    from ._codes import describe_error
 
 if TYPE_CHECKING:
     from ._types import Report
