@@ -35,6 +35,33 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
  * static. False beyond the last code. */
 bool gb_bridge_problem_kind(size_t index, gb_problem *out);
 
+/* The fields of DetectorStatistics, and the detector's local health. */
+typedef struct gb_bridge_detector_work {
+    uint64_t checks;
+    uint64_t probes;
+    uint64_t probes_through_others;
+    uint64_t probes_answered;
+    uint64_t accusations;
+    uint64_t retractions;
+    uint64_t suspicions;
+    uint64_t deaths;
+    uint64_t revivals;
+    uint64_t pauses;
+    uint64_t paused_us;
+    uint32_t local_health;
+} gb_bridge_detector_work;
+
+typedef struct gb_bridge_link {
+    gb_slice peer;
+    double phi;
+    uint64_t round_trip_us; /* 0: not measured */
+} gb_bridge_link;
+
+/* Replaces what metrics and diagnostics say about the host's failure detector. It copies its
+ * arguments and does not wait for the loop. Errors: GB_ENOMEM (the previous report stays). */
+gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
+                               const gb_bridge_link *links, size_t count);
+
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */
 gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,

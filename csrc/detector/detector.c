@@ -152,6 +152,10 @@ static void advance_clock(gb_detector *d, gb_time_us time)
     uint64_t gap = time > d->host_time ? time - d->host_time : 0;
     d->host_time += gap;
     if (gap > PAUSE_TICKS * d->tick_us && gap > 100 * GB_FD_MS) {
+        if (d->host_time != gap) { /* the time before the first event is no pause */
+            d->counts.pauses++;
+            d->counts.paused_us += gap - d->tick_us;
+        }
         gap = d->tick_us;
         GB_LIST_EACH(at, &d->members)
         {
@@ -282,6 +286,7 @@ static void on_bytes(gb_detector *d, gb_fd_member *m)
     if (!m->is_linked) {
         m->is_linked = true;
         m->patience = 0;
+        m->round_trip_us = 0;
         m->verify_backoff_us = VERIFY_FIRST_US;
         m->verify_at = d->now + VERIFY_FIRST_US;
         d->is_component_stale = d->is_component_stale || !m->is_in_component;
@@ -307,6 +312,7 @@ static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us
     m->was_late_before = m->was_late;
     m->was_late = false;
     if (round_trip_us != 0) {
+        m->round_trip_us = round_trip_us;
         m->answer_us = 2 * round_trip_us; /* one to connect, and one for the answer */
     }
 }
@@ -410,13 +416,16 @@ static bool take_owed(gb_detector *d, gb_fd_member *m, gb_action *out)
     *out = action_on(m, 0);
     if (first == GB_FD_OWES_RETRACT) {
         out->kind = GB_ACT_RETRACT;
+        d->counts.retractions++;
     } else if (first == GB_FD_OWES_ACCUSE) {
         out->kind = m->own_reason != 0 ? GB_ACT_ACCUSE : 0;
         out->reason = m->own_reason;
+        d->counts.accusations += m->own_reason != 0 ? 1 : 0;
     } else if (first == GB_FD_OWES_STATUS) {
         out->kind = kinds[m->status];
     } else if (first == GB_FD_OWES_DIALS && m->dials_owed > 0) {
         m->dials_owed--;
+        d->counts.probes++;
         out->kind = GB_ACT_PROBE;
         out->timeout_us = gb_fd_dial_timeout(d, m);
         return true;
@@ -442,6 +451,7 @@ bool gb_detector_action_next(gb_detector *d, gb_action *out)
             return true;
         }
     }
+    d->counts.probes_through_others++;
     *out = action_on(d->helped, GB_ACT_PROBE_THROUGH);
     out->helper = d->helpers[--d->helper_count]->name;
     return true;

@@ -21,5 +21,8 @@ double gb_phi_limit(double threshold);
 /* Whether phi has passed the threshold that `limit` was made from. */
 bool gb_phi_is_over(const gb_phi *phi, double limit, uint64_t silence_us, uint64_t pause_us,
                     uint64_t deviation_min_us);
+/* Phi itself, for monitoring. It passes a threshold when gb_phi_is_over does. */
+double gb_phi_value(const gb_phi *phi, uint64_t silence_us, uint64_t pause_us,
+                    uint64_t deviation_min_us);
 
 #endif

@@ -38,6 +38,8 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
         return;
     }
     bool was_live = gb_fd_is_live(m);
+    d->counts.suspicions += status == GB_STATUS_SUSPECT ? 1 : 0;
+    d->counts.deaths += status == GB_STATUS_DEAD ? 1 : 0;
     m->status = status;
     m->suspect_at = d->now;
     m->majority_at = 0;
@@ -137,6 +139,7 @@ static void start_check(gb_detector *d, gb_fd_member *m, gb_fd_check check)
         return;
     }
     d->check_count++;
+    d->counts.checks++;
     m->check = check;
     m->repeats = 0;
     m->was_disturbed = false;
@@ -204,6 +207,7 @@ void gb_fd_on_refutation(gb_detector *d, gb_fd_member *m, uint64_t incarnation)
         grow_patience(m);
     }
     m->incarnation = incarnation;
+    d->counts.revivals += m->status == GB_STATUS_DEAD ? 1 : 0;
     gb_fd_declare(d, m, GB_STATUS_ALIVE);
     gb_fd_on_life(d, m);
     /* If it answers others but not this node, reports and refutations must not race each other. */
@@ -231,6 +235,7 @@ void gb_fd_on_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *even
     bool is_refused =
         event->outcome == GB_PROBE_REFUSED || event->outcome == GB_PROBE_OTHER_IDENTITY;
     if (event->outcome == GB_PROBE_ANSWERED) {
+        d->counts.probes_answered++;
         if (is_own) {
             m->is_diallable = true;
             m->answer_us = event->duration_us;
@@ -307,6 +312,7 @@ static void judge_dead(gb_detector *d, gb_fd_member *m)
     m->may_be_back = false;
     gb_fd_group observers = gb_fd_observers(d, m);
     if (votes(d, m, &observers, 0) * 2 <= observers.count) {
+        d->counts.revivals++;
         gb_fd_declare(d, m, gb_fd_is_reported(m) ? GB_STATUS_SUSPECT : GB_STATUS_ALIVE);
     }
 }

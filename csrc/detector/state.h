@@ -10,6 +10,7 @@
 #include <goferbroke/detector.h>
 
 #include "detector/phi.h"
+#include "detector/readings.h"
 #include "platform/hash_map.h"
 #include "platform/list.h"
 
@@ -72,8 +73,9 @@ struct gb_fd_member {
     gb_phi phi;
     gb_time_us heard_at;
     gb_time_us heartbeat_at;
-    gb_time_us reached_at; /* by a probe */
-    uint64_t answer_us;    /* how long a dial takes */
+    gb_time_us reached_at;  /* by a probe */
+    uint64_t round_trip_us; /* of the current link; 0: not measured */
+    uint64_t answer_us;     /* how long a dial takes */
 
     gb_fd_check check;
     uint8_t dials_owed;
@@ -128,6 +130,7 @@ struct gb_detector {
     gb_time_us now; /* stands still while the process is paused */
     gb_time_us host_time;
     bool needs_members;
+    gb_detector_counts counts;
 
     uint64_t hash_seed;
     gb_hash_map by_name;

@@ -7,8 +7,16 @@ gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_e
     if (options->detector == NULL) {
         return GB_OK;
     }
-    return gb_detector_open(options->detector, &options->settings, node->allocator, &node->detector,
-                            info);
+    gb_err err = gb_detector_open(options->detector, &options->settings, node->allocator,
+                                  &node->detector, info);
+    node->health.detector = node->detector;
+    return err;
+}
+
+gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
+                               const gb_bridge_link *links, size_t count)
+{
+    return gb_health_put(&node->health, work, links, count);
 }
 
 bool gb_node_detect(gb_node *node, const gb_event *event)

@@ -28,6 +28,7 @@
 #include <goferbroke_bridge.h>
 
 #include "transport/handoff/epoch.h"
+#include "transport/metrics/health.h"
 #include "transport/net/interfaces.h"
 #include "transport/net/listener.h"
 #include "transport/loop/loop.h"
@@ -242,6 +243,7 @@ struct gb_node {
     gb_client_slot *clients;          /* client_count_max of them */
     gb_sync_state sync;
     gb_node_calls calls;
+    gb_health health;
     gb_node_security security;
     gb_node_hook hook;
 

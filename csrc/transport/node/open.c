@@ -125,6 +125,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
         gb_event_queue_deinit(&node->events);
         return err;
     }
+    gb_health_init(&node->health, node->allocator);
     (void)pthread_mutex_init(&node->command_mutex, NULL);
     (void)pthread_mutex_init(&node->stats_mutex, NULL);
     return GB_OK;
@@ -161,6 +162,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_epoch_settle(&node->epoch);
     gb_engine_close(node->engine);
     gb_detector_close(node->detector);
+    gb_health_deinit(&node->health);
     gb_members_release(node->allocator, atomic_load(&node->members));
     gb_free(node->allocator, atomic_load(&node->config));
     gb_epoch_deinit(&node->epoch);
