@@ -220,7 +220,7 @@ static bool can_wait(uint32_t kind)
     return kind == GB_EVENT_HEARTBEAT || kind == GB_EVENT_ACTIVITY;
 }
 
-/* NULL: not an event of a call. */
+/* NULL: not an event of a call or a problem. */
 static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
 {
     switch (kind) {
@@ -231,6 +231,8 @@ static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
     case GB_EVENT_ANSWER:
     case GB_EVENT_CALL_DONE:
         return &queue->outcomes;
+    case GB_EVENT_PROBLEM:
+        return &queue->problems;
     default:
         return NULL;
     }
@@ -344,12 +346,25 @@ static bool stage_call(gb_event_queue *queue, gb_call_backlog *backlog, const gb
     return true;
 }
 
+static bool stage_problem(gb_event_queue *queue, const gb_event *event)
+{
+    bool has_room = atomic_load(&queue->problems.count) < GB_PROBLEM_EVENTS_MAX;
+    gb_queued_event *queued = has_room ? event_copy(queue, event) : NULL;
+    if (queued != NULL) {
+        queue_push(queue, queued);
+    }
+    return queued != NULL;
+}
+
 bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
 {
     bool is_exempt = is_last_word(event->kind) || event->kind == GB_EVENT_CLIENT_CLOSED;
     if (queue->spare == NULL) {
         const gb_event blank = {.kind = GB_EVENT_LAGGED};
         queue->spare = event_copy(queue, &blank);
+    }
+    if (event->kind == GB_EVENT_PROBLEM) {
+        return stage_problem(queue, event);
     }
     gb_call_backlog *backlog = backlog_of(queue, event->kind);
     if (backlog != NULL) {

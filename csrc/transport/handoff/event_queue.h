@@ -18,6 +18,9 @@ typedef struct gb_queued_event gb_queued_event;
 /* What a quiet node's host takes between two ticks: an event for each link at most. */
 #define GB_EVENT_POOL_SIZE 16
 
+/* GB_EVENT_PROBLEM that may wait for the host. */
+#define GB_PROBLEM_EVENTS_MAX 256
+
 /* Memory of small events that were given back, so that heartbeats need no allocation. Any thread
  * may use it. It is not part of the queue, because events outlive that. Zeroed, it is empty. */
 typedef struct gb_event_pool {
@@ -57,6 +60,7 @@ typedef struct gb_event_queue {
     /* Calls are not in `count` and `size`, so that they cannot displace a detector's events. */
     gb_call_backlog incoming; /* calls of others */
     gb_call_backlog outcomes; /* of own calls; GB_CALLS_MAX and the members bound their count */
+    gb_call_backlog problems; /* apart too, so that a lag does not cost the log a problem */
     _Atomic uint64_t lag;     /* dropped since the GB_EVENT_LAGGED that waits; 0: none waits */
     _Atomic bool is_signalled;
     /* consumer */
@@ -76,7 +80,8 @@ void gb_event_queue_deinit(gb_event_queue *queue);
 /* Producer: copy `event` (its records are referenced). Never fails: what finds no room or memory is
  * counted as lag, except for a node's few last words and what clients depend on.
  * false: a client's event found no room even so; the caller should close that client. Or a
- * GB_EVENT_CALL found none, and the caller should answer it. node.h has the bounds for calls. */
+ * GB_EVENT_CALL found none, and the caller should answer it. node.h has the bounds for calls.
+ * Or a GB_EVENT_PROBLEM found none, and the caller should offer it again later. */
 bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event);
 /* Producer: let the consumer see what was staged. That somebody was heard wakes nobody: a detector
  * judges when it hears GB_EVENT_TICK, and has the rest before it then. */

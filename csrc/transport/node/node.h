@@ -21,6 +21,7 @@
  *   sync.c        waiting until own changes are on disk
  *   socket_folder.c  the folder of the client socket
  *   addresses.c   the node's own addresses
+ *   problems.c    the facts behind the node's problems
  *   node.c        helpers that the files above share */
 #ifndef GB_TRANSPORT_NODE_NODE_H
 #define GB_TRANSPORT_NODE_NODE_H
@@ -35,6 +36,7 @@
 #include "transport/handoff/member_snapshot.h"
 #include "transport/handoff/pending.h"
 #include "transport/handoff/event_queue.h"
+#include "transport/problems/problems.h"
 #include "transport/store/store.h"
 #include "transport/tls/reloader.h"
 #include "transport/tls/session.h"
@@ -233,6 +235,7 @@ struct gb_node {
     _Atomic(gb_members *) members;
     _Atomic(struct gb_config_snapshot *) config; /* NULL until the first GB_EVENT_CONFIG */
     gb_event_queue events;
+    gb_problems problems;
     gb_pending pending;
     pthread_mutex_t command_mutex; /* `commands`; the loop only tries it */
     gb_command_list commands;

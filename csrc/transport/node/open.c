@@ -126,6 +126,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
         return err;
     }
     gb_health_init(&node->health, node->allocator);
+    gb_problems_init(&node->problems, node->allocator);
     (void)pthread_mutex_init(&node->command_mutex, NULL);
     (void)pthread_mutex_init(&node->stats_mutex, NULL);
     return GB_OK;
@@ -175,6 +176,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
         free_commands(node, &node->clients[i].waiting);
     }
     gb_conn_set_deinit(&node->net);
+    gb_problems_deinit(&node->problems);
     (void)pthread_mutex_destroy(&node->command_mutex);
     (void)pthread_mutex_destroy(&node->stats_mutex);
     gb_node_unlink_socket(node);

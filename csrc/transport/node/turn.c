@@ -253,6 +253,7 @@ static void node_attach(gb_node *node)
     gb_err err = node_start(node);
     node->state = GB_NODE_RUNNING;
     node->has_failed = err != GB_OK;
+    gb_problems_attach(&node->problems, node->loop, &node->task);
     (void)pthread_mutex_lock(&node->loop->mutex);
     node->attach_err = err;
     node->is_attached = true;
@@ -495,6 +496,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->reclaim_at);
     at = earlier(at, node->own_at);
     at = earlier(at, node->config_at);
+    at = earlier(at, atomic_load(&node->problems.due_at));
     at = earlier(at, node->socket_at);
     if (node->is_stats_dirty) {
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
@@ -530,6 +532,7 @@ void gb_node_flush(gb_loop_task *task)
     gb_node_count_keys(node);
     gb_node_advance_sync(node);
     node_publish_stats(node, now);
+    gb_problems_publish(&node->problems, now, &node->events);
     /* Before the events: who is told of a member finds it. */
     bool was_behind = node->is_members_dirty;
     if (was_behind) {
@@ -582,6 +585,7 @@ static void node_begin_close(gb_node *node)
         gb_store_stop(node->store);
     }
     node->state = GB_NODE_CLOSING;
+    gb_problems_attach(&node->problems, NULL, NULL);
     gb_list_remove(&node->task.dirty);
     gb_timer_close(&node->timer);
     gb_node_unlink_socket(node);

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kinds.h: the wording and timing of each problem.
+ *
+ * To add a problem, add its id here and its row to kinds.c, declare its Problem.Code in Swift, and
+ * describe it in docs/TROUBLESHOOTING.md. */
+#ifndef GB_TRANSPORT_PROBLEMS_KINDS_H
+#define GB_TRANSPORT_PROBLEMS_KINDS_H
+
+#include <goferbroke/monitoring.h>
+
+typedef enum gb_problem_id {
+    GB_PROBLEM_NO_SEED_ANSWERS,
+    GB_PROBLEM_DATA_DIRECTORY_FULL,
+    GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE,
+    GB_PROBLEM_LIMIT_REACHED,
+    GB_PROBLEM_SUSTAINED_PACING,
+    GB_PROBLEM_GOSSIP_NOT_ENCRYPTED,
+    GB_PROBLEM_CLIENT_PORT_OPEN,
+    GB_PROBLEM_CLIENT_TOKEN_NOT_ENCRYPTED,
+    GB_PROBLEM_TLS_RELOAD_FAILED,
+    GB_PROBLEM_CERTIFICATE_EXPIRING,
+    GB_PROBLEM_CERTIFICATE_EXPIRED,
+    GB_PROBLEM_TLS_FILES_UNUSABLE,
+    GB_PROBLEM_ADDRESS_LOOPBACK,
+    GB_PROBLEM_ADDRESS_LOST,
+    GB_PROBLEM_ADDRESS_UNREACHABLE,
+    GB_PROBLEM_NETWORK_TYPE_MISMATCH,
+    GB_PROBLEM_LINK_STALLS,
+    GB_PROBLEM_DISCOVERY_FAILED,
+    GB_PROBLEM_TOO_FEW_MEMBERS,
+    GB_PROBLEM_REVOCATION_LIST_OUTDATED,
+    GB_PROBLEM_REVOCATION_LIST_UNMATCHED,
+    GB_PROBLEM_CODE_COUNT,
+    /* Other wordings of the codes above. */
+    GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
+    GB_PROBLEM_SEED_LEADS_BACK,
+    GB_PROBLEM_ADDRESS_WILDCARD,
+    GB_PROBLEM_KIND_COUNT,
+} gb_problem_id;
+
+typedef struct gb_problem_kind {
+    const char *code;
+    uint32_t severity; /* GB_SEVERITY_… */
+    const char *message;
+    const char *advice;
+    /* How long the condition must last before it is a problem. */
+    gb_time_us delay_us;
+    /* The condition ends when it has not been observed for this long. 0: when it is resolved. */
+    gb_time_us quiet_us;
+} gb_problem_kind;
+
+const gb_problem_kind *gb_problem_kind_of(gb_problem_id id);
+/* The first wording of a code; NULL if the library does not define the code. */
+const gb_problem_kind *gb_problem_kind_find(const char *code);
+
+#endif
