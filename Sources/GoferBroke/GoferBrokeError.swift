@@ -155,7 +155,7 @@ extension GoferBrokeError.Code {
     public static let encoding = Self("encoding")
     /// The member died, left or restarted before it answered.
     public static let memberDied = Self("member-died")
-    /// The member has no handler for this request or query.
+    /// The member has no handler for this request or query, or is leaving.
     public static let noHandler = Self("no-handler")
     /// The handler threw an error, or its input or output was not of the key's type. The reason has the message.
     public static let handlerFailed = Self("handler-failed")

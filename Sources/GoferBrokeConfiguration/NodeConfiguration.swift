@@ -231,7 +231,7 @@ public struct NodeConfiguration: KeyedConfiguration {
             \.leaveTimeout,
             .zero ... .seconds(600),
             .live,
-            "How long a leaving node waits for its peers before it stops"
+            "How long a leaving node waits for its handlers and its peers"
         ),
     ]
 

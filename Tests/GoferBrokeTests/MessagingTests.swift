@@ -132,6 +132,7 @@ private final class HangingHandler: Sendable {
             #expect(await stopped.value?.code == .closed)
             #expect(await events.next() == nil)
             #expect(await ask(from: c).value?.code == .closed)
+            try b.setLeaveTimeout(.seconds(1))
             await b.leave()
             #expect(await orphaned.value?.code == .memberDied)
             try await handler.wait(started: 4, ended: 4)

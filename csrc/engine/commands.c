@@ -209,8 +209,9 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
 
 void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
-    engine_at(e, now);
-    if (e->is_stopped || e->is_leaving) {
+    gb_engine_drain(e, now);
+    e->drain.should_leave = true;
+    if (!gb_engine_is_drained(e)) {
         return;
     }
     admit_all(e); /* there is no later */
@@ -219,7 +220,9 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     }
     e->is_leaving = true;
     e->join.is_joining = false;
-    e->leave_deadline = e->now + e->settings.leave_timeout_us;
+    /* After a drain that took all the time, the others must still hear of the leave. */
+    gb_time_us least = e->now + earlier(e->settings.leave_timeout_us, ENGINE_S);
+    e->leave_deadline = e->drain.deadline > least ? e->drain.deadline : least;
     gb_peer *peer = peer_at(e, e->self->slot);
     GB_ASSERT(peer != NULL);
     peer_put_status(e, peer, GB_STATUS_LEFT);

@@ -23,6 +23,13 @@ void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *
 /* Marks the present seeds as stored addresses, which never merge two unnamed clusters. */
 void gb_engine_mark_seeds_stored(gb_engine *engine);
 
+/* The first half of gb_engine_leave, for a driver that has work to do between the two. Call
+ * gb_engine_leave when gb_engine_is_drained is true after a flush. */
+void gb_engine_drain(gb_engine *engine, gb_time_us now);
+bool gb_engine_is_drained(const gb_engine *engine);
+/* The drain no longer waits for calls that have no answer yet. */
+void gb_engine_skip_handlers(gb_engine *engine);
+
 /* Whether `link` is the dial of a seed. */
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
 /* That dial has connected to an address of this node, and so not to a load balancer. */

@@ -20,6 +20,7 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
+#include "engine/messaging/drain.h"
 #include "engine/messaging/messaging.h"
 #include "engine/messaging/sync.h"
 #include "engine/overlay/dial.h"
@@ -559,6 +560,11 @@ static void flush_work(gb_engine *e)
     }
     if (e->is_leaving) {
         e->next_due = earlier(e->next_due, leave_check(e));
+    } else if (e->drain.is_draining) {
+        e->next_due = earlier(e->next_due, gb_drain_ends_at(e));
+    }
+    if (e->drain.should_leave) {
+        gb_engine_leave(e, e->now);
     }
 }
 

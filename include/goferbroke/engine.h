@@ -190,8 +190,10 @@ GB_EXTERN gb_err gb_engine_advertise(gb_engine *engine, gb_time_us now, const gb
 /* Replace the list of seeds. Errors: GB_EINVAL (too many), GB_ENOMEM: unchanged. */
 GB_EXTERN gb_err gb_engine_set_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
                                      uint32_t seed_count);
-/* Sends the leave to the nearest members that stay, and waits for their acknowledgements, for at
- * most `leave_timeout_us`. Then GB_EVENT_LEFT follows, all links close and the engine stops. */
+/* Refuses new requests and queries, and waits for the host's answers to running ones. Then it sends
+ * the leave to the nearest members that stay, and waits for their acknowledgements. Both together
+ * take at most `leave_timeout_us`, except that the second step gets at least a second. Then
+ * GB_EVENT_LEFT follows, all links close and the engine stops. */
 GB_EXTERN void gb_engine_leave(gb_engine *engine, gb_time_us now);
 /* Removes a member that is dead or has left, and its values, from every node without waiting for
  * `departed_retention_us`. Each node reports GB_CHANGE_FORGOTTEN, this one after the next tick. The

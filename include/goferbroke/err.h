@@ -54,7 +54,7 @@
     X(GB_EREJECTED_SELF, -216, "rejected: the node connected to itself")                           \
     X(GB_EREPLACED, -217, "a newer process with the same name took over")                          \
     X(GB_EREJECTED_NETWORK, -218, "rejected: the address does not fit the network type")           \
-    X(GB_ENO_HANDLER, -220, "the member has no handler for this name")                             \
+    X(GB_ENO_HANDLER, -220, "the member has no handler for this name, or is leaving")              \
     X(GB_EHANDLER, -221, "the handler failed")                                                     \
     X(GB_EOVERLOADED, -222, "too many calls or bytes are in flight")                               \
     X(GB_ETOO_OLD, -223, "the member runs a release that cannot answer")                           \

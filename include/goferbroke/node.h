@@ -150,7 +150,8 @@ GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint
                                       uint64_t *id, gb_err_info *info);
 /* Drains, and then leaves. New requests and queries are refused with GB_ENO_HANDLER, which is safe
  * to retry elsewhere, while those that the host has taken may still be answered. Keep taking events
- * until GB_EVENT_LEFT, which comes within leave_timeout_us. */
+ * until GB_EVENT_LEFT, which comes within leave_timeout_us, or a second later if an answer took
+ * that long. */
 GB_EXTERN gb_err gb_node_leave(gb_node *node);
 /* As gb_engine_forget, but asynchronous: GB_CHANGE_FORGOTTEN follows, unless the member comes back
  * first. Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */

@@ -281,7 +281,7 @@ public final class GossipNode: Service {
     }
 
     /// Beyond `LeaveTimeout`, until a node is stopped whose core has not said that it left.
-    private static let leaveGrace = Duration.seconds(1)
+    private static let leaveGrace = Duration.seconds(2)
 
     /// Changes for how long a leave waits for the neighbours, as after the configuration was read again.
     ///
@@ -304,6 +304,7 @@ public final class GossipNode: Service {
 
     /// Says good-bye to the others and stops. Returns when that is done, as a rule within the `LeaveTimeout` of the node.
     ///
+    /// New requests and queries are refused with `noHandler`, and running handlers may answer within that time.
     /// The closures given to ``NodeRuntime/beforeLeaving(_:)`` run first, for at most another `LeaveTimeout`.
     public func leave() async {
         self.beginLeave()

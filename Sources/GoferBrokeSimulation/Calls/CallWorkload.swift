@@ -236,7 +236,10 @@ final class CallWorkload {
         switch outcome {
         case .tooOld where self.oldGenerations[event.member]?.contains(event.generation) != true:
             self.report("reports \(event.member)@\(event.generation) as too old, which it is not", of: call)
-        case .noHandler where call.topic == Self.topic: self.report("found no handler at \(event.member), which has one", of: call)
+        case .noHandler where call.topic == Self.topic:
+            let target = self.simulation.place(named: event.member)
+            guard target?.isLeaving != true, target?.leavers.contains(event.generation) != true else { return }
+            self.report("found no handler at \(event.member), which has one and was not leaving", of: call)
         case .timedOut where call.caller.clock(self.simulation.now) < call.deadline: self.report("timed out early", of: call)
         case .ok:
             guard let write = call.write, let reader = self.simulation.place(named: event.member) else { return }

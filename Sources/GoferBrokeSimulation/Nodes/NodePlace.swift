@@ -61,6 +61,8 @@ final class NodePlace {
     var hasConfigurationFile: Bool { self.hasDetector && !self.isBuiltIn }
     var isJoined = false
     var isLeaving = false
+    /// The generations that were asked to leave.
+    var leavers: Set<UInt64> = []
     /// The engine ended this life: why.
     var stopReason: String?
     var seeds: [Int32] = []

@@ -195,6 +195,7 @@ extension Simulation {
         guard let engine = place.engine, !place.isLeaving else { return }
         self.tell { "\(place.name) leaves" }
         place.isLeaving = true
+        place.leavers.insert(place.generation)
         engine.leave(now: place.clock(self.now))
         self.settle(place)
     }

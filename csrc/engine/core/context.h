@@ -132,6 +132,13 @@ struct gb_engine {
     uint8_t address_count;
 
     gb_participant *self; /* changes with the generation */
+    /* messaging/drain.c: from the request to leave on */
+    struct {
+        bool is_draining;
+        bool should_leave;    /* the engine leaves by itself afterwards, and not its driver */
+        bool has_no_handlers; /* the host will answer no more calls */
+        gb_time_us deadline;
+    } drain;
     bool is_leaving;
     bool is_stopping; /* stop after the present event */
     bool is_stopped;

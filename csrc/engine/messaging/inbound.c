@@ -242,6 +242,10 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
         notify(e, in, message);
         return GB_OK;
     }
+    /* A running handler may still call its own node. */
+    if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
+        return GB_ENO_HANDLER;
+    }
     if (in->kind != GB_CALL_RECEIPT && find_topic(m, message->topic) == NULL &&
         find_topic(m, gb_slice_from_str(GB_TOPIC_ANY)) == NULL) {
         return GB_ENO_HANDLER;
@@ -265,6 +269,9 @@ void inbound_answer(gb_engine *e, uint64_t id, gb_err code, gb_slice payload)
 {
     gb_inbound *in = find(e, id);
     if (in != NULL && in->is_running && in->kind != GB_CALL_RECEIPT) {
+        if (in->parent != 0) {
+            e->calls.state->answered_at = e->now;
+        }
         conclude(e, in, code, payload);
         settle(e, in);
     }

@@ -9,6 +9,9 @@
 #include "platform/hash.h"
 #include "state/record.h"
 
+/* How often a call checks whether it still waits for a member that has left. */
+#define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
+
 static bool has_number(void *user, const void *item, const void *key)
 {
     (void)user;
@@ -142,8 +145,23 @@ void outbound_deinit(gb_engine *e)
 
 /* ---- Progress -------------------------------------------------------------------------------- */
 
+/* A member that has only just left may have sent its answer or its refusal on a slower path than
+ * the leave. Its links close behind those. */
+static gb_err obstacle_of_leave(const gb_engine *e, const gb_outbound *call,
+                                const gb_target *target, const gb_peer *peer)
+{
+    gb_time_us until = peer->departed_at + e->settings.leave_timeout_us;
+    if (e->now >= until || call->message.kind == GB_CALL_RECEIPT) {
+        return GB_EDIED;
+    }
+    if (call->sent_at == 0) {
+        return call->message.kind == GB_CALL_REQUEST ? GB_ENO_HANDLER : GB_EDIED;
+    }
+    return target->link == 0 || call->is_broken ? GB_EDIED : GB_OK;
+}
+
 /* Why a member cannot answer; GB_OK if it still can. */
-static gb_err obstacle(const gb_engine *e, const gb_target *target)
+static gb_err obstacle(const gb_engine *e, const gb_outbound *call, const gb_target *target)
 {
     if (target->generation == 0) {
         return GB_EUNKNOWN_NODE;
@@ -154,6 +172,9 @@ static gb_err obstacle(const gb_engine *e, const gb_target *target)
     }
     if (peer_is_self(e, peer)) {
         return GB_OK;
+    }
+    if (peer->status == GB_STATUS_LEFT && peer->generation == target->generation) {
+        return obstacle_of_leave(e, call, target, peer);
     }
     if (!peer_is_live(peer) || peer->generation != target->generation) {
         return GB_EDIED;
@@ -184,23 +205,25 @@ static void learn_version(gb_engine *e, gb_outbound *call)
 static void look_at_targets(gb_engine *e, gb_outbound *call)
 {
     bool is_late = e->now >= call->deadline;
+    gb_time_us pause = MESSAGING_LINK_RENEWAL;
     if (is_late) {
         sending_timed_out(e, call);
     }
     for (uint32_t i = 0; i < call->target_count; i++) {
         gb_target *target = &call->targets[i];
-        gb_err code = target->is_open ? obstacle(e, target) : GB_OK;
+        gb_err code = target->is_open ? obstacle(e, call, target) : GB_OK;
         if (code != GB_OK || is_late) {
             close_target(e, call, target, code != GB_OK ? code : GB_ETIMEDOUT,
                          gb_slice_make(NULL, 0));
+        } else if (target->is_open && !peer_is_live(peer_at(e, target->slot))) {
+            pause = LEFT_LOOK_PAUSE;
         }
     }
     if (!call->is_finished && !call->is_paced) {
         sending_advance(e, call);
     }
     call->epoch = e->calls.epoch;
-    call->look_at =
-        earlier(earlier(call->deadline, call->retry_at), e->now + MESSAGING_LINK_RENEWAL);
+    call->look_at = earlier(earlier(call->deadline, call->retry_at), e->now + pause);
 }
 
 static void advance(gb_engine *e, gb_outbound *call)

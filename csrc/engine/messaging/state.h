@@ -48,6 +48,7 @@ typedef struct gb_messaging {
     uint32_t running_count;
     uint32_t receipt_count; /* of them, receipts */
     size_t running_bytes;
+    gb_time_us answered_at; /* when the host last answered another member; 0: never */
     gb_list topics;
     uint32_t topic_count;
 

@@ -3,6 +3,7 @@
  * settings for Swift nodes. */
 #include "transport/api/start.h"
 
+#include "engine/driver.h"
 #include "platform/err_info.h"
 #include "transport/node/node.h"
 
@@ -160,10 +161,43 @@ static void wait_until_closed(gb_node *node)
     (void)pthread_mutex_unlock(&loop->mutex);
 }
 
+static gb_err run_drain(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    gb_node_drain(node, now);
+    gb_node_flush(&node->task);
+    return GB_OK;
+}
+
+static gb_err run_skip_handlers(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    (void)now;
+    gb_engine_skip_handlers(node->engine);
+    return GB_OK;
+}
+
+/* The host cannot answer while it is in gb_node_stop. The calls that it has not taken have not run,
+ * so their callers may safely try another member. */
+static bool leave_without_handlers(gb_node *node)
+{
+    if (gb_command_run(node, run_drain, NULL) != GB_OK) {
+        return false;
+    }
+    for (const gb_event *event; gb_node_event_next(node, &event) == GB_OK;) {
+        if (event->kind == GB_EVENT_CALL) {
+            (void)gb_node_answer(node, event->call, GB_ENO_HANDLER, gb_slice_make(NULL, 0));
+        }
+        gb_event_release(node, event);
+    }
+    (void)gb_command_run(node, run_skip_handlers, NULL);
+    return true;
+}
+
 gb_err gb_node_stop(gb_node *node, gb_err_info *info)
 {
     bool is_undelivered = false;
-    if (node != NULL && gb_node_leave(node) == GB_OK) {
+    if (node != NULL && leave_without_handlers(node)) {
         wait_until_closed(node);
         is_undelivered = atomic_load(&node->is_leave_undelivered);
     }

@@ -303,6 +303,12 @@ void gb_node_count_keys(gb_node *node);
 /* Returns true if changes remain that can be applied right away. */
 bool gb_node_apply_pending(gb_node *node, gb_time_us now);
 
+/* Carries out gb_node_leave. */
+void gb_node_drain(gb_node *node, gb_time_us now);
+/* Begins the leave if a drain has ended, and returns whether it did. Handlers can write until then.
+ */
+bool gb_node_leave_if_drained(gb_node *node, gb_time_us now);
+
 /* hook.c. Loop thread. Returns true if the hook has served the event. */
 bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_count);
 

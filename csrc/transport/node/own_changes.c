@@ -2,6 +2,7 @@
 /* own_changes.c: the loop gives the host's changes to the engine and the store. */
 #include "transport/node/node.h"
 
+#include "engine/driver.h"
 #include "state/map.h"
 
 #include <stdio.h>
@@ -79,4 +80,23 @@ bool gb_node_apply_pending(gb_node *node, gb_time_us now)
         gb_pending_applied(&node->pending);
     }
     return true;
+}
+
+bool gb_node_leave_if_drained(gb_node *node, gb_time_us now)
+{
+    if (!gb_engine_is_drained(node->engine)) {
+        return false;
+    }
+    /* Every change that was accepted is sent and stored, so none is accepted from now on. */
+    gb_pending_close(&node->pending);
+    while (gb_node_apply_pending(node, now)) {
+    }
+    gb_engine_leave(node->engine, now);
+    return true;
+}
+
+void gb_node_drain(gb_node *node, gb_time_us now)
+{
+    gb_engine_drain(node->engine, now);
+    (void)gb_node_leave_if_drained(node, now);
 }

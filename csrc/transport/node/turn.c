@@ -120,11 +120,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         gb_node_dial_stored(node, now);
         break;
     case GB_COMMAND_LEAVE:
-        /* What was taken is told and kept; from now on nothing is taken. */
-        gb_pending_close(&node->pending);
-        while (gb_node_apply_pending(node, now)) {
-        }
-        gb_engine_leave(node->engine, now);
+        gb_node_drain(node, now);
         break;
     case GB_COMMAND_FORGET:
         /* It fails only if the member has changed since the call, and an event reports that. */
@@ -523,6 +519,7 @@ void gb_node_flush(gb_loop_task *task)
         gb_node_retry_answers(node, now);
         node_flush_engine(node, now);
         bool has_acted = node->detector != NULL && gb_node_run_detector(node, now);
+        has_acted = gb_node_leave_if_drained(node, now) || has_acted;
         if (!node_write(node) && !has_acted) {
             break;
         }

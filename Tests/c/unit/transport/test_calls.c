@@ -3,6 +3,8 @@
  */
 #include "kit.h"
 
+#include <goferbroke/config.h>
+
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
@@ -424,4 +426,43 @@ GB_TEST(calls, under_pacing_only_a_plain_pointer_overtakes_its_data)
 {
     expect_true(pointer_overtakes(t, false));
     expect_false(pointer_overtakes(t, true));
+}
+
+GB_TEST(calls, a_handler_writes_and_answers_while_its_node_drains)
+{
+    pair p;
+    gb_node_options options = kit_options("");
+    options.settings.leave_timeout_us = KIT_PATIENCE_MS * UINT64_C(1000);
+    pair_open(&p, t, options);
+    uint64_t running = start(t, p.a, request("b", S("work")));
+    const gb_event *event = kit_event(&p.k, p.b, GB_EVENT_CALL);
+    expect_ok(gb_node_leave(p.b));
+    expect_ok(gb_node_serve(p.b, S("echo"), true)); /* waits for the loop */
+    expect_done(&p.k, p.a, start(t, p.a, request("b", S("more"))), GB_ENO_HANDLER, S(""));
+    expect_ok(kit_set(p.b, "result", "written"));
+    expect_ok(gb_node_answer(p.b, event->call, GB_OK, S("done")));
+    gb_event_release(p.b, event);
+    expect_done(&p.k, p.a, running, GB_OK, S("done"));
+    kit_expect_event(&p.k, p.b, GB_EVENT_LEFT);
+    kit_wait_value(&p.k, p.a, "b", "result", "written");
+    pair_close(&p);
+}
+
+GB_TEST(calls, a_stop_refuses_the_calls_that_the_host_has_not_taken)
+{
+    pair p;
+    gb_node_options options = kit_options("");
+    options.settings.leave_timeout_us = KIT_PATIENCE_MS * UINT64_C(10000);
+    pair_open(&p, t, options);
+    uint64_t taken = start(t, p.a, request("b", S("taken")));
+    kit_expect_event(&p.k, p.b, GB_EVENT_CALL);
+    uint64_t queued = start(t, p.a, request("b", S("queued")));
+    gb_call behind = request("b", S(""));
+    behind.topic = S("unserved");
+    expect_done(&p.k, p.a, start(t, p.a, behind), GB_ENO_HANDLER, S(""));
+    expect_ok(gb_node_stop(p.b, NULL));
+    p.b = NULL;
+    expect_done(&p.k, p.a, queued, GB_ENO_HANDLER, S(""));
+    expect_done(&p.k, p.a, taken, GB_EDIED, S(""));
+    pair_close(&p);
 }

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* drain.h: before a node leaves, it refuses new calls and waits for the answers of running ones. */
+#ifndef GB_ENGINE_MESSAGING_DRAIN_H
+#define GB_ENGINE_MESSAGING_DRAIN_H
+
+#include <goferbroke/engine.h>
+
+/* When the drain ends, unless something happens first; not after e->now if it has ended. Only while
+ * e->drain.is_draining. */
+gb_time_us gb_drain_ends_at(const gb_engine *e);
+
+#endif
