@@ -14,9 +14,9 @@
  * code of the host's on the loop's thread: hosts read a queue. Reading values never waits for the
  * loop, and the loop never waits for readers.
  *
- * Threads do not survive fork: a process that forks opens its nodes afterwards. A child that goes
- * on without exec holds the port, the links and the data directory of its parent's nodes, and must
- * not call anything here for them. It may call exit(). */
+ * Threads do not survive fork, so a child must not call anything here for its parent's loops and
+ * nodes. It holds none of their ports, links, files or locks: the library closes them in the child
+ * before fork returns. The child may open nodes of its own, keep a gb_client, and call exit(). */
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 

@@ -9,6 +9,7 @@
 #include "platform/list.h"
 #include "state/record.h"
 #include "transport/loop/os.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <string.h>
@@ -26,7 +27,14 @@ struct gb_queued_event {
 
 static gb_err queue_open_descriptor(gb_event_queue *queue)
 {
-    return gb_os_wakeup_open(&queue->read_fd, &queue->write_fd) == 0 ? GB_OK : GB_EIO;
+    gb_fork_postpone();
+    int status = gb_os_wakeup_open(&queue->read_fd, &queue->write_fd);
+    if (status == 0) {
+        (void)gb_fd_own(queue->read_fd);
+        (void)gb_fd_own(queue->write_fd);
+    }
+    gb_fork_allow();
+    return status == 0 ? GB_OK : GB_EIO;
 }
 
 /* A write of 8 bytes suits an eventfd and a pipe alike. A full pipe is readable already. */
@@ -100,9 +108,9 @@ void gb_event_queue_deinit(gb_event_queue *queue)
         return;
     }
     if (queue->write_fd != queue->read_fd) {
-        (void)close(queue->write_fd);
+        (void)gb_fd_close(queue->write_fd);
     }
-    (void)close(queue->read_fd);
+    (void)gb_fd_close(queue->read_fd);
 }
 
 void gb_queued_event_release(const gb_allocator *allocator, const gb_event *event)

@@ -6,6 +6,7 @@
 #include "platform/err_info.h"
 #include "transport/loop/descriptors.h"
 #include "transport/loop/os.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -163,7 +164,7 @@ static void loop_free(gb_loop *loop);
 /* Once the thread has nothing more to do. */
 static void loop_deinit(gb_loop *loop)
 {
-    int status = uv_loop_close(&loop->uv);
+    int status = gb_uv_loop_close(&loop->uv);
     GB_ASSERT(status == 0);
     loop_free(loop);
 }
@@ -228,6 +229,7 @@ static int check_resources(void)
 {
     int descriptors[DESCRIPTORS_NEEDED];
     int count = 0;
+    gb_fork_postpone();
     while (count < DESCRIPTORS_NEEDED && (descriptors[count] = gb_os_spare_descriptor()) >= 0) {
         count++;
     }
@@ -235,6 +237,7 @@ static int check_resources(void)
     for (int i = 0; i < count; i++) {
         (void)close(descriptors[i]);
     }
+    gb_fork_allow();
     return code;
 }
 
@@ -271,7 +274,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     (void)pthread_mutex_init(&loop->mutex, NULL);
     (void)pthread_cond_init(&loop->changed, NULL);
 
-    int status = uv_loop_init(&loop->uv);
+    int status = gb_uv_loop_init(&loop->uv);
     if (status != 0) {
         loop_free(loop);
         return gb_err_info_set(info, status == UV_ENOMEM ? GB_ENOMEM : GB_EIO, status,
@@ -287,7 +290,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
         loop_close_handles(loop);
         (void)uv_run(&loop->uv, UV_RUN_DEFAULT);
     }
-    (void)uv_loop_close(&loop->uv);
+    (void)gb_uv_loop_close(&loop->uv);
     loop_free(loop);
     return gb_err_info_set(info, GB_EIO, status, "open loop: %s",
                            status == UV_EAGAIN

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* os.c: the system calls that differ between Linux and macOS. */
 #ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* accept4, sched_getaffinity, struct ucred */
+#define _GNU_SOURCE /* accept4, pipe2, sched_getaffinity, struct ucred */
 #endif
 #include "transport/loop/os.h"
 
@@ -32,6 +32,11 @@ int gb_os_wakeup_open(int *read_fd, int *write_fd)
     *read_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     *write_fd = *read_fd;
     return *read_fd < 0 ? -1 : 0;
+}
+
+int gb_os_pipe(int ends[2])
+{
+    return pipe2(ends, O_CLOEXEC | O_NONBLOCK);
 }
 
 int gb_os_spare_descriptor(void)
@@ -101,15 +106,23 @@ int gb_os_accept(int listener, struct sockaddr_storage *address)
     return prepare_socket(accept(listener, (struct sockaddr *)address, &size));
 }
 
-int gb_os_wakeup_open(int *read_fd, int *write_fd)
+int gb_os_pipe(int ends[2])
 {
-    int ends[2];
     if (pipe(ends) != 0) {
         return -1;
     }
     if (set_flags(ends[0]) != 0 || set_flags(ends[1]) != 0) {
         close_keeping_errno(ends[0]);
         close_keeping_errno(ends[1]);
+        return -1;
+    }
+    return 0;
+}
+
+int gb_os_wakeup_open(int *read_fd, int *write_fd)
+{
+    int ends[2];
+    if (gb_os_pipe(ends) != 0) {
         return -1;
     }
     *read_fd = ends[0];

@@ -33,6 +33,8 @@ int gb_os_peer_user(int fd, uid_t *out);
 /* Opens a non-blocking channel that becomes readable when 8 bytes are written to it. The two
  * descriptors may be the same one. */
 int gb_os_wakeup_open(int *read_fd, int *write_fd);
+/* Opens a non-blocking pipe. */
+int gb_os_pipe(int ends[2]);
 /* Returns a descriptor whose only use is to show that one could be opened. */
 int gb_os_spare_descriptor(void);
 

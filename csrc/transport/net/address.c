@@ -8,6 +8,7 @@
 #include "platform/err_info.h"
 #include "platform/limits.h"
 #include "transport/loop/os.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -215,7 +216,7 @@ bool gb_host_is_wildcard(const char *host)
 /* 0, or an errno; `*fd` is then closed. */
 static int listen_at(const struct addrinfo *address, int *out)
 {
-    int fd = gb_os_socket(address->ai_family, SOCK_STREAM);
+    int fd = gb_fd_socket(address->ai_family, SOCK_STREAM);
     if (fd < 0) {
         return errno == EAFNOSUPPORT ? EADDRNOTAVAIL : errno;
     }
@@ -224,7 +225,7 @@ static int listen_at(const struct addrinfo *address, int *out)
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
     if (bind(fd, address->ai_addr, address->ai_addrlen) != 0 || listen(fd, LISTEN_BACKLOG) != 0) {
         int code = errno;
-        (void)close(fd);
+        (void)gb_fd_close(fd);
         return code;
     }
     *out = fd;
@@ -290,13 +291,13 @@ static int unix_greet(int fd)
 /* Does anybody answer? 0: yes; else the errno of trying, ECONNREFUSED where nobody does. */
 static int unix_knock(const struct sockaddr_un *address)
 {
-    int fd = gb_os_socket(AF_UNIX, SOCK_STREAM);
+    int fd = gb_fd_socket(AF_UNIX, SOCK_STREAM);
     if (fd < 0) {
         return errno;
     }
     int code = connect(fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
     code = code == 0 ? unix_greet(fd) : code;
-    (void)close(fd);
+    (void)gb_fd_close(fd);
     /* A full backlog is an answer too. */
     return code == EAGAIN ? 0 : code;
 }
@@ -348,7 +349,7 @@ gb_err gb_listen_unix(const char *path, int *out, uint64_t *device, uint64_t *in
     if (err != GB_OK) {
         return err;
     }
-    int fd = gb_os_socket(AF_UNIX, SOCK_STREAM);
+    int fd = gb_fd_socket(AF_UNIX, SOCK_STREAM);
     int code = fd < 0 ? errno : 0;
     if (code == 0) {
         /* Nobody can connect before listen, so the mode stands in time, whatever the umask. */
@@ -365,7 +366,7 @@ gb_err gb_listen_unix(const char *path, int *out, uint64_t *device, uint64_t *in
     }
     if (code != 0) {
         if (fd >= 0) {
-            (void)close(fd);
+            (void)gb_fd_close(fd);
         }
         return gb_err_info_set(info, gb_err_from_errno(code), -code, "listen on %s: %s", path,
                                uv_strerror(-code));

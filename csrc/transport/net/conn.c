@@ -7,6 +7,7 @@
 #include "transport/net/address.h"
 #include "transport/net/dialer.h"
 #include "transport/net/guard.h"
+#include "transport/loop/fork.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -172,7 +173,7 @@ void gb_conn_abort(gb_conn *conn)
     if (!conn->has_handle) {
         conn_free(conn);
     } else if (!uv_is_closing(&conn->uv.handle)) {
-        uv_close(&conn->uv.handle, gb_conn_on_handle_closed);
+        gb_uv_stream_close(&conn->uv.handle, gb_conn_on_handle_closed);
     }
 }
 
@@ -389,8 +390,8 @@ static void on_drain_timeout(gb_timer *timer, gb_time_us now)
 
 static int conn_adopt(gb_conn *conn, bool is_tcp, int fd)
 {
-    int status = is_tcp ? uv_tcp_init(&conn->loop->uv, &conn->uv.tcp)
-                        : uv_pipe_init(&conn->loop->uv, &conn->uv.pipe, 0);
+    int status = is_tcp ? gb_uv_tcp_init(&conn->loop->uv, &conn->uv.tcp, AF_UNSPEC)
+                        : gb_uv_pipe_init(&conn->loop->uv, &conn->uv.pipe);
     if (status != 0) {
         return status;
     }
@@ -421,14 +422,14 @@ void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct socka
 {
     gb_conn *conn = gb_conn_open(set, 0, role, on_drain_timeout);
     if (conn == NULL) {
-        (void)close(fd);
+        (void)gb_fd_close(fd);
         return;
     }
     conn->state = GB_CONN_OPEN;
     conn->is_accepted = true;
     bool is_tcp = peer->ss_family == AF_INET || peer->ss_family == AF_INET6;
     if (conn_adopt(conn, is_tcp, fd) != 0) {
-        (void)close(fd);
+        (void)gb_fd_close(fd);
         gb_conn_abort(conn);
         return;
     }

@@ -10,6 +10,7 @@
 #include "transport/net/race.h"
 #include "transport/net/srv.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/fork.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -91,7 +92,7 @@ static void dial_end_attempt(gb_conn *conn)
     if (!conn->has_handle) {
         gb_dial_next(conn);
     } else if (!uv_is_closing(&conn->uv.handle)) {
-        uv_close(&conn->uv.handle, gb_conn_on_handle_closed);
+        gb_uv_stream_close(&conn->uv.handle, gb_conn_on_handle_closed);
     }
 }
 
@@ -205,15 +206,15 @@ void gb_dial_next(gb_conn *conn)
         uint32_t left = dial->count - dial->next;
         dial->next++;
         gb_fd_guard_standard();
-        int status = uv_tcp_init(&conn->loop->uv, &conn->uv.tcp);
+        int status = gb_uv_tcp_init(&conn->loop->uv, &conn->uv.tcp, AF_UNSPEC);
         if (status != 0) {
             dial_note_failure(dial, status);
             continue;
         }
         conn->uv.handle.data = conn;
         conn->has_handle = true;
-        status = uv_tcp_connect(&dial->connect, &conn->uv.tcp, (const struct sockaddr *)address,
-                                on_connected);
+        status = gb_uv_tcp_connect(&dial->connect, &conn->uv.tcp, (const struct sockaddr *)address,
+                                   on_connected);
         dial->is_connecting = status == 0;
         if (status == 0 && conn_is_reserved(conn)) {
             status = UV_EMFILE;
@@ -248,14 +249,14 @@ static void on_race_ended(gb_conn *conn, int fd, uint32_t index, uint32_t starte
         dial_fail(conn);
         return;
     }
-    int status = uv_tcp_init(&conn->loop->uv, &conn->uv.tcp);
+    int status = gb_uv_tcp_init(&conn->loop->uv, &conn->uv.tcp, AF_UNSPEC);
     if (status == 0) {
         conn->uv.handle.data = conn;
         conn->has_handle = true;
         status = uv_tcp_open(&conn->uv.tcp, fd);
     }
     if (status != 0) {
-        (void)close(fd);
+        (void)gb_fd_close(fd);
         gb_conn_lost(conn, GB_CLOSE_UNREACHABLE, status);
         return;
     }

@@ -4,6 +4,7 @@
 
 #include "transport/loop/os.h"
 #include "transport/net/address.h"
+#include "transport/loop/fork.h"
 
 #include <net/if.h>
 #include <netinet/in.h>
@@ -97,7 +98,7 @@ static void add_route_source(const char *target, bool with_v6, gb_ip_list *list)
     if (!gb_sockaddr_parse(target, 9, &address)) {
         return;
     }
-    int fd = gb_os_socket(address.ss_family, SOCK_DGRAM);
+    int fd = gb_fd_socket(address.ss_family, SOCK_DGRAM);
     if (fd < 0) {
         return;
     }
@@ -110,7 +111,7 @@ static void add_route_source(const char *target, bool with_v6, gb_ip_list *list)
             gb_ip_list_add(list, source.text);
         }
     }
-    (void)close(fd);
+    (void)gb_fd_close(fd);
 }
 
 void gb_routes_collect(const gb_ip_list *targets, bool with_v6, gb_ip_list *list)

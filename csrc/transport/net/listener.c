@@ -6,6 +6,7 @@
 #include "transport/loop/os.h"
 #include "transport/net/conn.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -57,7 +58,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     for (int i = 0; i < GB_ACCEPTS_PER_TURN_MAX; i++) {
         struct sockaddr_storage address;
         memset(&address, 0, sizeof address);
-        int fd = gb_os_accept(listener->fd, &address);
+        int fd = gb_fd_accept(listener->fd, &address);
         if (fd < 0) {
             if (errno == EINTR || errno == ECONNABORTED) {
                 continue;
@@ -68,13 +69,13 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             return;
         }
         if (gb_fd_is_reserved(fd, listener_use(listener))) {
-            (void)close(fd);
+            (void)gb_fd_close(fd);
             listener_pause(listener, EMFILE);
             return;
         }
         listener->was_full = false;
         if (!listener->policy->may_accept(listener->set->user, listener)) {
-            (void)close(fd);
+            (void)gb_fd_close(fd);
             continue;
         }
         gb_conn_accepted(listener->set, listener->role, fd, &address);
@@ -104,7 +105,7 @@ static void on_closed(uv_handle_t *handle)
 {
     gb_listener *listener = GB_CONTAINER_OF((uv_poll_t *)handle, gb_listener, poll);
     listener->has_handle = false;
-    (void)close(listener->fd);
+    (void)gb_fd_close(listener->fd);
     listener->fd = -1;
     listener->set->owner->released(listener->set->user);
 }

@@ -3,6 +3,7 @@
 
 #include "platform/alloc.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -67,7 +68,7 @@ static int bind_beside(gb_conn *conn, const gb_conn *carrier, int family)
         return UV_EAFNOSUPPORT;
     }
     gb_fd_guard_standard();
-    status = uv_tcp_init_ex(&conn->loop->uv, &conn->uv.tcp, (unsigned)family);
+    status = gb_uv_tcp_init(&conn->loop->uv, &conn->uv.tcp, (unsigned)family);
     if (status != 0) {
         return status;
     }
@@ -94,8 +95,8 @@ static int dial(gb_conn *conn, const gb_effect *effect, const gb_conn *carrier)
     }
     uv_connect_t *request = gb_alloc(conn->set->allocator, sizeof *request);
     status = request == NULL ? UV_ENOMEM
-                             : uv_tcp_connect(request, &conn->uv.tcp,
-                                              (const struct sockaddr *)&target, on_connected);
+                             : gb_uv_tcp_connect(request, &conn->uv.tcp,
+                                                 (const struct sockaddr *)&target, on_connected);
     if (status != 0) {
         gb_free(conn->set->allocator, request);
     }

@@ -4,9 +4,9 @@
 
 #include "platform/alloc.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
-#include <fcntl.h>
 
 /* The longest head start of an address over the next one (RFC 8305, section 5). */
 #define RACE_STAGGER_US 100000
@@ -48,7 +48,7 @@ static void attempt_close(gb_race *race, race_attempt *attempt)
     race->attempt_count--;
     race->conn->set->racing_count--;
     attempt->race = NULL;
-    uv_close((uv_handle_t *)&attempt->tcp, on_attempt_closed);
+    gb_uv_stream_close((uv_handle_t *)&attempt->tcp, on_attempt_closed);
 }
 
 static void attempt_fail(gb_race *race, race_attempt *attempt, int status)
@@ -67,7 +67,7 @@ static int attempt_duplicate(const race_attempt *attempt)
     if (status != 0) {
         return status;
     }
-    int copy = fcntl(fd, F_DUPFD_CLOEXEC, 3);
+    int copy = gb_fd_duplicate(fd);
     return copy >= 0 ? copy : uv_translate_sys_error(errno);
 }
 
@@ -92,7 +92,8 @@ static void attempt_start(gb_race *race, gb_time_us now)
     gb_conn_set *set = race->conn->set;
     uint32_t index = race->next++;
     race_attempt *attempt = gb_alloc_zeroed(set->allocator, sizeof *attempt);
-    int status = attempt == NULL ? UV_ENOMEM : uv_tcp_init(&set->loop->uv, &attempt->tcp);
+    int status =
+        attempt == NULL ? UV_ENOMEM : gb_uv_tcp_init(&set->loop->uv, &attempt->tcp, AF_UNSPEC);
     if (status != 0) {
         gb_free(set->allocator, attempt);
         race->plan.failed(race->conn, status);
@@ -109,9 +110,9 @@ static void attempt_start(gb_race *race, gb_time_us now)
     race->next_at = now + race->stagger_us;
 
     gb_fd_guard_standard();
-    status =
-        uv_tcp_connect(&attempt->connect, &attempt->tcp,
-                       (const struct sockaddr *)&race->plan.addresses[index], on_attempt_connected);
+    status = gb_uv_tcp_connect(&attempt->connect, &attempt->tcp,
+                               (const struct sockaddr *)&race->plan.addresses[index],
+                               on_attempt_connected);
     uv_os_fd_t fd;
     if (status == 0 && uv_fileno((const uv_handle_t *)&attempt->tcp, &fd) == 0 &&
         gb_fd_is_reserved(fd, GB_FD_MEMBER)) {

@@ -6,6 +6,7 @@
 #include "transport/loop/descriptors.h"
 #include "transport/loop/loop.h"
 #include "transport/net/address.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -92,7 +93,7 @@ static int resolve(const char *host, const char *service, const struct addrinfo 
     }
     gb_fd_guard_standard();
     uv_loop_t loop;
-    int status = uv_loop_init(&loop);
+    int status = gb_uv_loop_init(&loop);
     if (status != 0) {
         return status;
     }
@@ -101,7 +102,7 @@ static int resolve(const char *host, const char *service, const struct addrinfo 
     if (status == 0) {
         *out = request.addrinfo;
     }
-    (void)uv_loop_close(&loop);
+    (void)gb_uv_loop_close(&loop);
     return status;
 }
 
@@ -147,6 +148,17 @@ static void on_answer(void *user, int status, int timeouts, unsigned char *answe
     }
 }
 
+/* c-ares reports a socket after it opens it, and with no interest before it closes it. */
+static void on_socket_state(void *user, ares_socket_t fd, int is_read, int is_written)
+{
+    (void)user;
+    if (is_read != 0 || is_written != 0) {
+        (void)gb_fd_own(fd);
+    } else {
+        gb_fd_disown(fd);
+    }
+}
+
 /* Waits until a socket is ready or a timeout is due, and lets c-ares handle it. */
 static void channel_turn(ares_channel channel)
 {
@@ -166,17 +178,21 @@ static void channel_turn(ares_channel channel)
     struct timeval memory;
     const struct timeval *wait = ares_timeout(channel, &longest, &memory);
     (void)poll(fds, count, (int)(wait->tv_sec * 1000 + wait->tv_usec / 1000 + 1));
+    gb_fork_postpone();
     for (nfds_t i = 0; i < count; i++) {
         ares_process_fd(channel, (fds[i].revents & ~POLLOUT) != 0 ? fds[i].fd : ARES_SOCKET_BAD,
                         (fds[i].revents & POLLOUT) != 0 ? fds[i].fd : ARES_SOCKET_BAD);
     }
     ares_process_fd(channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
+    gb_fork_allow();
 }
 
 static srv_query channel_search(ares_channel channel, const char *name)
 {
     srv_query query = {0};
+    gb_fork_postpone();
     ares_search(channel, name, DNS_CLASS_IN, DNS_TYPE_SRV, on_answer, &query);
+    gb_fork_allow();
     while (!query.is_done) {
         channel_turn(channel);
     }
@@ -210,15 +226,22 @@ static srv_query srv_search(const char *name, bool is_list_first)
     uv_once(&once, library_init);
     gb_fd_guard_standard();
     ares_channel channel;
-    struct ares_options options = {
-        .timeout = SRV_TIMEOUT_MS, .tries = SRV_TRIES, .ndots = SRV_NDOTS_MAX};
-    int mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | (is_list_first ? ARES_OPT_NDOTS : 0);
+    struct ares_options options = {.timeout = SRV_TIMEOUT_MS,
+                                   .tries = SRV_TRIES,
+                                   .ndots = SRV_NDOTS_MAX,
+                                   .sock_state_cb = on_socket_state};
+    int mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB |
+               (is_list_first ? ARES_OPT_NDOTS : 0);
+    gb_fork_postpone();
     int status = ares_init_options(&channel, &options, mask);
+    gb_fork_allow();
     if (status != ARES_SUCCESS) {
         return (srv_query){.status = status};
     }
     srv_query query = channel_search(channel, name);
+    gb_fork_postpone();
     ares_destroy(channel);
+    gb_fork_allow();
     return query;
 }
 

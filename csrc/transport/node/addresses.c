@@ -6,6 +6,7 @@
 #include "platform/err_info.h"
 #include "platform/options.h"
 #include "transport/net/address.h"
+#include "transport/loop/fork.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,7 +30,10 @@ static void describe(gb_own_address *out, const char *host, const char *resolved
 static struct ifaddrs *interfaces_open(void)
 {
     struct ifaddrs *interfaces = NULL;
-    return getifaddrs(&interfaces) == 0 ? interfaces : NULL;
+    gb_fork_postpone(); /* it uses a socket */
+    int status = getifaddrs(&interfaces);
+    gb_fork_allow();
+    return status == 0 ? interfaces : NULL;
 }
 
 static void interfaces_close(struct ifaddrs *interfaces)

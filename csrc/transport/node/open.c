@@ -11,6 +11,7 @@
 #include "transport/net/address.h"
 #include "transport/net/conn.h"
 #include "transport/loop/descriptors.h"
+#include "transport/loop/fork.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -142,7 +143,7 @@ static void free_commands(gb_node *node, gb_command_list *list)
 static void close_door(gb_listener *door)
 {
     if (door->fd >= 0) {
-        (void)close(door->fd);
+        (void)gb_fd_close(door->fd);
         door->fd = -1;
     }
 }
@@ -184,7 +185,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     close_door(&node->client_door);
     close_door(&node->socket_door);
     if (node->socket_next >= 0) {
-        (void)close(node->socket_next);
+        (void)gb_fd_close(node->socket_next);
     }
     gb_free(node->allocator, node->clients);
     gb_free(node->allocator, node->name);

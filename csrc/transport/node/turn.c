@@ -8,6 +8,7 @@
 #include "transport/net/address.h"
 #include "transport/net/conn.h"
 #include "transport/net/dialer.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <string.h>
@@ -223,7 +224,7 @@ static void node_keep_socket(gb_node *node, gb_time_us now)
         gb_node_unlink_socket(node); /* tried again */
         gb_listener_stop(door);
         if (!door->has_handle) {
-            (void)close(door->fd);
+            (void)gb_fd_close(door->fd);
             door->fd = -1;
         }
     }

@@ -7,6 +7,7 @@
 #include "platform/err_info.h"
 #include "transport/loop/os.h"
 #include "transport/net/address.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -64,11 +65,11 @@ gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info 
     if (code != 0) {
         return directory_failed(directory, code, "cannot create it", info);
     }
-    directory->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    directory->fd = gb_fd_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory->fd < 0) {
         return directory_failed(directory, errno, "cannot open it", info);
     }
-    directory->lock_fd = openat(directory->fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    directory->lock_fd = gb_fd_open(directory->fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC);
     if (directory->lock_fd < 0) {
         return directory_failed(directory, errno, "cannot open the lock file", info);
     }
@@ -91,11 +92,11 @@ gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info 
 void gb_directory_close(gb_directory *directory)
 {
     if (directory->lock_fd >= 0) {
-        (void)close(directory->lock_fd);
+        (void)gb_fd_close(directory->lock_fd);
         directory->lock_fd = -1;
     }
     if (directory->fd >= 0) {
-        (void)close(directory->fd);
+        (void)gb_fd_close(directory->fd);
         directory->fd = -1;
     }
 }
@@ -130,13 +131,13 @@ gb_err gb_directory_read(const gb_directory *directory, const char *name, gb_buf
                          bool *is_there, gb_err_info *info)
 {
     *is_there = false;
-    int fd = openat(directory->fd, name, O_RDONLY | O_CLOEXEC);
+    int fd = gb_fd_open(directory->fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
         return GB_OK;
     }
     gb_err err = fd < 0 ? gb_err_from_errno(errno) : read_all(fd, buf);
     if (fd >= 0) {
-        (void)close(fd);
+        (void)gb_fd_close(fd);
     }
     if (err != GB_OK) {
         return gb_err_info_set(info, err, 0, "%s: %s", name,
@@ -166,7 +167,7 @@ int gb_directory_write(const gb_directory *directory, const char *name, gb_slice
 {
     char beside[32];
     (void)snprintf(beside, sizeof beside, "%s.new", name);
-    int fd = openat(directory->fd, beside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = gb_fd_open(directory->fd, beside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
     }
@@ -174,7 +175,7 @@ int gb_directory_write(const gb_directory *directory, const char *name, gb_slice
     if (status == 0 && gb_os_sync(fd) != 0) {
         status = -errno;
     }
-    if (close(fd) != 0 && status == 0) {
+    if (gb_fd_close(fd) != 0 && status == 0) {
         status = -errno;
     }
     if (status == 0 && renameat(directory->fd, beside, directory->fd, name) != 0) {

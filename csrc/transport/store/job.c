@@ -5,6 +5,7 @@
 #include "platform/alloc.h"
 #include "transport/loop/os.h"
 #include "transport/store/backlog.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -143,7 +144,7 @@ static int job_rewrite(gb_store *store, store_job *job)
     if (!has_room(dir, job->delta_size)) {
         return -ENOSPC;
     }
-    int fd = openat(dir, "journal.new", O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
+    int fd = gb_fd_open(dir, "journal.new", O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
     }
@@ -155,7 +156,7 @@ static int job_rewrite(gb_store *store, store_job *job)
         status = -errno;
     }
     if (status != 0) {
-        (void)close(fd);
+        (void)gb_fd_close(fd);
         (void)unlinkat(dir, "journal.new", 0);
         job->journal_size = store->journal_size;
         return status;
@@ -298,7 +299,7 @@ void gb_store_job_finish(gb_store *store)
     store_job *job = &store->job;
     store->journal_size = job->journal_size;
     if (job->new_fd >= 0) {
-        (void)close(store->journal_fd);
+        (void)gb_fd_close(store->journal_fd);
         store->journal_fd = job->new_fd;
         store_plan_compaction(store, store->journal_size);
         /* After a crash the former one might be there. */

@@ -7,6 +7,7 @@
 #include "transport/loop/os.h"
 #include "transport/store/backlog.h"
 #include "transport/store/job.h"
+#include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -94,7 +95,7 @@ static gb_err store_new_journal(gb_store *store, gb_err_info *info)
 /* Load through a stream of its own, then cut what was torn. */
 static gb_err store_load_journal(gb_store *store, gb_err_info *info)
 {
-    int fd = openat(store->directory.fd, "journal", O_RDONLY | O_CLOEXEC);
+    int fd = gb_fd_open(store->directory.fd, "journal", O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return errno == ENOENT
                    ? store_new_journal(store, info)
@@ -103,11 +104,14 @@ static gb_err store_load_journal(gb_store *store, gb_err_info *info)
     }
     FILE *file = fdopen(fd, "rb");
     if (file == NULL) {
-        (void)close(fd);
+        (void)gb_fd_close(fd);
         return gb_err_info_set(info, GB_ENOMEM, 0, "journal: out of memory");
     }
     gb_err err = gb_journal_load(store->allocator, file, wall_ms(), &store->loaded, info);
+    gb_fork_postpone();
+    gb_fd_disown(fd);
     (void)fclose(file);
+    gb_fork_allow();
     store->journal_size = store->loaded.size;
     store_plan_compaction(store, store->loaded.live_size);
     return err;
@@ -115,7 +119,7 @@ static gb_err store_load_journal(gb_store *store, gb_err_info *info)
 
 static gb_err store_open_journal(gb_store *store, gb_err_info *info)
 {
-    store->journal_fd = openat(store->directory.fd, "journal", O_WRONLY | O_APPEND | O_CLOEXEC);
+    store->journal_fd = gb_fd_open(store->directory.fd, "journal", O_WRONLY | O_APPEND | O_CLOEXEC);
     int status = store->journal_fd < 0 ? -errno : 0;
     if (status == 0 && store->loaded.torn_size > 0 &&
         (ftruncate(store->journal_fd, (off_t)store->journal_size) != 0 ||
@@ -196,7 +200,7 @@ void gb_store_close(gb_store *store)
     gb_buf_deinit(&store->new_addresses);
     gb_buf_deinit(&store->buffer);
     if (store->journal_fd >= 0) {
-        (void)close(store->journal_fd);
+        (void)gb_fd_close(store->journal_fd);
     }
     gb_directory_close(&store->directory);
     gb_free(store->allocator, store->path);

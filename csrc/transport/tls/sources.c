@@ -16,6 +16,7 @@
 #include "transport/tls/policy.h"
 #include "transport/tls/secrets.h"
 #include "transport/tls/text.h"
+#include "transport/loop/fork.h"
 
 /* An error text shows at least this much of the end of a path. */
 #define PATH_SHOWN_MIN 32
@@ -85,7 +86,10 @@ static int read_file(const gb_allocator *allocator, gb_source_content *item, boo
 {
     int file = -1;
     do {
-        file = open(item->path, O_RDONLY | O_CLOEXEC | O_NOCTTY | (may_wait ? 0 : O_NONBLOCK));
+        /* Opening a pipe waits for its writer, which the host may be about to fork. */
+        int flags = O_RDONLY | O_CLOEXEC | O_NOCTTY;
+        file = may_wait ? gb_fd_own(open(item->path, flags))
+                        : gb_fd_open(AT_FDCWD, item->path, flags | O_NONBLOCK);
     } while (file < 0 && errno == EINTR);
     if (file < 0) {
         return errno;
@@ -106,7 +110,7 @@ static int read_file(const gb_allocator *allocator, gb_source_content *item, boo
     } else {
         error = ESPIPE;
     }
-    (void)close(file);
+    (void)gb_fd_close(file);
     return error;
 }
 

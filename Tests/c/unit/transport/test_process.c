@@ -5,7 +5,10 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <goferbroke/config.h>
+#include <pthread.h>
 #include <spawn.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -129,6 +132,117 @@ GB_TEST(process, a_forked_child_may_call_exit)
     expect_ok(gb_node_close(node));
     kit_close(&k);
     expect_child_exits(t);
+}
+
+enum { DESCRIPTORS_SEEN = 256 };
+
+static int count_descriptors(void)
+{
+    int count = 0;
+    for (int fd = 0; fd < DESCRIPTORS_SEEN; fd++) {
+        count += fcntl(fd, F_GETFD) >= 0 ? 1 : 0;
+    }
+    return count;
+}
+
+static void expect_child_has_descriptors(gb_test *t, int count)
+{
+    pid_t child = fork();
+    if (child == 0) {
+        _exit(count_descriptors() == count ? 0 : 1);
+    }
+    expect_true(child > 0);
+    expect_success(t, child);
+}
+
+/* libuv keeps a pipe for the whole process from its first loop on. */
+static int count_descriptors_without_nodes(gb_test *t)
+{
+    gb_loop *loop = NULL;
+    expect_ok(gb_loop_open(NULL, &loop, NULL));
+    expect_ok(gb_loop_close(loop));
+    return count_descriptors();
+}
+
+GB_TEST(process, a_forked_child_has_the_descriptors_of_the_host_and_none_of_a_node)
+{
+    if (!is_fresh_process(t)) {
+        return;
+    }
+    int count = count_descriptors_without_nodes(t);
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    options.data_directory = kit_directory(&k);
+    char path[256];
+    (void)snprintf(path, sizeof path, "%s/a.sock", options.data_directory);
+    options.client_socket = path;
+    options.client_listen.host = "127.0.0.1";
+    gb_node *a = kit_node(&k, &options);
+    expect_ok(gb_node_join(a));
+    gb_node *b = kit_join(&k, "b", gb_node_port(a));
+    kit_wait_members(&k, b, GB_STATUS_ALIVE, 2);
+    gb_client *client = NULL; /* it needs no thread, so a child may go on using it */
+    expect_ok(gb_client_open(path, TIMEOUT_US, &client, NULL));
+    expect_child_has_descriptors(t, count + 1);
+    gb_client_close(client);
+
+    gb_node *c = kit_join(&k, "c", gb_node_port(a));
+    kit_wait_members(&k, c, GB_STATUS_ALIVE, 3);
+    expect_ok(gb_node_close(c));
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+    /* The host reuses every number that the nodes had. */
+    for (int i = 0; i < 64; i++) {
+        expect_true(dup(STDERR_FILENO) >= 0);
+    }
+    expect_child_has_descriptors(t, count + 64);
+}
+
+typedef struct churn {
+    kit *k;
+    uint16_t port;
+    atomic_bool is_done;
+} churn;
+
+static void *join_and_close_nodes(void *argument)
+{
+    churn *work = argument;
+    for (int i = 0; i < 40; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "n%d", i);
+        gb_node *node = kit_join(work->k, name, work->port);
+        const gb_event *event = NULL;
+        bool has_joined = false;
+        while (!has_joined && gb_node_event_wait(node, 30000, &event) == GB_OK) {
+            has_joined = event->kind == GB_EVENT_JOINED;
+            gb_event_release(node, event);
+        }
+        (void)gb_node_close(node);
+    }
+    atomic_store(&work->is_done, true);
+    return NULL;
+}
+
+GB_TEST(process, a_fork_that_races_with_dials_and_accepts_leaks_nothing)
+{
+    if (!is_fresh_process(t)) {
+        return;
+    }
+    int count = count_descriptors_without_nodes(t);
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = kit_join(&k, "a", 0);
+    churn work = {.k = &k, .port = gb_node_port(a)};
+    pthread_t thread;
+    expect_int(pthread_create(&thread, NULL, join_and_close_nodes, &work), 0);
+    do {
+        expect_child_has_descriptors(t, count);
+    } while (!atomic_load(&work.is_done));
+    expect_int(pthread_join(thread, NULL), 0);
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
 }
 
 /* Runs in a child process: a node with 128 descriptors, until the other end of `pipe` is closed. */
