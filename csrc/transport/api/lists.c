@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lists.c: see lists.h. Endpoint+Typed.swift and TagText.swift read the same forms. */
+/* lists.c: see lists.h. SeedSource.swift and TagText.swift read the same forms. */
 #include "transport/api/lists.h"
 
 #include "platform/err_info.h"
@@ -7,27 +7,6 @@
 
 /* Generous, because spaces around the key and the value are dropped only later. */
 #define TAG_TEXT_MAX 1024
-
-static void copy_text(char *to, gb_slice text)
-{
-    memcpy(to, text.base, text.len);
-    to[text.len] = '\0';
-}
-
-static bool take_prefix(gb_slice *text, const char *prefix)
-{
-    size_t size = strlen(prefix);
-    if (text->len < size || gb_form_word(gb_form_part(*text, 0, size), prefix) != 0) {
-        return false;
-    }
-    *text = gb_form_part(*text, size, text->len);
-    return true;
-}
-
-static bool is_in_brackets(gb_slice text)
-{
-    return text.len >= 2 && text.base[0] == '[' && text.base[text.len - 1] == ']';
-}
 
 static size_t separator_size(gb_slice text, size_t at)
 {
@@ -44,121 +23,128 @@ static gb_slice skip_separators(gb_slice text)
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-bool gb_host_read(gb_slice *text)
+static gb_err add_path(gb_seed_paths *files, gb_slice item, gb_err_info *info)
 {
-    size_t colons = gb_form_count(*text, ':');
-    gb_slice host =
-        is_in_brackets(*text) && colons > 1 ? gb_form_part(*text, 1, text->len - 1) : *text;
-    bool is_fine =
-        host.len > 0 && host.len <= GB_HOST_SIZE_MAX && colons != 1 && gb_form_is_printable(host);
-    for (size_t at = 0; is_fine && at < host.len; at++) {
-        is_fine = gb_form_space(host, at) == 0 && strchr("[]{},;=/\"'", host.base[at]) == NULL;
+    char shown[GB_SHOWN_SIZE];
+    gb_slice path = gb_form_unwrap(gb_form_part(item, strlen("file="), item.len));
+    if (path.len == 0 || !gb_form_is_printable(path)) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "expected a path after file=, on one line, found \"%s\"",
+                               gb_form_show(item, shown));
     }
-    *text = is_fine ? host : *text;
-    return is_fine;
-}
-
-/* The position after the last `byte`; 0 if there is none. */
-static size_t after_last(gb_slice text, uint8_t byte)
-{
-    size_t at = text.len;
-    while (at > 0 && text.base[at - 1] != byte) {
-        at--;
-    }
-    return at;
-}
-
-/* Whether a host is certainly one, and not a port alone or a mistyped HOST:PORT. */
-static bool is_plain_host(gb_slice host)
-{
-    char text[GB_HOST_SIZE_MAX + 1];
-    copy_text(text, host);
-    bool is_numeric = gb_address_class(text) != GB_ADDRESS_UNKNOWN;
-    size_t group = after_last(host, ':');
-    if (group > 0) {
-        /* In ::1:8081 the last group could be a port. Directly after "::" it cannot. */
-        return is_numeric && group >= 2 && group < host.len && text[group - 2] == ':';
-    }
-    host.len -= text[host.len - 1] == '.' ? 1 : 0;
-    bool has_letter = false;
-    for (size_t at = after_last(host, '.'); at < host.len; at++) {
-        has_letter = has_letter || !gb_form_is_digit(host.base[at]);
-    }
-    for (size_t at = 0; at < host.len; at++) {
-        uint8_t byte = host.base[at];
-        if (!gb_form_is_letter(byte) && !gb_form_is_digit(byte) && byte < 0x80 &&
-            strchr("-._", byte) == NULL) {
-            return false;
+    size_t used = 0;
+    for (uint32_t i = 0; i < files->count; i++) {
+        if (gb_slice_equal(gb_slice_from_str(files->text + used), path)) {
+            return GB_OK;
         }
+        used += strlen(files->text + used) + 1;
     }
-    return has_letter ? text[0] != '-' : is_numeric && gb_form_count(host, '.') == 3;
-}
-
-static bool read_endpoint(gb_slice text, bool is_seed, char *host_out, uint16_t *port_out)
-{
-    text = gb_form_unwrap(text);
-    if (take_prefix(&text, "tcp://") && text.len > 0 && text.base[text.len - 1] == '/') {
-        text.len--;
+    if (files->count == GB_SEED_FILES_MAX || path.len >= sizeof files->text - used) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "expected at most %d files, whose paths have at most %zu bytes "
+                               "together, found \"%s\" beyond that",
+                               GB_SEED_FILES_MAX, sizeof files->text - GB_SEED_FILES_MAX,
+                               gb_form_show(item, shown));
     }
-    size_t port_at = after_last(text, ':');
-    bool has_port =
-        port_at >= 2 && (gb_form_count(text, ':') == 1 || text.base[port_at - 2] == ']');
-    gb_slice host = has_port ? gb_form_part(text, 0, port_at - 1) : text;
-    uint64_t port = GB_PORT_DEFAULT;
-    if (!gb_host_read(&host) || (!is_seed && host.base[0] == '_')) {
-        return false;
-    }
-    if (has_port ? !gb_form_integer(gb_form_part(text, port_at, text.len), &port)
-                 : !is_seed || !(is_in_brackets(text) || is_plain_host(host))) {
-        return false;
-    }
-    copy_text(host_out, host);
-    *port_out = (uint16_t)port;
-    return port > 0 && port <= UINT16_MAX;
-}
-
-static gb_err read_endpoints(gb_slice text, bool are_seeds, gb_endpoint_list *out,
-                             gb_err_info *info)
-{
-    uint32_t count_max = are_seeds ? GB_SEEDS_MAX : GB_HELLO_ADDRESSES_MAX;
-    out->count = 0;
-    for (text = skip_separators(text); text.len > 0; text = skip_separators(text)) {
-        size_t size = 0;
-        while (size < text.len && separator_size(text, size) == 0) {
-            size++;
-        }
-        gb_slice item = gb_form_part(text, 0, size);
-        text = gb_form_part(text, size, text.len);
-        if (out->count == count_max) {
-            return gb_err_info_set(info, GB_EINVAL, 0, "expected at most %u addresses, found more",
-                                   count_max);
-        }
-        if (!read_endpoint(item, are_seeds, out->hosts[out->count], &out->ports[out->count])) {
-            char shown[GB_SHOWN_SIZE];
-            (void)gb_form_show(item, shown);
-            bool is_source = take_prefix(&item, "file=") || take_prefix(&item, "exec=");
-            return gb_err_info_set(
-                info, GB_EINVAL, 0,
-                "expected HOST:PORT with a port from 1 to 65535 (an IPv6 "
-                "address in brackets), found \"%s\"%s",
-                shown, is_source ? "; file= and exec= are not supported by the C library" : "");
-        }
-        out->count++;
-    }
+    gb_form_copy(files->text + used, path);
+    files->count++;
     return GB_OK;
 }
 
+/* Takes `file=PATH`, which ends at a comma unless all of it is in quotes. There, a backslash
+ * escapes the quote and itself. */
+static gb_err take_file(gb_slice *text, gb_seed_paths *files, gb_err_info *info)
+{
+    uint8_t quote = text->base[0];
+    if (quote != '"' && quote != '\'') {
+        gb_slice item = gb_form_part(*text, 0, gb_form_find(*text, ','));
+        *text = gb_form_part(*text, item.len, text->len);
+        return add_path(files, item, info);
+    }
+    uint8_t item[sizeof "file=" + sizeof files->text];
+    size_t size = 0;
+    for (size_t at = 1; at < text->len; at++) {
+        if (text->base[at] == quote || size == sizeof item) {
+            *text = gb_form_part(*text, at + 1, text->len);
+            return add_path(files, gb_slice_make(item, size), info);
+        }
+        if (text->base[at] == '\\' && at + 1 < text->len &&
+            (text->base[at + 1] == quote || text->base[at + 1] == '\\')) {
+            at++;
+        }
+        item[size++] = text->base[at];
+    }
+    char shown[GB_SHOWN_SIZE];
+    return gb_err_info_set(info, GB_EINVAL, 0, "expected a closing quote, found \"%s\"",
+                           gb_form_show(gb_slice_make(item, size), shown));
+}
+
+/* Whether the text, which is not empty, begins with `prefix`, possibly after a quote. */
+static bool begins_source(gb_slice text, const char *prefix)
+{
+    text = gb_form_part(text, text.base[0] == '"' || text.base[0] == '\'' ? 1 : 0, text.len);
+    return gb_form_take_prefix(&text, prefix);
+}
+
+static gb_err take_endpoint(gb_slice *text, bool are_seeds, gb_endpoint_list *out,
+                            gb_err_info *info)
+{
+    uint32_t count_max = are_seeds ? GB_SEEDS_MAX : GB_HELLO_ADDRESSES_MAX;
+    size_t size = 0;
+    while (size < text->len && separator_size(*text, size) == 0) {
+        size++;
+    }
+    gb_slice item = gb_form_part(*text, 0, size);
+    *text = gb_form_part(*text, size, text->len);
+    if (out->count == count_max) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "expected at most %u addresses, found more",
+                               count_max);
+    }
+    if (gb_endpoint_read(item, are_seeds, out->hosts[out->count], &out->ports[out->count])) {
+        out->count++;
+        return GB_OK;
+    }
+    const char *advice = "";
+    if (begins_source(item, "exec=")) {
+        advice = "; the C library runs no commands: write the addresses to a file, and put "
+                 "file=PATH in Seeds";
+    } else if (begins_source(item, "file=")) {
+        advice = "; file= works only in Seeds";
+    }
+    char shown[GB_SHOWN_SIZE];
+    return gb_err_info_set(info, GB_EINVAL, 0,
+                           "expected HOST:PORT with a port from 1 to 65535 (an IPv6 "
+                           "address in brackets), found \"%s\"%s",
+                           gb_form_show(item, shown), advice);
+}
+
+static gb_err read_endpoints(gb_slice text, bool are_seeds, gb_endpoint_list *out,
+                             gb_seed_paths *files, gb_err_info *info)
+{
+    out->count = 0;
+    if (files != NULL) {
+        files->count = 0;
+    }
+    gb_err err = GB_OK;
+    for (text = skip_separators(text); err == GB_OK && text.len > 0; text = skip_separators(text)) {
+        err = files != NULL && begins_source(text, "file=")
+                  ? take_file(&text, files, info)
+                  : take_endpoint(&text, are_seeds, out, info);
+    }
+    return err;
+}
+
 gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *out,
-                             gb_err_info *info)
+                             gb_seed_paths *files, gb_err_info *info)
 {
     /* An IPv6 address also begins with a bracket, so the plain reading comes first. */
-    gb_err err = read_endpoints(text, are_seeds, out, info);
+    gb_err err = read_endpoints(text, are_seeds, out, files, info);
     if (err == GB_OK) {
         return GB_OK;
     }
     gb_slice inner = gb_form_unwrap(text);
-    inner = is_in_brackets(inner) ? gb_form_part(inner, 1, inner.len - 1) : inner;
-    return read_endpoints(inner, are_seeds, out, NULL) == GB_OK ? GB_OK : err;
+    inner = gb_form_is_in_brackets(inner) ? gb_form_part(inner, 1, inner.len - 1) : inner;
+    return read_endpoints(inner, are_seeds, out, files, NULL) == GB_OK ? GB_OK : err;
 }
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
@@ -190,8 +176,8 @@ gb_err gb_tag_list_set(gb_tag_list *list, gb_slice key, gb_slice value, gb_err_i
                                "expected at most %d tags, found \"%s\" as one more", GB_TAGS_MAX,
                                shown);
     }
-    copy_text(list->keys[index], key);
-    copy_text(list->values[index], value);
+    gb_form_copy(list->keys[index], key);
+    gb_form_copy(list->values[index], value);
     list->count += index == list->count ? 1 : 0;
     return GB_OK;
 }

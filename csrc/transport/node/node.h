@@ -6,6 +6,8 @@
  *   commands.c    what threads of the host post
  *   calls.c       requests, queries, user events and receipts
  *   diagnostics.c  traces, lane versions and token checks
+ *   joins.c       calls of gb_node_join_through
+ *   seed_files.c  following the seed files
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, flushing the engine
  *   own_changes.c  the loop's side of the host's changes
@@ -37,6 +39,8 @@
 #include "transport/handoff/pending.h"
 #include "transport/handoff/event_queue.h"
 #include "transport/problems/problems.h"
+#include "transport/node/joins.h"
+#include "transport/node/seed_files.h"
 #include "transport/store/store.h"
 #include "transport/tls/reloader.h"
 #include "transport/tls/session.h"
@@ -262,6 +266,8 @@ struct gb_node {
     gb_detector *detector; /* NULL: the built-in one is not used */
     gb_store *store;       /* NULL: no data directory */
     gb_own_network own;
+    gb_node_joins joins;
+    struct gb_seed_files *seed_files; /* NULL: the node has none */
     gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;
@@ -453,6 +459,8 @@ void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addres
                       bool *is_own);
 /* Whether this node listens on the address or advertises it. Loop thread. */
 bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address);
+/* Whether a seed is the address that this node listens on, judged without a name server. */
+bool gb_node_seed_is_own(const gb_node *node, const gb_endpoint *seed);
 /* Seeds without our own addresses; slices point into `seeds`. Errors: GB_EINVAL. */
 gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
                            gb_address_list *list, gb_err_info *info);

@@ -172,6 +172,8 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_pending_deinit(&node->pending);
     free_commands(node, &node->commands);
     free_commands(node, &node->taken);
+    gb_node_free_joins(node);
+    gb_free(node->allocator, node->seed_files);
     free_commands(node, &node->calls.receipts);
     for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
         free_commands(node, &node->clients[i].waiting);

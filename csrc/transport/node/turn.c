@@ -115,7 +115,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
     case GB_COMMAND_JOIN:
-        gb_engine_join(node->engine, now);
+        if (node->seed_files == NULL) { /* otherwise the files decide when it may start a cluster */
+            gb_engine_join(node->engine, now);
+        }
         break;
     case GB_COMMAND_JOIN_STORED:
         gb_node_dial_stored(node, now);
@@ -143,6 +145,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
             gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
         }
         report_own_seeds(node, command, now);
+        if (node->seed_files != NULL) {
+            gb_node_apply_seed_files(node, now);
+        }
         break;
     case GB_COMMAND_CLIENT_SEND:
         gb_node_answer_client(node, command, now);
@@ -364,6 +369,7 @@ void gb_node_notify(gb_node *node, const gb_event *event)
     if (event->kind == GB_EVENT_CONFIG || event->kind == GB_EVENT_LAGGED) {
         gb_node_follow_config(node, event->time_us);
     }
+    gb_node_joins_observe(node, event);
     uint64_t close_link = 0;
     if (node->detector == NULL || !gb_node_detect(node, event)) {
         node_queue_event(node, event, &close_link);
@@ -492,6 +498,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->retry_at);
     at = earlier(at, node->reclaim_at);
     at = earlier(at, node->own_at);
+    at = earlier(at, gb_node_joins_deadline(node));
     at = earlier(at, node->config_at);
     at = earlier(at, atomic_load(&node->problems.due_at));
     at = earlier(at, node->socket_at);
@@ -536,6 +543,7 @@ void gb_node_flush(gb_loop_task *task)
     if (was_behind) {
         gb_node_publish_members(node, now);
     }
+    gb_node_advance_joins(node, now);
     if (!node->is_members_dirty) {
         gb_event_queue_settle(&node->events, was_behind, now);
     }
@@ -586,6 +594,7 @@ static void node_begin_close(gb_node *node)
     gb_problems_attach(&node->problems, NULL, NULL);
     gb_list_remove(&node->task.dirty);
     gb_timer_close(&node->timer);
+    gb_node_stop_seed_files(node);
     gb_node_unlink_socket(node);
     gb_listener_stop(&node->member_door);
     gb_listener_stop(&node->client_door);

@@ -161,13 +161,18 @@ GB_TEST(config, floats_booleans_and_choices_are_read_exactly)
 static void expect_seeds(gb_test *t, const char *typed, const char *expected)
 {
     gb_config *config = open_config(t);
-    accept_value(t, config, "Seeds", "earlier:1");
+    accept_value(t, config, "Seeds", "earlier:1,file=earlier");
     accept_value(t, config, "Seeds", typed);
     char text[256] = "";
     for (uint32_t i = 0; i < config->seeds.count; i++) {
         size_t used = strlen(text);
         (void)snprintf(text + used, sizeof text - used, "%s %u;", config->seeds.hosts[i],
                        config->seeds.ports[i]);
+    }
+    const char *path = config->seed_files.text;
+    for (uint32_t i = 0; i < config->seed_files.count; i++, path += strlen(path) + 1) {
+        size_t used = strlen(text);
+        (void)snprintf(text + used, sizeof text - used, "<%.64s>", path);
     }
     expect_str(text, expected);
     gb_config_free(config);
@@ -190,8 +195,20 @@ GB_TEST(config, address_lists_are_read_exactly)
         "tcp://", "10.0.0.1.8081", "10.0.1",      "-a",   ".",       "ok:1,a:x",
     };
     refuse_all(t, "Seeds", wrong, COUNT(wrong));
-    refuse_value(t, "Seeds", "file=/etc/seeds", "not supported by the C library");
-    refuse_value(t, "Seeds", "exec=list", "not supported by the C library");
+    expect_seeds(t, "a:1, FILE= /my seeds ,b:2", "a 1;b 2;</my seeds>");
+    expect_seeds(t, "\"file=/a,\\\"b\" a:1 file='c',file=c", "a 1;</a,\"b><c>");
+    expect_seeds(t, "[\"a:1\", \"file=x\"]", "a 1;<x>");
+    refuse_value(t, "Seeds", "a:1,file= ", "expected a path after file=");
+    refuse_value(t, "Seeds", "file=a\nb", "on one line");
+    refuse_value(t, "Seeds", "\"file=a", "closing quote");
+    refuse_value(t, "Seeds", "file=1,file=2,file=3,file=4,file=5,file=6,file=7,file=8,file=9",
+                 "at most 8 files");
+    char long_path[5000] = "'file=";
+    memset(long_path + 6, 'x', sizeof long_path - 7);
+    refuse_value(t, "Seeds", long_path, "4096 bytes");
+    refuse_value(t, "Seeds", long_path + 1, "4096 bytes");
+    refuse_value(t, "Seeds", "exec=list --all", "write the addresses to a file");
+    refuse_value(t, "AdvertiseAddresses", "file=a", "only in Seeds");
     refuse_value(t, "AdvertiseAddresses", "a", "expected HOST:PORT");
     refuse_value(t, "AdvertiseAddresses", "a:1 a:2 a:3 a:4 a:5 a:6 a:7 a:8 a:9", "at most 8");
     char many[2 * GB_SEEDS_MAX + 3] = "";
