@@ -27,7 +27,7 @@ static const char *wide_encoding(gb_slice text)
     if (text.len >= 4 && b[1] == 0 && b[2] == 0 && (b[0] == 0) != (b[3] == 0)) {
         return b[0] == 0 ? "UTF-32BE" : "UTF-32LE";
     }
-    if (!gb_text_is_utf16(text)) {
+    if (text.len < 2 || !gb_text_is_utf16(text)) {
         return NULL;
     }
     if (b[0] != 0 && b[1] != 0) {

@@ -82,6 +82,19 @@ static bool are_equal(const gb_endpoint_list *a, const gb_endpoint_list *b)
     return is_equal;
 }
 
+static void report(gb_node *node, const seed_file *file)
+{
+    char subject[sizeof "file=" + sizeof file->path];
+    (void)snprintf(subject, sizeof subject, "file=%s", file->path);
+    if (file->err == GB_OK) {
+        gb_problems_resolve(&node->problems, GB_PROBLEM_DISCOVERY_FAILED, subject);
+        return;
+    }
+    char detail[sizeof subject + sizeof ": " + sizeof file->failure.text];
+    (void)snprintf(detail, sizeof detail, "%s: %s", subject, file->failure.text);
+    gb_problems_observe(&node->problems, GB_PROBLEM_DISCOVERY_FAILED, subject, detail);
+}
+
 static void take_readings(void *user)
 {
     gb_seed_files *all = user;
@@ -91,6 +104,7 @@ static void take_readings(void *user)
     all->is_applied = all->is_applied && all->were_tried;
     all->were_tried = true;
     for (seed_file *file = all->files; file < all->files + all->count; file++) {
+        report(all->node, file);
         if (file->err == GB_OK && !are_equal(&file->latest, &file->good)) {
             file->good = file->latest;
             all->is_applied = false;
