@@ -91,7 +91,7 @@ func TestFindByName(t *testing.T) {
 	t.Parallel()
 	p, ctx := newPlace(t), testContext(t)
 	find := func(name string) (string, error) {
-		c, err := findNode(ctx, []string{p.path("absent"), p.path("goferbroke")}, name, Options{})
+		c, err := findNode(ctx, []socketFolder{{p.path("absent"), os.Geteuid()}, {p.path("goferbroke"), os.Geteuid()}}, name, Options{})
 		defer c.Close()
 		return c.Node(), err
 	}
@@ -111,6 +111,42 @@ func TestFindByName(t *testing.T) {
 	fails(t, errorOf(find("x.web")), ErrNoNode)
 	fails(t, errorOf(Dial(ctx, p.path("absent.sock"), nil)), ErrNoNode)
 	fails(t, errorOf(Dial(ctx, node.gossip, nil)), ErrNoNode)
+}
+
+func TestFindsTheServiceSocket(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give a folder to the service's user")
+	}
+	const service, other = 1234, 1235
+	p, ctx := newPlace(t), testContext(t)
+	p.start("web")
+	run, runtime, sockets := p.path("run"), p.path("run/gofer"), p.path("run/gofer/goferbroke")
+	check(t, os.MkdirAll(runtime, 0o755))
+	check(t, os.Rename(p.path("goferbroke"), sockets))
+	check(t, os.Chown(runtime, service, service))
+	check(t, os.Chown(sockets, service, service))
+	finds := func(user int) bool {
+		folder, ok := serviceFolder(run, user)
+		if !ok {
+			return false
+		}
+		c, err := findNode(ctx, []socketFolder{folder}, "web", Options{})
+		defer c.Close()
+		return err == nil
+	}
+	equal(t, []bool{finds(0), finds(service), finds(other)}, []bool{true, true, false})
+	for path, owner := range map[string]int{run: 0, runtime: service, sockets: service} {
+		check(t, os.Chmod(path, 0o775))
+		equal(t, finds(0), false)
+		check(t, os.Chmod(path, 0o755))
+		check(t, os.Chown(path, other, other))
+		equal(t, finds(0), false)
+		check(t, os.Chown(path, owner, owner))
+	}
+	check(t, os.Rename(runtime, p.path("elsewhere")))
+	check(t, os.Symlink(p.path("elsewhere"), runtime))
+	equal(t, finds(0), false)
 }
 
 func TestReadmeExample(t *testing.T) {

@@ -12,22 +12,45 @@ import (
 // A socket is named CLUSTER.NAME.sock, or by a hash if the names do not fit into a path.
 var hashedSocket = regexp.MustCompile(`^[0-9a-f]{32}\.sock$`)
 
-func socketFolders() []string {
-	var folders []string
-	if runtime := os.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(runtime) {
-		folders = append(folders, filepath.Join(runtime, "goferbroke"))
-	}
+// A socketFolder is searched only if this user owns it and nobody else can write to it.
+type socketFolder struct {
+	path  string
+	owner int
+}
+
+func socketFolders() []socketFolder {
+	var folders []socketFolder
 	user := os.Geteuid()
-	folders = append(folders, fmt.Sprintf("/run/user/%d/goferbroke", user))
-	if user == 0 {
-		folders = append(folders, "/run/goferbroke")
+	add := func(path string) { folders = append(folders, socketFolder{path, user}) }
+	if runtime := os.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(runtime) {
+		add(filepath.Join(runtime, "goferbroke"))
 	}
-	return append(folders, fmt.Sprintf("/tmp/goferbroke-%d", user))
+	add(fmt.Sprintf("/run/user/%d/goferbroke", user))
+	if user == 0 {
+		add("/run/goferbroke")
+	}
+	add(fmt.Sprintf("/tmp/goferbroke-%d", user))
+	if service, ok := serviceFolder("/run", user); ok {
+		folders = append(folders, service)
+	}
+	return folders
+}
+
+// serviceFolder returns the folder of gofer.service, if user is the service's user or root. It trusts
+// the owner of the service's runtime directory only if nobody but root can have created that.
+func serviceFolder(run string, user int) (socketFolder, bool) {
+	if owner, ok := soleWriter(os.Stat(run)); !ok || owner != 0 {
+		return socketFolder{}, false
+	}
+	owner, ok := soleWriter(os.Lstat(filepath.Join(run, "gofer")))
+	return socketFolder{filepath.Join(run, "gofer", "goferbroke"), owner}, ok && (user == 0 || user == owner)
 }
 
 // findNode connects to the node with that name, or to any node for "", in the first folder that has one.
-func findNode(ctx context.Context, folders []string, name string, o Options) (*Client, error) {
+func findNode(ctx context.Context, folders []socketFolder, name string, o Options) (*Client, error) {
+	var paths []string
 	for _, folder := range folders {
+		paths = append(paths, folder.path)
 		found := nodesIn(ctx, folder, name, o)
 		if len(found) == 1 {
 			return found[0], nil
@@ -45,15 +68,15 @@ func findNode(ctx context.Context, folders []string, name string, o Options) (*C
 	if name != "" {
 		what = fmt.Sprintf("no node named %q", name)
 	}
-	return nil, failure(ErrNoNode, "%s answers in %s; give a socket path or HOST:PORT", what, strings.Join(folders, ", "))
+	return nil, failure(ErrNoNode, "%s answers in %s; give a socket path or HOST:PORT", what, strings.Join(paths, ", "))
 }
 
-func nodesIn(ctx context.Context, folder, name string, o Options) (found []*Client) {
+func nodesIn(ctx context.Context, folder socketFolder, name string, o Options) (found []*Client) {
 	// Another user could create the folder in /tmp and pose as a node.
-	if info, err := os.Lstat(folder); err != nil || !info.IsDir() || !isPrivate(info) {
+	if owner, ok := soleWriter(os.Lstat(folder.path)); !ok || owner != folder.owner {
 		return nil
 	}
-	files, _ := os.ReadDir(folder) // A folder that cannot be read has no usable socket.
+	files, _ := os.ReadDir(folder.path) // A folder that cannot be read has no usable socket.
 	suffix := ".sock"
 	if name != "" {
 		suffix = "." + name + suffix
@@ -62,7 +85,7 @@ func nodesIn(ctx context.Context, folder, name string, o Options) (found []*Clie
 		if !strings.HasSuffix(file.Name(), suffix) && !hashedSocket.MatchString(file.Name()) {
 			continue
 		}
-		c, err := connect(ctx, "unix", filepath.Join(folder, file.Name()), o)
+		c, err := connect(ctx, "unix", filepath.Join(folder.path, file.Name()), o)
 		if err != nil {
 			continue // A node that was killed leaves its socket behind.
 		}

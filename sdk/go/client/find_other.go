@@ -5,4 +5,4 @@ package client
 import "os"
 
 // Nodes run only on Unix, so other systems have no folder with their sockets.
-func isPrivate(os.FileInfo) bool { return false }
+func soleWriter(os.FileInfo, error) (int, bool) { return 0, false }

@@ -7,8 +7,15 @@ import (
 	"syscall"
 )
 
-// isPrivate reports whether only this user can add files to the folder.
-func isPrivate(folder os.FileInfo) bool {
+// soleWriter takes the result of a stat call. It returns the owner if that is a folder to which
+// nobody else can add files.
+func soleWriter(folder os.FileInfo, err error) (owner int, ok bool) {
+	if err != nil || !folder.IsDir() || folder.Mode().Perm()&0o022 != 0 {
+		return 0, false
+	}
 	status, ok := folder.Sys().(*syscall.Stat_t)
-	return ok && int(status.Uid) == os.Geteuid() && folder.Mode().Perm()&0o022 == 0
+	if !ok {
+		return 0, false
+	}
+	return int(status.Uid), true
 }
