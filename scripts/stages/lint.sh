@@ -7,9 +7,10 @@
 
 readonly exempt_list=scripts/lint-exempt.txt
 
-# Prints every file that is not exempt. The released programs in Tests/Compatibility must stay unchanged.
+# Prints every file that is not exempt. The released programs in Tests/Compatibility must stay unchanged, and
+# sdk/go/internal/core is generated.
 files_to_lint() {
-    find . \( -name .git -o -name '.build*' -o -path './build*' -o -name __pycache__ \
+    find . \( -name .git -o -name '.build*' -o -path './build*' -o -name __pycache__ -o -path ./sdk/go/internal/core \
         -o -path ./Tests/Compatibility/c -o -path ./Tests/Compatibility/swift \) -prune -o -type f -printf '%P\n' |
         grep -vxFf "$exempt_list" | sort
 }

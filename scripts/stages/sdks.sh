@@ -8,11 +8,12 @@
 readonly sdk_scratch=$c_scratch/sdks
 readonly go_modules=(sdk/go Tests/integration/members/go Benchmarks/sdks/go)
 
-# Lets cgo and the programs that it links find the library that build_sdks installs.
+# Lets cgo and the programs that it links find the library that build_sdks installs. Without the tag, Go would
+# compile the C core again for each set of flags.
 use_sdk_library() {
     local folder
     folder=$(library_folder "$sdk_scratch/installed")
-    export PKG_CONFIG_PATH=$folder/pkgconfig LD_LIBRARY_PATH=$folder
+    export PKG_CONFIG_PATH=$folder/pkgconfig LD_LIBRARY_PATH=$folder GOFLAGS=-tags=goferbroke_installed
 }
 
 install_sdk_library() {
@@ -32,10 +33,11 @@ install_python_package() {
     python3 -m venv "$sdk_scratch/venv" && "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check ./sdk/python
 }
 
+# The Go member is the one program of the gate that compiles the module's copy of the core. -O0 halves the time for that.
 build_members() {
     gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/integration/members/member.c \
         -L "$LD_LIBRARY_PATH" -lgoferbroke -o "$sdk_scratch/c-member" &&
-        go_in Tests/integration/members/go build -race -buildvcs=false -o "$sdk_scratch/go-member"
+        GOFLAGS='' CGO_CFLAGS=-O0 go_in Tests/integration/members/go build -race -buildvcs=false -o "$sdk_scratch/go-member"
 }
 
 # Builds ahead for the sdks stage, whose tests depend on real time. It also lints the Go code, because go vet must compile it.
@@ -68,9 +70,9 @@ stage_sdks() {
 stage_sdks-install() {
     local status=0
     need_packages "${log:?}" debootstrap
-    install_sdk_library || return 1
     export CC=gcc GOFER=${GOFER:-$(release_path gofer)}
     check "Go program with go mod vendor" sdk/go/check-vendor || status=1
+    PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py test_go_install || status=1
     check "Python wheel and git URL" sdk/python/check-install || status=1
     return $status
 }

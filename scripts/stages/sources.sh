@@ -9,9 +9,11 @@ stage_format() {
         -o -name '*.swift' -print | sort)
     swift format lint --strict --parallel "${files[@]}" || status=1
     mapfile -t files < <(find csrc include Sources Tests/c Tests/integration Tests/Compatibility/name-clash Examples/c Benchmarks sdk \
-        \( -name '.build*' -o -name build \) -prune -o -name '*.[ch]' -print | sort)
+        \( -name '.build*' -o -name build -o -path sdk/go/internal/core \) -prune -o -name '*.[ch]' -print | sort)
     clang-format --dry-run -Werror "${files[@]}" || status=1
     return $status
 }
 
 stage_layers() { scripts/layers --self-test && scripts/layers; }
+
+stage_go-core() { scripts/go-core --check; }

@@ -2,7 +2,6 @@
 
 package goferbroke
 
-// #cgo pkg-config: goferbroke
 // #include "bridge.h"
 import "C"
 

@@ -62,8 +62,12 @@ static inline bridge_value bridge_get(uintptr_t address, _GoString_ member, _GoS
 }
 
 static inline gb_err bridge_set(gb_node *node, _GoString_ group, _GoString_ key, uint8_t type,
-                                _GoString_ value, uint64_t ttl_ms)
+                                _GoString_ value, uint64_t ttl_ms, bool is_ordered)
 {
+    if (is_ordered) {
+        return gb_node_set_ordered(node, bridge_slice(group), bridge_slice(key), type,
+                                   bridge_slice(value), ttl_ms);
+    }
     return gb_node_set(node, GB_LANE_USER, bridge_slice(group), bridge_slice(key), type,
                        bridge_slice(value), ttl_ms);
 }
@@ -81,6 +85,11 @@ static inline gb_err bridge_set_tag(gb_node *node, _GoString_ key, _GoString_ va
 static inline gb_err bridge_delete_tag(gb_node *node, _GoString_ key)
 {
     return gb_node_delete_tag(node, bridge_slice(key));
+}
+
+static inline gb_err bridge_forget(gb_node *node, _GoString_ name)
+{
+    return gb_node_forget(node, bridge_slice(name));
 }
 
 static inline uint64_t bridge_watch_bit(_GoString_ group)
@@ -122,6 +131,7 @@ static inline const gb_event *bridge_next_event(gb_node *node, const gb_event *p
 /* In visit.go. `visitor` is a cgo.Handle. */
 void goferbrokeVisitRecord(uintptr_t visitor, gb_record *record);
 void goferbrokeVisitMember(uintptr_t visitor, gb_member *member);
+void goferbrokeVisitProblem(uintptr_t visitor, gb_problem *problem);
 
 static inline bool bridge_visit_record(void *visitor, const gb_record *record)
 {
@@ -133,6 +143,17 @@ static inline bool bridge_visit_member(void *visitor, const gb_member *member)
 {
     goferbrokeVisitMember(*(uintptr_t *)visitor, (gb_member *)member);
     return true;
+}
+
+static inline bool bridge_visit_problem(void *visitor, const gb_problem *problem)
+{
+    goferbrokeVisitProblem(*(uintptr_t *)visitor, (gb_problem *)problem);
+    return true;
+}
+
+static inline gb_err bridge_problems(gb_node *node, uintptr_t visitor)
+{
+    return gb_node_problems(node, bridge_visit_problem, &visitor);
 }
 
 static inline gb_err bridge_list(gb_node *node, _GoString_ member, gb_lane lane, uintptr_t visitor,

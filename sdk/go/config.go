@@ -17,7 +17,7 @@ type Config struct {
 	ClusterName        string   // the same on all members
 	Host               string   // where to listen; loopback by default
 	Port               int      // 0 picks a free port
-	Seeds              []string // "host:port" of members to join; none starts a new cluster
+	Seeds              []string // "host:port" of members to join, or "file=PATH"; none starts a new cluster
 	AdvertiseAddresses []string // where others reach this node, if not at Host and Port
 	Tags               map[string]string
 	DataDirectory      string // keeps own values and known addresses across restarts
@@ -32,6 +32,11 @@ type Config struct {
 	// OnEvent receives what Node.Events delivers, from the node's first event on. It runs on a
 	// goroutine of its own, one event at a time, and may still run after Close has returned.
 	OnEvent func(Event)
+
+	// OnProblem is called when a problem begins and when it ends. It runs like OnEvent, and misses
+	// reports while 1,024 wait. If it is nil, problems go to slog.Default, or before Go 1.21 to the
+	// standard logger of package log.
+	OnProblem func(problem Problem, hasEnded bool)
 }
 
 // TLSConfig names the files with a node's credentials: either ClusterKeyFile, or CAFile, CertFile

@@ -18,7 +18,7 @@ type Code int
 // The codes that callers commonly test for. goferbroke/err.h lists all of them.
 const (
 	ErrInvalid       Code = C.GB_EINVAL                // an argument or setting is wrong
-	ErrBusy          Code = C.GB_EBUSY                 // another process uses the data directory
+	ErrBusy          Code = C.GB_EBUSY                 // the data directory is in use, or the member to forget is alive
 	ErrClosed        Code = C.GB_ECLOSED               // the node has stopped
 	ErrName          Code = C.GB_ENAME                 // a name or topic is not valid
 	ErrGroup         Code = C.GB_EGROUP                // a key group is empty, too long or reserved
@@ -33,7 +33,7 @@ const (
 	ErrWrongCluster  Code = C.GB_EREJECTED_CLUSTER     // the cluster names differ
 	ErrNameInUse     Code = C.GB_EREJECTED_NAME_IN_USE // a running member has this name
 	ErrReplaced      Code = C.GB_EREPLACED             // a newer process with this name took over
-	ErrNoHandler     Code = C.GB_ENO_HANDLER           // the member does not serve the topic
+	ErrNoHandler     Code = C.GB_ENO_HANDLER           // the member does not serve the topic, or is leaving
 	ErrHandler       Code = C.GB_EHANDLER              // the handler returned an error or panicked
 	ErrOverloaded    Code = C.GB_EOVERLOADED           // too many calls; the handler did not run
 	ErrTooOld        Code = C.GB_ETOO_OLD              // the member's release cannot answer calls

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,9 +25,21 @@ type Request struct {
 }
 
 // A Handler answers a request or query, on a goroutine of its own. Its context ends when the caller
-// cancels, the caller's deadline passes or this node stops. If it returns an error or panics, the
-// caller gets ErrHandler with the message.
+// cancels, the caller's deadline passes or this node has stopped; Leave and Stop wait for it first.
+// If it returns an error or panics, the caller gets ErrHandler with the message.
 type Handler func(ctx context.Context, request Request) ([]byte, error)
+
+// A runningCall is an incoming call whose handler runs or waits for its turn.
+type runningCall struct {
+	id        C.uint64_t
+	ctx       context.Context
+	cancel    context.CancelFunc
+	goroutine atomic.Uint64 // that runs the handler
+	hasSlot   atomic.Bool   // in Node.handlerSlots
+}
+
+// callKey finds the runningCall in a handler's context.
+type callKey struct{}
 
 // Handle serves a topic from now on, and replaces its previous handler. A node serves up to 256.
 func (n *Node) Handle(topic string, handler Handler) error {
@@ -81,18 +94,27 @@ func (n *Node) dispatchRequest(e *C.gb_event) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.life, time.Duration(e.duration_us)*time.Microsecond)
-	n.running[id] = cancel
+	call := &runningCall{id: id, ctx: ctx, cancel: cancel}
+	n.running[id], n.hasServed = call, true
 	go func() {
 		defer n.cancelHandler(id)
 		select {
 		case n.handlerSlots <- struct{}{}:
-			defer func() { <-n.handlerSlots }()
+			call.goroutine.Store(goroutineID())
+			call.hasSlot.Store(true)
+			defer n.releaseSlot(call)
 			if ctx.Err() == nil {
-				n.runHandler(ctx, id, handler, request)
+				n.runHandler(context.WithValue(ctx, callKey{}, call), id, handler, request)
 			}
 		case <-ctx.Done():
 		}
 	}()
+}
+
+func (n *Node) releaseSlot(call *runningCall) {
+	if call.hasSlot.Swap(false) {
+		<-n.handlerSlots
+	}
 }
 
 func (n *Node) runHandler(ctx context.Context, id C.uint64_t, handler Handler, request Request) {
@@ -125,8 +147,8 @@ func (n *Node) answer(id C.uint64_t, code Code, payload string) {
 func (n *Node) cancelHandler(id C.uint64_t) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if cancel := n.running[id]; cancel != nil {
-		cancel()
+	if call := n.running[id]; call != nil {
+		call.cancel()
 		delete(n.running, id)
 	}
 }

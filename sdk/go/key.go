@@ -27,6 +27,9 @@ func (k Key[T]) SetWithTTL(n *Node, value T, ttl time.Duration) error {
 	return n.SetWithTTL(k.Group, k.Name, value, ttl)
 }
 
+// SetOrdered is Node.SetOrdered for this key.
+func (k Key[T]) SetOrdered(n *Node, value T) error { return n.SetOrdered(k.Group, k.Name, value) }
+
 // Delete is Node.Delete for this key.
 func (k Key[T]) Delete(n *Node) error { return n.Delete(k.Group, k.Name) }
 

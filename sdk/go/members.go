@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"runtime/cgo"
 	"sort"
@@ -103,6 +104,21 @@ func (n *Node) GetAllParticipants() ([]string, error) {
 		}
 	}
 	return names, err
+}
+
+// Forget removes a member that is dead or has left, and its values, from every node. It does not
+// wait; EventMemberForgotten follows. It returns ErrUnknownMember, or ErrBusy for a live member.
+func (n *Node) Forget(name string) error {
+	op := fmt.Sprintf("forget %.64q", name)
+	if !n.enter() {
+		return n.stoppedError(op)
+	}
+	defer n.exit()
+	code := C.bridge_forget(n.c, name)
+	if code == C.GB_EBUSY {
+		return &Error{op, ErrBusy, "the member is alive or suspect; stop it first"}
+	}
+	return n.check(op, code)
 }
 
 // SetTag adds or replaces one of this node's up to 32 tags. The key has up to 64 bytes and no '=',

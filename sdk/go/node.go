@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package goferbroke runs a member of a GoferBroke cluster inside a Go program. It uses the C
-// library through cgo; pkg-config must find "goferbroke".
+// Package goferbroke runs a member of a GoferBroke cluster inside a Go program. It compiles the C
+// core through cgo, which needs a C compiler and the system's libuv, c-ares and OpenSSL. With the
+// build tag goferbroke_installed, it links the installed C library instead.
 //
 // Every member writes its own values and reads everyone's from a local copy. All methods of Node
 // are safe for concurrent use. The package client talks to a separate `gofer node` without cgo.
@@ -37,11 +38,18 @@ type Node struct {
 	eventFile *os.File
 	pumpDone  chan struct{}
 
+	// Stop and Close set isClosing, which holds done back until the port is free.
+	isClosing    atomic.Bool
+	doneOnce     sync.Once
+	done, closed chan struct{}
+
 	joined       chan struct{}
 	life         context.Context // cancelled when the node stops
 	endLife      context.CancelFunc
 	handlerSlots chan struct{}
 	syncSlots    chan struct{}
+
+	problemReports chan<- *problemReport // only the pump sends
 
 	serveMu sync.Mutex // keeps handlers consistent with the topics that the library serves
 	watchMu sync.Mutex // keeps watchers consistent with the groups that the library reports
@@ -52,9 +60,10 @@ type Node struct {
 	endErr      error
 	leaveErr    error
 	seedFailure string
+	hasServed   bool // a handler has run, so a leave may begin with a drain
 	calls       map[C.uint64_t]*pendingCall
 	handlers    map[string]Handler
-	running     map[C.uint64_t]context.CancelFunc
+	running     map[C.uint64_t]*runningCall
 	listeners   map[*queue[Event]]struct{}
 	watchers    map[*watcher]struct{}
 }
@@ -80,16 +89,19 @@ func Start(config Config) (*Node, error) {
 		port:         int(C.gb_node_port(c)),
 		eventFile:    eventFile,
 		pumpDone:     make(chan struct{}),
+		done:         make(chan struct{}),
+		closed:       make(chan struct{}),
 		joined:       make(chan struct{}),
 		handlerSlots: make(chan struct{}, config.MaxHandlers),
 		syncSlots:    make(chan struct{}, maxSyncs),
 		calls:        map[C.uint64_t]*pendingCall{},
 		handlers:     map[string]Handler{},
-		running:      map[C.uint64_t]context.CancelFunc{},
+		running:      map[C.uint64_t]*runningCall{},
 		listeners:    map[*queue[Event]]struct{}{},
 		watchers:     map[*watcher]struct{}{},
 	}
 	n.life, n.endLife = context.WithCancel(context.Background())
+	n.problemReports = reportProblems(config.OnProblem)
 	if config.OnEvent != nil {
 		events := newEventQueue()
 		n.listeners[events] = struct{}{}
@@ -159,15 +171,30 @@ func (n *Node) Port() int {
 }
 
 // Done is closed when the node has stopped: it left, was closed, or was rejected or replaced by the
-// cluster. The node still needs Close then.
+// cluster. If Stop or Close stopped it, its port is free by then. Otherwise it still needs Close.
 func (n *Node) Done() <-chan struct{} {
 	if !n.isStarted() {
-		done := make(chan struct{})
-		close(done)
-		return done
+		return closedChannel()
 	}
-	return n.life.Done()
+	return n.done
 }
+
+// Closed is closed when Stop or Close has freed the node's port and data directory, so that another
+// node can use them.
+func (n *Node) Closed() <-chan struct{} {
+	if !n.isStarted() {
+		return closedChannel()
+	}
+	return n.closed
+}
+
+func closedChannel() <-chan struct{} {
+	channel := make(chan struct{})
+	close(channel)
+	return channel
+}
+
+func (n *Node) signalDone() { n.doneOnce.Do(func() { close(n.done) }) }
 
 // Err returns nil while the node runs. Afterwards it returns ErrClosed, or why the cluster stopped
 // the node, such as ErrNameInUse or ErrReplaced.
@@ -241,44 +268,6 @@ func (n *Node) Sync(ctx context.Context) error {
 	}
 }
 
-// Leave tells the cluster that this node leaves, and waits for that for at most "LeaveTimeout".
-// Values stay readable until Close. It may return ErrUndelivered.
-func (n *Node) Leave(ctx context.Context) error {
-	const op = "leave"
-	if err := n.checkWait(ctx, op); err != nil {
-		return err
-	}
-	if !n.enter() {
-		return n.stoppedError(op)
-	}
-	err := n.check(op, C.gb_node_leave(n.c))
-	n.exit()
-	if err != nil {
-		return err
-	}
-	select {
-	case <-n.life.Done():
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return n.leaveErr
-	case <-ctx.Done():
-		return contextError(ctx, op)
-	}
-}
-
-// Stop is Leave and then Close. It closes the node even if leaving fails. A context that has
-// ended already, as after signal.NotifyContext, is ignored: only "LeaveTimeout" limits the wait then.
-func (n *Node) Stop(ctx context.Context) error {
-	if ctx != nil && ctx.Err() != nil {
-		ctx = context.Background()
-	}
-	leaveErr := n.Leave(ctx)
-	if err := n.Close(); err != nil || errors.Is(leaveErr, ErrClosed) {
-		return err
-	}
-	return leaveErr
-}
-
 // Close frees the node without leaving, so the other members will declare it dead. Waiting calls
 // return ErrClosed, channels are closed, and handlers are cancelled but not waited for. It returns
 // ErrStorage if the last changes could not be written, and ErrClosed the second time.
@@ -289,12 +278,15 @@ func (n *Node) Close() error {
 		return err
 	}
 	n.closeOnce.Do(func() {
+		n.isClosing.Store(true)
 		n.end(ErrClosed, closedError("leave"))
 		n.eventFile.Close()
 		<-n.pumpDone
 		n.gate.Lock()
 		var info C.gb_err_info
 		err = checkInfo(op, C.gb_node_close_with_info(n.c, &info), &info)
+		close(n.closed)
+		n.signalDone()
 	})
 	return err
 }
@@ -316,4 +308,7 @@ func (n *Node) end(reason, leaveErr error) {
 		delete(n.listeners, listener)
 	}
 	n.endLife()
+	if !n.isClosing.Load() {
+		n.signalDone()
+	}
 }

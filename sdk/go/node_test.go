@@ -133,6 +133,7 @@ func TestClosedNodeReturnsErrors(t *testing.T) {
 			wantError(t, err, ErrClosed)
 		}
 		waitClosed(t, n.Done())
+		waitClosed(t, n.Closed())
 	}
 }
 

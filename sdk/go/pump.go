@@ -31,6 +31,7 @@ func openEventFile(node *C.gb_node) (*os.File, error) {
 // consumer. Close waits for it, so it uses n.c without the gate.
 func (n *Node) pump() {
 	defer close(n.pumpDone)
+	defer close(n.problemReports)
 	connection, err := n.eventFile.SyscallConn()
 	if err == nil {
 		err = connection.Read(func(uintptr) (isDone bool) { return n.drain() })
@@ -63,6 +64,8 @@ func (n *Node) dispatch(e *C.gb_event) {
 		n.cancelHandler(e.call)
 	case C.GB_EVENT_ANSWER, C.GB_EVENT_CALL_DONE:
 		n.dispatchAnswer(e)
+	case C.GB_EVENT_PROBLEM:
+		n.dispatchProblem(e)
 	default:
 		if event, ok := newEvent(e); ok {
 			n.publish(event)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//go:build cgo
+
 package goferbroke
 
 // The limits of what can wait for one consumer: items, and bytes of their values or payloads.

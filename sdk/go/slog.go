@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//go:build go1.21
+//go:build cgo && go1.21
 
 package goferbroke
 
@@ -50,3 +50,24 @@ func logLevel(event Event) slog.Level {
 	}
 	return slog.LevelInfo
 }
+
+// LogProblems returns a function for Config.OnProblem that logs the beginning of each problem at its
+// severity, and its end at the info level. A nil logger means slog.Default.
+func LogProblems(logger *slog.Logger) func(Problem, bool) {
+	if logger == nil {
+		logger = slog.Default()
+	}
+	return func(p Problem, hasEnded bool) {
+		switch {
+		case hasEnded:
+			logger.Info("problem ended", "problem", p.Code, "detail", p.Detail)
+		case p.Severity == SeverityError:
+			logger.Error(p.Message, "problem", p.Code, "detail", p.Detail, "advice", p.Advice)
+		default:
+			logger.Warn(p.Message, "problem", p.Code, "detail", p.Detail, "advice", p.Advice)
+		}
+	}
+}
+
+// logProblem is the default of Config.OnProblem. It follows later calls of slog.SetDefault.
+func logProblem(p Problem, hasEnded bool) { LogProblems(nil)(p, hasEnded) }

@@ -59,6 +59,17 @@ func (n *Node) Set(group, key string, value any) error { return n.SetWithTTL(gro
 
 // SetWithTTL is Set for a value that is deleted after ttl, at most 49 days. 0 means never.
 func (n *Node) SetWithTTL(group, key string, value any, ttl time.Duration) error {
+	return n.set(group, key, value, ttl, false)
+}
+
+// SetOrdered is Set with a guarantee: a member that sees this value also sees the writes of this
+// node that had returned before, unless they were overwritten since. While flow control holds
+// changes back, each SetOrdered moves its key behind all others.
+func (n *Node) SetOrdered(group, key string, value any) error {
+	return n.set(group, key, value, 0, true)
+}
+
+func (n *Node) set(group, key string, value any, ttl time.Duration, isOrdered bool) error {
 	valueType, data, ok := encode(value)
 	if !ok {
 		message := fmt.Sprintf("cannot store a %T; use one of %s", value, strings.Join(typeNames[:], ", "))
@@ -75,7 +86,7 @@ func (n *Node) SetWithTTL(group, key string, value any, ttl time.Duration) error
 	}
 	defer n.exit()
 	milliseconds := (ttl + time.Millisecond - 1) / time.Millisecond // Rounding down could give "never".
-	if code := C.bridge_set(n.c, group, key, C.uint8_t(valueType), data, C.uint64_t(milliseconds)); code != C.GB_OK {
+	if code := C.bridge_set(n.c, group, key, C.uint8_t(valueType), data, C.uint64_t(milliseconds), C.bool(isOrdered)); code != C.GB_OK {
 		if code == C.GB_ETYPE && valueType == TypeString {
 			return &Error{keyOp("set", group, key), ErrType, "a string must be valid UTF-8; use []byte for other data"}
 		}

@@ -16,3 +16,8 @@ func goferbrokeVisitRecord(visitor C.uintptr_t, record *C.gb_record) {
 func goferbrokeVisitMember(visitor C.uintptr_t, member *C.gb_member) {
 	cgo.Handle(visitor).Value().(func(*C.gb_member))(member)
 }
+
+//export goferbrokeVisitProblem
+func goferbrokeVisitProblem(visitor C.uintptr_t, problem *C.gb_problem) {
+	cgo.Handle(visitor).Value().(func(*C.gb_problem))(problem)
+}
