@@ -44,6 +44,18 @@ void gb_engine_join_without_founding(gb_engine *engine, gb_time_us now);
 /* Whether the seed is a name with addresses that the current pass has yet to try. */
 bool gb_engine_seed_has_untried(const gb_engine *engine, gb_address seed);
 
+/* Whether the engine has joined a cluster and has not begun to leave. */
+bool gb_engine_is_serving(const gb_engine *engine);
+
+/* Incoming requests and queries. Those without a handler are not counted. */
+typedef struct gb_handler_counts {
+    uint64_t answered;
+    uint64_t failed;
+    uint64_t refused; /* with GB_EOVERLOADED, by the engine or the host */
+    uint32_t running; /* they wait for the host's answer */
+} gb_handler_counts;
+gb_handler_counts gb_engine_handler_counts(const gb_engine *engine);
+
 /* Whether `link` is the dial of a seed. */
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
 /* That dial has connected to an address of this node, and so not to a load balancer. */

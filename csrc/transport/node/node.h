@@ -8,6 +8,7 @@
  *   diagnostics.c  traces, lane versions and token checks
  *   joins.c       calls of gb_node_join_through
  *   seed_files.c  following the seed files
+ *   metrics.c     collects the readings for a scrape
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, flushing the engine
  *   own_changes.c  the loop's side of the host's changes
@@ -31,6 +32,7 @@
 #include <goferbroke_bridge.h>
 
 #include "transport/handoff/epoch.h"
+#include "transport/metrics/counts.h"
 #include "transport/metrics/health.h"
 #include "transport/net/interfaces.h"
 #include "transport/net/listener.h"
@@ -174,6 +176,16 @@ typedef struct gb_node_calls {
     gb_command_list receipts; /* they wait for earlier writes to reach the engine */
 } gb_node_calls;
 
+typedef struct gb_node_metrics_state {
+    char *data_directory;                 /* absolute and constant; NULL: none */
+    _Atomic(struct gb_scraper *) scraper; /* NULL until the first scrape */
+    /* A scrape needs these two also while the loop hangs. */
+    _Atomic gb_time_us progress_at;
+    atomic_bool is_serving;
+    /* the loop's thread */
+    gb_counts counts;
+} gb_node_metrics_state;
+
 typedef struct gb_node_security {
     gb_reloader *reloader;
     atomic_bool has_changed; /* the loop has yet to read the reloader's state */
@@ -251,6 +263,7 @@ struct gb_node {
     gb_sync_state sync;
     gb_node_calls calls;
     gb_health health;
+    gb_node_metrics_state metrics;
     gb_node_security security;
     gb_node_hook hook;
 
@@ -350,6 +363,11 @@ void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
 void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
 /* Starts the receipts whose earlier writes have reached the engine. */
 void gb_node_start_receipts(gb_node *node, gb_time_us now);
+
+/* metrics.c. Loop thread. Publishes that the loop is running, and whether the node serves. */
+void gb_node_note_progress(gb_node *node, gb_time_us now);
+/* NULL is allowed. */
+void gb_node_free_scraper(gb_node *node, struct gb_scraper *scraper);
 
 /* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
  * referenced for the caller. NULL: none. */

@@ -314,6 +314,14 @@ static void node_observe(gb_node *node, const gb_event *event)
     case GB_EVENT_JOINED:
         gb_node_use_stored_seeds(node);
         break;
+    case GB_EVENT_EXCHANGE:
+        gb_histogram_record(&node->metrics.counts.exchanges, event->duration_us);
+        break;
+    case GB_EVENT_CALL_DONE:
+        if (event->call <= atomic_load(&node->calls.last_id)) { /* the host started it */
+            gb_counts_end_call(&node->metrics.counts, event);
+        }
+        break;
     case GB_EVENT_REJECTED:
     case GB_EVENT_REPLACED:
     case GB_EVENT_LEFT:
@@ -537,6 +545,7 @@ void gb_node_flush(gb_loop_task *task)
     gb_node_count_keys(node);
     gb_node_advance_sync(node);
     node_publish_stats(node, now);
+    gb_node_note_progress(node, now);
     gb_problems_publish(&node->problems, now, &node->events);
     /* Before the events: who is told of a member finds it. */
     bool was_behind = node->is_members_dirty;

@@ -183,6 +183,62 @@ GB_TEST(detector, phi_passes_8_at_5_6_deviations)
     expect_true(gb_phi_is_over(&phi, gb_phi_limit(12), 3354 * MS, S, 50 * MS));
 }
 
+GB_TEST(detector, the_reported_phi_agrees_with_the_threshold)
+{
+    gb_phi phi = {.mean = 2e6};
+    expect_true(gb_phi_value(&phi, 0, S, 50 * MS) == 0);
+    double at_mean = gb_phi_value(&phi, 3 * S, S, 50 * MS);
+    expect_true(at_mean > 0.3 && at_mean < 0.302);
+    expect_true(gb_phi_value(&phi, 3280 * MS, S, 50 * MS) < 8);
+    expect_true(gb_phi_value(&phi, 3281 * MS, S, 50 * MS) > 8);
+    expect_true(gb_phi_value(&phi, 60 * S, S, 50 * MS) > 100);
+}
+
+GB_TEST(detector, a_link_has_its_phi_and_its_own_round_trip)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    double phi;
+    uint64_t round_trip;
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_HEARTBEAT, .duration_us = 450});
+    expect_true(gb_detector_read_link(r.d, name_of(&r, 1), &phi, &round_trip));
+    expect_true(phi == 0);
+    expect_uint(round_trip, 450);
+    freeze(&r, 1);
+    expect_true(gb_detector_read_link(r.d, name_of(&r, 1), &phi, &round_trip));
+    expect_true(phi > 8);
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+    expect_false(gb_detector_read_link(r.d, name_of(&r, 1), &phi, &round_trip));
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_OPENED});
+    expect_true(gb_detector_read_link(r.d, name_of(&r, 1), &phi, &round_trip));
+    expect_uint(round_trip, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_death_a_revival_and_a_pause_are_counted)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    const gb_detector_counts *counts = gb_detector_read_counts(r.d);
+    expect_uint(counts->checks + counts->pauses, 0);
+    expect_uint(counts->probes, 4);
+    expect_uint(counts->probes_answered, 4);
+    freeze(&r, 4);
+    run(&r, 5 * S);
+    expect_true(counts->checks >= 2 && counts->probes_through_others >= 3);
+    expect_uint(counts->accusations, 1);
+    expect_uint(counts->suspicions, 1);
+    expect_uint(counts->deaths, 1);
+    update(&r, 1, 1, 1);
+    expect_uint(counts->revivals, 1);
+    expect_uint(counts->retractions, 1);
+    r.now += 3 * S;
+    run(&r, 100 * MS);
+    expect_uint(counts->pauses, 1);
+    expect_uint(counts->paused_us, 3 * S);
+    gb_detector_close(r.d);
+}
+
 GB_TEST(detector, a_healthy_member_is_dialled_once)
 {
     rig r;
