@@ -69,16 +69,17 @@ type callSpec struct {
 	target                Target
 }
 
-// Node.mu guards answers and err.
+// Node.mu guards answers, count and err.
 type pendingCall struct {
 	op        string
 	isRequest bool
 	answers   []Answer
+	count     int
 	err       error
 	done      chan struct{}
 }
 
-func (s *callSpec) toC(memory *arena, timeout time.Duration) C.gb_call {
+func (s *callSpec) toC(memory *arena, timeoutUs C.uint64_t) C.gb_call {
 	var names []C.gb_slice
 	for _, name := range s.target.Names {
 		names = append(names, memory.slice(name))
@@ -89,7 +90,7 @@ func (s *callSpec) toC(memory *arena, timeout time.Duration) C.gb_call {
 	}
 	return C.gb_call{
 		kind:       s.kind,
-		timeout_us: C.uint64_t((timeout + time.Microsecond - 1) / time.Microsecond),
+		timeout_us: timeoutUs,
 		topic:      memory.slice(s.topic),
 		to:         memory.slice(s.to),
 		group:      memory.slice(s.group),
@@ -114,15 +115,25 @@ func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
 	if spec.target.Names != nil && len(spec.target.Names) == 0 {
 		return nil, &Error{spec.op, ErrInvalid, "Names is empty; use nil to select every member"}
 	}
+	pending := &pendingCall{op: spec.op, isRequest: spec.kind == C.GB_CALL_REQUEST}
+	return n.runCall(ctx, pending, func(memory *arena, timeoutUs C.uint64_t, id *C.uint64_t, info *C.gb_err_info) C.gb_err {
+		return C.bridge_call(n.c, spec.toC(memory, timeoutUs), lend(spec.payload), id, info)
+	})
+}
+
+// A callStarter calls a function of the library that ends with GB_EVENT_CALL_DONE.
+type callStarter func(memory *arena, timeoutUs C.uint64_t, id *C.uint64_t, info *C.gb_err_info) C.gb_err
+
+func (n *Node) runCall(ctx context.Context, pending *pendingCall, start callStarter) ([]Answer, error) {
 	timeout := maxCallTime
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < timeout {
 		timeout = time.Until(deadline)
 	}
 	if timeout <= 0 {
-		return nil, &Error{Op: spec.op, Code: ErrTimeout}
+		return nil, &Error{Op: pending.op, Code: ErrTimeout}
 	}
-	pending := &pendingCall{op: spec.op, isRequest: spec.kind == C.GB_CALL_REQUEST, done: make(chan struct{})}
-	id, err := n.beginCall(&spec, timeout, pending)
+	pending.done = make(chan struct{})
+	id, err := n.beginCall(pending, timeout, start)
 	if err != nil {
 		return nil, err
 	}
@@ -136,24 +147,23 @@ func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
 	return pending.answers, pending.err
 }
 
-func (n *Node) beginCall(spec *callSpec, timeout time.Duration, pending *pendingCall) (C.uint64_t, error) {
+func (n *Node) beginCall(pending *pendingCall, timeout time.Duration, start callStarter) (C.uint64_t, error) {
 	if !n.enter() {
-		return 0, n.stoppedError(spec.op)
+		return 0, n.stoppedError(pending.op)
 	}
 	defer n.exit()
 	var memory arena
 	defer memory.free()
-	call := spec.toC(&memory, timeout)
 	var id C.uint64_t
 	var info C.gb_err_info
 	// The lock keeps the pump from seeing an answer before the call is registered.
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	code := C.bridge_call(n.c, call, lend(spec.payload), &id, &info)
+	code := start(&memory, C.uint64_t((timeout+time.Microsecond-1)/time.Microsecond), &id, &info)
 	if code == C.GB_ECLOSED {
-		return 0, n.stoppedError(spec.op)
+		return 0, n.stoppedError(pending.op)
 	}
-	err := checkInfo(spec.op, code, &info)
+	err := checkInfo(pending.op, code, &info)
 	if err == nil {
 		n.calls[id] = pending
 	}
@@ -201,7 +211,7 @@ func (n *Node) dispatchAnswer(e *C.gb_event) {
 		pending.answers = append(pending.answers, answer)
 	}
 	if e.kind == C.GB_EVENT_CALL_DONE {
-		pending.err = answer.Err
+		pending.count, pending.err = int(e.count), answer.Err
 		delete(n.calls, e.call)
 		close(pending.done)
 	}

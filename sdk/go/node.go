@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -236,6 +237,28 @@ func (n *Node) WaitSynced(ctx context.Context) error {
 	}
 	_, err := n.call(ctx, callSpec{op: "wait for sync", kind: C.GB_CALL_SYNC})
 	return err
+}
+
+// Join adds seeds ("host:port") to a running node and dials them at once. Two separate clusters with
+// the same name merge. It returns at how many addresses a member answered, once each has had its
+// outcome or the deadline of ctx has passed. If none answered, it returns the last failure. A seed
+// that failed stays in the node's list.
+func (n *Node) Join(ctx context.Context, addresses ...string) (int, error) {
+	const op = "join"
+	if err := n.checkWait(ctx, op); err != nil {
+		return 0, err
+	}
+	if err := checkText(op, addresses...); err != nil {
+		return 0, err
+	}
+	pending := &pendingCall{op: op}
+	_, err := n.runCall(ctx, pending, func(memory *arena, timeoutUs C.uint64_t, id *C.uint64_t, info *C.gb_err_info) C.gb_err {
+		return C.gb_node_join_through(n.c, memory.text(strings.Join(addresses, ",")), timeoutUs, id, info)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return pending.count, nil
 }
 
 // Sync waits until all earlier changes are on disk. Without a data directory it returns ErrInvalid.

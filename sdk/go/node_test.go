@@ -94,6 +94,16 @@ func TestDataDirectoryKeepsValues(t *testing.T) {
 	wantError(t, start(t, Config{Name: "b"}).Sync(testContext(t)), ErrInvalid)
 }
 
+func TestJoinArguments(t *testing.T) {
+	a, b, c := start(t, Config{Name: "a"}), start(t, Config{Name: "b"}), start(t, Config{Name: "c"})
+	ctx := testContext(t)
+	wantError(t, errorOf(a.Join(ctx)), ErrInvalid)
+	wantError(t, errorOf(a.Join(ctx, seeds(b)[0]+"\x00")), ErrInvalid)
+	count, err := a.Join(context.Background(), seeds(b)[0], seeds(c)[0])
+	must(t, err)
+	equal(t, count, 2)
+}
+
 // operations lists every call that needs a running node.
 func operations(ctx context.Context, n *Node) []func() error {
 	return []func() error{
@@ -118,6 +128,10 @@ func operations(ctx context.Context, n *Node) []func() error {
 		func() error { return n.WaitJoined(ctx) },
 		func() error { return n.WaitSynced(ctx) },
 		func() error { return n.Sync(ctx) },
+		func() error { return n.SetOrdered("g", "k", 1) },
+		func() error { return n.Forget("b") },
+		func() error { return errorOf(n.Join(ctx)) },
+		func() error { return errorOf(n.Stats()) },
 	}
 }
 
