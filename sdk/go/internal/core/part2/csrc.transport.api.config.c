@@ -69,18 +69,24 @@ static gb_err set_string(const gb_config_key *key, char *field, gb_slice text, g
 }
 
 /* A list is read into a copy, so that an error leaves the key unchanged. */
-static gb_err set_list(const gb_config_key *key, void *field, gb_slice text, gb_err_info *info)
+static gb_err set_list(gb_config *config, const gb_config_key *key, void *field, gb_slice text,
+                       gb_err_info *info)
 {
     union {
         gb_endpoint_list endpoints;
         gb_tag_list tags;
     } list;
     memset(&list, 0, sizeof list);
+    gb_seed_paths files = {0};
+    bool are_seeds = key->form == GB_FORM_SEEDS;
     gb_err err = key->form == GB_FORM_TAGS ? gb_tag_list_read(text, &list.tags, info)
-                                           : gb_endpoint_list_read(text, key->form == GB_FORM_SEEDS,
-                                                                   &list.endpoints, info);
+                                           : gb_endpoint_list_read(text, are_seeds, &list.endpoints,
+                                                                   are_seeds ? &files : NULL, info);
     if (err == GB_OK) {
         memcpy(field, &list, key->size);
+    }
+    if (err == GB_OK && are_seeds) {
+        config->seed_files = files;
     }
     return err;
 }
@@ -94,7 +100,7 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
     void *field = (uint8_t *)config + key->offset;
     gb_slice typed = gb_form_trim_pasted(gb_slice_from_str(value));
     gb_slice text = gb_form_unwrap(typed);
-    if (gb_form_has_pasted(gb_form_trim(typed))) {
+    if (gb_form_find_pasted(gb_form_trim(typed)) != 0) {
         return refuse(info, "text without curly quotes or invisible characters", typed);
     }
     if (text.len == 0 && (key->form == GB_FORM_HOST || key->form == GB_FORM_PORT)) {
@@ -111,7 +117,7 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
     case GB_FORM_SEEDS:
     case GB_FORM_ADDRESSES:
     case GB_FORM_TAGS:
-        return set_list(key, field, typed, info);
+        return set_list(config, key, field, typed, info);
     case GB_FORM_BOOLEAN:
     case GB_FORM_NEGATED:
     case GB_FORM_CHOICE:

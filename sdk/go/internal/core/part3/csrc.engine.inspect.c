@@ -11,7 +11,9 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/driver.h"
 #include "engine/membership/accusations.h"
+#include "engine/messaging/state.h"
 #include "engine/overlay/rings.h"
 #include "engine/replication/flow.h"
 #include "platform/assert.h"
@@ -374,4 +376,21 @@ gb_err gb_engine_read_lane(const gb_engine *e, gb_time_us now, gb_slice name, gb
         }
     }
     return GB_OK;
+}
+
+bool gb_engine_is_serving(const gb_engine *e)
+{
+    return e->join.is_joined && !e->drain.is_draining && !e->is_stopped;
+}
+
+gb_handler_counts gb_engine_handler_counts(const gb_engine *e)
+{
+    const gb_messaging *m = e->calls.state;
+    if (m == NULL) {
+        return (gb_handler_counts){0};
+    }
+    return (gb_handler_counts){.answered = m->answered_count,
+                               .failed = m->failed_count,
+                               .refused = m->refused_count,
+                               .running = m->running_count - m->receipt_count};
 }

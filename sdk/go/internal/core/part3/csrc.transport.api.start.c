@@ -139,7 +139,9 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
         return err;
     }
     node->owns_loop = true;
-    err = gb_node_join(node);
+    err = config->seed_files.count > 0
+              ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)
+              : gb_node_join(node);
     if (err != GB_OK) {
         (void)gb_node_close(node);
         return gb_err_info_set(info, err, 0, "start node: %s", gb_strerror(err));

@@ -210,7 +210,7 @@ static int loop_open_handles(gb_loop *loop)
 /* With all signals blocked: they are the host's, and a write to a closed socket must not raise
  * SIGPIPE. But for those that a thread causes itself: a host's handler may tell where. Threads that
  * the loop starts inherit the mask. */
-static int loop_start_threads(gb_loop *loop)
+int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user)
 {
     static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT};
     sigset_t all;
@@ -220,7 +220,7 @@ static int loop_start_threads(gb_loop *loop)
         (void)sigdelset(&all, own[i]);
     }
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int status = pthread_create(&loop->thread, NULL, loop_run, loop);
+    int status = pthread_create(thread, NULL, run, user);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     return status;
 }
@@ -284,7 +284,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     }
     status = loop_open_handles(loop);
     if (status == 0) {
-        status = -loop_start_threads(loop);
+        status = -gb_thread_start(&loop->thread, loop_run, loop);
         if (status == 0) {
             *out = loop;
             return GB_OK;

@@ -198,7 +198,9 @@ static void report_end(gb_node *node, gb_command *command, gb_err code, gb_time_
                             .time_us = now,
                             .call = command->as.call.id,
                             .code = code,
+                            .reason = call_of(command)->kind,
                             .name = call_of(command)->to};
+    gb_counts_end_call(&node->metrics.counts, &event);
     (void)gb_event_queue_stage(&node->events, &event);
 }
 
@@ -216,6 +218,7 @@ static void start_call(gb_node *node, gb_command *command, gb_time_us now)
 
 void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now)
 {
+    gb_counts_start_call(&node->metrics.counts, call_of(command)->kind);
     if (call_of(command)->kind != GB_CALL_RECEIPT) {
         start_call(node, command, now);
         return;
@@ -251,6 +254,7 @@ void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now)
             gb_command_list_push(held, command);
         }
     }
+    gb_node_cancel_join(node, id, now);
     gb_engine_cancel(node->engine, now, id);
 }
 

@@ -167,6 +167,8 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_engine_close(node->engine);
     gb_detector_close(node->detector);
     gb_health_deinit(&node->health);
+    gb_node_free_scraper(node, atomic_load(&node->metrics.scraper));
+    gb_free(node->allocator, node->metrics.data_directory);
     gb_members_release(node->allocator, atomic_load(&node->members));
     gb_free(node->allocator, atomic_load(&node->config));
     gb_epoch_deinit(&node->epoch);
@@ -174,6 +176,8 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_pending_deinit(&node->pending);
     free_commands(node, &node->commands);
     free_commands(node, &node->taken);
+    gb_node_free_joins(node);
+    gb_free(node->allocator, node->seed_files);
     free_commands(node, &node->calls.receipts);
     for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
         free_commands(node, &node->clients[i].waiting);
@@ -262,8 +266,12 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
     if (options->client_socket != NULL) {
         node->socket_path = copy_absolute(a, options->client_socket);
     }
+    if (options->data_directory != NULL) {
+        node->metrics.data_directory = copy_absolute(a, options->data_directory);
+    }
     bool is_whole = node->name != NULL && node->cluster != NULL && node->listen_host != NULL &&
                     node->clients != NULL &&
+                    (options->data_directory == NULL || node->metrics.data_directory != NULL) &&
                     (options->client_socket == NULL || node->socket_path != NULL);
     return is_whole ? GB_OK : GB_ENOMEM;
 }

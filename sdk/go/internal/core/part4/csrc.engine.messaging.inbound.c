@@ -257,6 +257,7 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
                        ? m->receipt_count >= 4 * GB_CALLS_MAX
                        : m->running_count - m->receipt_count >= GB_CALLS_MAX;
     if (is_full || m->running_bytes + message->tail.len > GB_CALL_BYTES_MAX) {
+        e->calls.state->refused_count += in->kind != GB_CALL_RECEIPT ? 1 : 0;
         return GB_EOVERLOADED;
     }
     in->payload_size = message->tail.len;
@@ -269,6 +270,10 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
 
 void inbound_answer(gb_engine *e, uint64_t id, gb_err code, gb_slice payload)
 {
+    /* A handler's outcome counts even if its caller no longer waits. */
+    e->calls.state->answered_count += code == GB_OK ? 1 : 0;
+    e->calls.state->failed_count += code == GB_EHANDLER ? 1 : 0;
+    e->calls.state->refused_count += code == GB_EOVERLOADED ? 1 : 0;
     gb_inbound *in = find(e, id);
     if (in != NULL && in->is_running && in->kind != GB_CALL_RECEIPT) {
         if (in->parent != 0) {

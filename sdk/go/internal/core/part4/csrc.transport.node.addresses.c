@@ -268,7 +268,7 @@ static bool is_loopback(const char *host)
     return strcmp(normal, "127.0.0.1") == 0 || strcmp(normal, "::1") == 0;
 }
 
-static bool seed_is_own(const gb_node *node, const gb_endpoint *seed)
+bool gb_node_seed_is_own(const gb_node *node, const gb_endpoint *seed)
 {
     if (seed->port != node->port) {
         return false;
@@ -292,7 +292,7 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
                                    "each seed needs a host of 1 to %d bytes and a port",
                                    GB_HOST_SIZE_MAX);
         }
-        if (seed_is_own(node, &seeds[i])) {
+        if (gb_node_seed_is_own(node, &seeds[i])) {
             continue;
         }
         list->addresses[list->count] =

@@ -52,7 +52,7 @@ void join_deinit(gb_engine *e)
 }
 
 /* A seed may be missing now. */
-static void search_soon(gb_engine *e)
+void gb_seeds_search_soon(gb_engine *e)
 {
     if (!e->join.is_joined || e->join.seed_count == 0) {
         return;
@@ -70,10 +70,10 @@ static void search_soon(gb_engine *e)
     }
 }
 
-static const gb_seed *seed_find(const gb_engine *e, gb_slice host, uint16_t port)
+gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port)
 {
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
+        gb_seed *seed = &e->join.seeds[i];
         if (seed->port == port && gb_slice_equal(gb_slice_from_str(seed->host), host)) {
             return seed;
         }
@@ -104,7 +104,7 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
         }
         copy[i].port = seeds[i].port;
         copy[i].dial_at = e->now;
-        const gb_seed *former = seed_find(e, seeds[i].host, seeds[i].port);
+        const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
         copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
         copy[i].is_self = former != NULL && former->is_self;
         copy[i].self_answers = former != NULL ? former->self_answers : 0;
@@ -121,7 +121,7 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
     e->join.seeds = copy;
     e->join.seed_count = count;
     e->join.has_new_seeds = true;
-    search_soon(e);
+    gb_seeds_search_soon(e);
     return GB_OK;
 }
 
@@ -273,7 +273,7 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     if (seed->is_self && (seed->is_own || e->rings.alive_count > 0)) {
         seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
     }
-    search_soon(e);
+    gb_seeds_search_soon(e);
     report_failure(e, seed, code, text);
 }
 
@@ -378,7 +378,7 @@ static void joined(gb_engine *e)
     bool is_founding = event.flags != 0 && event.count > 1;
     e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
     e->rings.dial_check_at = e->now;
-    search_soon(e);
+    gb_seeds_search_soon(e);
 }
 
 void join_check(gb_engine *e)
@@ -510,7 +510,7 @@ void join_somebody_departed(gb_engine *e)
 {
     e->join.revive_often_until = e->now + ENGINE_FRESH_DEATH;
     e->join.revive_at = earlier(e->join.revive_at, e->now + revive_interval(e));
-    search_soon(e);
+    gb_seeds_search_soon(e);
 }
 
 /* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
@@ -541,7 +541,7 @@ static void revive(gb_engine *e)
     /* A seed also goes missing without a departure, when its member restarts at another address. */
     for (uint32_t i = 0; i < e->join.seed_count && e->join.search_at == GB_NO_TIME; i++) {
         if (is_missing(e, &e->join.seeds[i])) {
-            search_soon(e);
+            gb_seeds_search_soon(e);
         }
     }
 }
@@ -585,7 +585,7 @@ gb_time_us join_due(gb_engine *e)
         if (e->now >= e->join.search_at) {
             e->join.search_at = GB_NO_TIME;
             if (revive_seed(e, true)) {
-                search_soon(e);
+                gb_seeds_search_soon(e);
             }
         }
         gb_time_us at = earlier(e->join.revive_at, e->join.search_at);

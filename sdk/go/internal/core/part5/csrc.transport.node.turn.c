@@ -117,7 +117,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
     case GB_COMMAND_JOIN:
-        gb_engine_join(node->engine, now);
+        if (node->seed_files == NULL) { /* otherwise the files decide when it may start a cluster */
+            gb_engine_join(node->engine, now);
+        }
         break;
     case GB_COMMAND_JOIN_STORED:
         gb_node_dial_stored(node, now);
@@ -145,6 +147,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
             gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
         }
         report_own_seeds(node, command, now);
+        if (node->seed_files != NULL) {
+            gb_node_apply_seed_files(node, now);
+        }
         break;
     case GB_COMMAND_CLIENT_SEND:
         gb_node_answer_client(node, command, now);
@@ -311,6 +316,14 @@ static void node_observe(gb_node *node, const gb_event *event)
     case GB_EVENT_JOINED:
         gb_node_use_stored_seeds(node);
         break;
+    case GB_EVENT_EXCHANGE:
+        gb_histogram_record(&node->metrics.counts.exchanges, event->duration_us);
+        break;
+    case GB_EVENT_CALL_DONE:
+        if (event->call <= atomic_load(&node->calls.last_id)) { /* the host started it */
+            gb_counts_end_call(&node->metrics.counts, event);
+        }
+        break;
     case GB_EVENT_REJECTED:
     case GB_EVENT_REPLACED:
     case GB_EVENT_LEFT:
@@ -366,6 +379,7 @@ void gb_node_notify(gb_node *node, const gb_event *event)
     if (event->kind == GB_EVENT_CONFIG || event->kind == GB_EVENT_LAGGED) {
         gb_node_follow_config(node, event->time_us);
     }
+    gb_node_joins_observe(node, event);
     uint64_t close_link = 0;
     if (node->detector == NULL || !gb_node_detect(node, event)) {
         node_queue_event(node, event, &close_link);
@@ -494,6 +508,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->retry_at);
     at = earlier(at, node->reclaim_at);
     at = earlier(at, node->own_at);
+    at = earlier(at, gb_node_joins_deadline(node));
     at = earlier(at, node->config_at);
     at = earlier(at, atomic_load(&node->problems.due_at));
     at = earlier(at, node->socket_at);
@@ -532,12 +547,14 @@ void gb_node_flush(gb_loop_task *task)
     gb_node_count_keys(node);
     gb_node_advance_sync(node);
     node_publish_stats(node, now);
+    gb_node_note_progress(node, now);
     gb_problems_publish(&node->problems, now, &node->events);
     /* Before the events: who is told of a member finds it. */
     bool was_behind = node->is_members_dirty;
     if (was_behind) {
         gb_node_publish_members(node, now);
     }
+    gb_node_advance_joins(node, now);
     if (!node->is_members_dirty) {
         gb_event_queue_settle(&node->events, was_behind, now);
     }
@@ -588,6 +605,7 @@ static void node_begin_close(gb_node *node)
     gb_problems_attach(&node->problems, NULL, NULL);
     gb_list_remove(&node->task.dirty);
     gb_timer_close(&node->timer);
+    gb_node_stop_seed_files(node);
     gb_node_unlink_socket(node);
     gb_listener_stop(&node->member_door);
     gb_listener_stop(&node->client_door);

@@ -79,6 +79,27 @@ int gb_form_word(gb_slice text, const char *words)
     }
 }
 
+void gb_form_copy(char *to, gb_slice text)
+{
+    memcpy(to, text.base, text.len);
+    to[text.len] = '\0';
+}
+
+bool gb_form_take_prefix(gb_slice *text, const char *prefix)
+{
+    size_t size = strlen(prefix);
+    if (text->len < size || gb_form_word(gb_form_part(*text, 0, size), prefix) != 0) {
+        return false;
+    }
+    *text = gb_form_part(*text, size, text->len);
+    return true;
+}
+
+bool gb_form_is_in_brackets(gb_slice text)
+{
+    return text.len >= 2 && text.base[0] == '[' && text.base[text.len - 1] == ']';
+}
+
 /* The character at `at`, and its size. A byte that begins no character is read as U+FFFD. */
 static uint32_t character_at(gb_slice text, size_t at, size_t *size)
 {
@@ -164,7 +185,7 @@ bool gb_form_is_printable(gb_slice text)
     return gb_utf8_is_valid(text);
 }
 
-bool gb_form_has_pasted(gb_slice text)
+uint32_t gb_form_find_pasted(gb_slice text)
 {
     uint32_t previous = 0;
     for (size_t at = 0, size; at < text.len; at += size) {
@@ -172,11 +193,11 @@ bool gb_form_has_pasted(gb_slice text)
         /* Joiners are part of emoji and of some scripts. */
         bool is_joiner = (c == 0x200c || c == 0x200d) && previous > 0x7f;
         if ((is_invisible(c) && !is_joiner) || (at == 0 && c >= 0x2018 && c <= 0x201f)) {
-            return true;
+            return c;
         }
         previous = c;
     }
-    return false;
+    return 0;
 }
 
 const char *gb_form_show(gb_slice text, char out[GB_SHOWN_SIZE])

@@ -60,6 +60,8 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     event.call = call->id;
     event.code = code;
     event.count = call->success_count;
+    event.reason = call->message.kind;
+    event.duration_us = e->now - call->started_at;
     event.payload = payload;
     if (call->message.kind == GB_CALL_REQUEST) {
         event.name = call->targets[0].name;
@@ -334,6 +336,7 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     call->message.context = slice_move(context, &at);
     call->message.tail = gb_slice_make(payload->bytes, payload->size);
     call->payload = payload;
+    call->started_at = e->now;
     call->deadline = e->now + request->timeout_us;
     call->needed = request->needed;
     call->target_count = list->count;

@@ -64,6 +64,25 @@ typedef struct gb_bridge_link {
 gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
                                const gb_bridge_link *links, size_t count);
 
+/* The most bytes that a seed file may have or a seed command may print. */
+#define GB_SEED_LIST_SIZE_MAX 65536
+typedef void gb_bridge_seed_visitor(void *user, const char *host, uint16_t port);
+/* Visits the first GB_SEEDS_MAX different addresses in the seed file at `path`, or in `text` if
+ * `path` is NULL. After an error (GB_EINVAL, GB_EIO, GB_ENOMEM) none was visited. */
+gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_visitor *visit,
+                                void *user, gb_err_info *info);
+
+/* What a scrape cannot see from the core. */
+typedef struct gb_bridge_host_state {
+    bool is_responsive;        /* the thread that takes the events makes progress */
+    bool is_serving;           /* the host may begin to leave before it tells the core */
+    uint32_t handlers_running; /* includes those whose call has been cancelled */
+} gb_bridge_host_state;
+
+/* As gb_node_metrics, with the host's state, which may be NULL. */
+gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
+                         size_t capacity, size_t *size);
+
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */
 gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,

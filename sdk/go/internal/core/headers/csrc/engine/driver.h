@@ -32,6 +32,32 @@ bool gb_engine_is_drained(const gb_engine *engine);
 /* The drain no longer waits for calls that have no answer yet. */
 void gb_engine_skip_handlers(gb_engine *engine);
 
+/* Adds seeds and dials each at once, also one that the engine has already. It starts joining if
+ * necessary. Stored addresses and those of seed files make room. `were_known[i]` tells whether
+ * `seeds[i]` was a seed before. Errors: GB_EFULL (GB_SEEDS_MAX; nothing has changed), GB_ENOMEM. */
+gb_err gb_engine_add_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
+                           uint32_t count, bool *were_known);
+void gb_engine_remove_seed(gb_engine *engine, gb_address seed);
+/* Replaces the seeds that come from seed files, as far as there is room. Errors: GB_ENOMEM. */
+gb_err gb_engine_set_listed_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
+                                  uint32_t count);
+/* As gb_engine_join, but the node starts no cluster until gb_engine_join is called. */
+void gb_engine_join_without_founding(gb_engine *engine, gb_time_us now);
+/* Whether the seed is a name with addresses that the current pass has yet to try. */
+bool gb_engine_seed_has_untried(const gb_engine *engine, gb_address seed);
+
+/* Whether the engine has joined a cluster and has not begun to leave. */
+bool gb_engine_is_serving(const gb_engine *engine);
+
+/* Incoming requests and queries. Those without a handler are not counted. */
+typedef struct gb_handler_counts {
+    uint64_t answered;
+    uint64_t failed;
+    uint64_t refused; /* with GB_EOVERLOADED, by the engine or the host */
+    uint32_t running; /* they wait for the host's answer */
+} gb_handler_counts;
+gb_handler_counts gb_engine_handler_counts(const gb_engine *engine);
+
 /* Whether `link` is the dial of a seed. */
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
 /* That dial has connected to an address of this node, and so not to a load balancer. */

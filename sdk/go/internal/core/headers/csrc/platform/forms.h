@@ -36,6 +36,11 @@ size_t gb_form_find(gb_slice text, uint8_t byte);
 size_t gb_form_count(gb_slice text, uint8_t byte);
 /* The position of `text` among `words`, which '|' separates, in any letter case; -1 if absent. */
 int gb_form_word(gb_slice text, const char *words);
+/* Drops `prefix`, in any letter case, if the text begins with it. */
+bool gb_form_take_prefix(gb_slice *text, const char *prefix);
+bool gb_form_is_in_brackets(gb_slice text);
+/* Copies the text and a NUL. */
+void gb_form_copy(char *to, gb_slice text);
 
 /* The size of the white space character at `at`; 0 for another character and at the end. */
 size_t gb_form_space(gb_slice text, size_t at);
@@ -47,8 +52,8 @@ gb_slice gb_form_trim_pasted(gb_slice text);
 gb_slice gb_form_unwrap(gb_slice text);
 /* Whether the text is UTF-8 without control characters. */
 bool gb_form_is_printable(gb_slice text);
-/* Whether the text begins with a curly quote or contains an invisible character. */
-bool gb_form_has_pasted(gb_slice text);
+/* The curly quote that the text begins with, or its first invisible character; 0 if it has none. */
+uint32_t gb_form_find_pasted(gb_slice text);
 
 bool gb_form_boolean(gb_slice text, bool *out);
 bool gb_form_integer(gb_slice text, uint64_t *out);

@@ -84,7 +84,8 @@ enum {
                              context, count (as for GB_EVENT_CALL) */
     GB_EVENT_ANSWER = 53, /* one member's outcome of an own call: call, name, generation, code,
                              payload */
-    GB_EVENT_CALL_DONE = 54, /* an own call has ended: call, code, count (members that succeeded);
+    GB_EVENT_CALL_DONE = 54, /* an own call has ended: call, code, count (members that succeeded),
+                                reason (its GB_CALL_… kind), duration_us (since it was started);
                                 of a request also name, generation and payload */
     /* --- the cluster configuration (cluster_config.h) --- */
     GB_EVENT_CONFIG = 60, /* its entries have changed or are settled now: read them again. A host

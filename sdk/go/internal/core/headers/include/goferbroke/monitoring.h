@@ -42,8 +42,8 @@ GB_EXTERN gb_err gb_node_problems(gb_node *node,
 #define GB_METRICS_PROCESS 0x01u
 
 /* Writes the metrics of docs/MONITORING.md to `out` in Prometheus' text format, without a NUL, and
- * sets `*size` to their length in bytes. 32 KiB are usually enough. It waits at most a second each
- * for the loop and the disk.
+ * sets `*size` to their length in bytes. 32 KiB are usually enough. It waits at most a second in
+ * all for the loop and the disk, and then reports what it has.
  * Errors: GB_ETOOBIG (`*size` is the capacity that this call needed; retry with some more),
  * GB_EINVAL (`flags`), GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_t capacity,

@@ -55,6 +55,7 @@ typedef struct gb_seed {
     bool is_hint;    /* remembered from an earlier life: neither its silence nor its refusal ends or
                         holds up anything */
     bool is_stored;  /* from the data directory of a node that has no configured seeds */
+    bool is_listed;  /* only a seed file names it, so it goes when the file drops it */
     bool is_refused; /* it said last that its cluster or its protocol is another */
     bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
     gb_time_us dial_at;

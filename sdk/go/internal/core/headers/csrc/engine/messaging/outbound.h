@@ -23,6 +23,7 @@ typedef struct gb_outbound {
     uint64_t id;
     gb_call_message message; /* without route and timeout */
     gb_blob *payload;
+    gb_time_us started_at;
     gb_time_us deadline;
     bool is_finished;
     bool is_paced;  /* a receipt whose write has no version yet; message.version is the least one */

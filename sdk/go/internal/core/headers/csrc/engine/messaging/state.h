@@ -50,7 +50,10 @@ typedef struct gb_messaging {
     uint32_t running_count;
     uint32_t receipt_count; /* of them, receipts */
     size_t running_bytes;
-    gb_time_us answered_at; /* when the host last answered another member; 0: never */
+    gb_time_us answered_at;  /* when the host last answered another member; 0: never */
+    uint64_t answered_count; /* these three: see gb_handler_counts */
+    uint64_t failed_count;
+    uint64_t refused_count;
     gb_list topics;
     uint32_t topic_count;
 

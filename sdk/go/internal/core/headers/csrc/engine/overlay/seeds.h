@@ -7,8 +7,13 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/core/context.h"
 #include "engine/core/link.h"
 
+/* NULL if no seed has this address. */
+gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port);
+/* Plans a dial, because a seed may be missing now. */
+void gb_seeds_search_soon(gb_engine *e);
 /* A member is dead now, or has left. */
 void join_somebody_departed(gb_engine *e);
 gb_time_us join_due(gb_engine *e);

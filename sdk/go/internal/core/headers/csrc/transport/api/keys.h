@@ -41,6 +41,7 @@ struct gb_config {
     char crl_file[GB_CONFIG_PATH_MAX + 1];
     char identity[GB_CONFIG_IDENTITY_MAX + 1];
     gb_endpoint_list seeds;
+    gb_seed_paths seed_files;
     gb_endpoint_list advertised;
     gb_tag_list tags;
 };

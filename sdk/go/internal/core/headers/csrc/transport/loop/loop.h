@@ -94,6 +94,8 @@ static inline gb_time_us gb_now(void)
  * Errors: as gb_loop_open. */
 gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
                      gb_err_info *info);
+/* Starts a thread that takes none of the host's signals. Returns 0 or an errno. */
+int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user);
 /* Any thread: let the loop look at what `task` has been given. */
 void gb_loop_post(gb_loop *loop, gb_loop_task *task);
 

@@ -8,6 +8,9 @@
  *   commands.c    what threads of the host post
  *   calls.c       requests, queries, user events and receipts
  *   diagnostics.c  traces, lane versions and token checks
+ *   joins.c       calls of gb_node_join_through
+ *   seed_files.c  following the seed files
+ *   metrics.c     collects the readings for a scrape
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, flushing the engine
  *   own_changes.c  the loop's side of the host's changes
@@ -31,6 +34,7 @@
 #include <goferbroke_bridge.h>
 
 #include "transport/handoff/epoch.h"
+#include "transport/metrics/counts.h"
 #include "transport/metrics/health.h"
 #include "transport/net/interfaces.h"
 #include "transport/net/listener.h"
@@ -39,6 +43,8 @@
 #include "transport/handoff/pending.h"
 #include "transport/handoff/event_queue.h"
 #include "transport/problems/problems.h"
+#include "transport/node/joins.h"
+#include "transport/node/seed_files.h"
 #include "transport/store/store.h"
 #include "transport/tls/reloader.h"
 #include "transport/tls/session.h"
@@ -172,6 +178,16 @@ typedef struct gb_node_calls {
     gb_command_list receipts; /* they wait for earlier writes to reach the engine */
 } gb_node_calls;
 
+typedef struct gb_node_metrics_state {
+    char *data_directory;                 /* absolute and constant; NULL: none */
+    _Atomic(struct gb_scraper *) scraper; /* NULL until the first scrape */
+    /* A scrape needs these two also while the loop hangs. */
+    _Atomic gb_time_us progress_at;
+    atomic_bool is_serving;
+    /* the loop's thread */
+    gb_counts counts;
+} gb_node_metrics_state;
+
 typedef struct gb_node_security {
     gb_reloader *reloader;
     atomic_bool has_changed; /* the loop has yet to read the reloader's state */
@@ -249,6 +265,7 @@ struct gb_node {
     gb_sync_state sync;
     gb_node_calls calls;
     gb_health health;
+    gb_node_metrics_state metrics;
     gb_node_security security;
     gb_node_hook hook;
 
@@ -264,6 +281,8 @@ struct gb_node {
     gb_detector *detector; /* NULL: the built-in one is not used */
     gb_store *store;       /* NULL: no data directory */
     gb_own_network own;
+    gb_node_joins joins;
+    struct gb_seed_files *seed_files; /* NULL: the node has none */
     gb_conn_set net;
     gb_listener member_door;
     gb_listener client_door;
@@ -346,6 +365,11 @@ void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
 void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
 /* Starts the receipts whose earlier writes have reached the engine. */
 void gb_node_start_receipts(gb_node *node, gb_time_us now);
+
+/* metrics.c. Loop thread. Publishes that the loop is running, and whether the node serves. */
+void gb_node_note_progress(gb_node *node, gb_time_us now);
+/* NULL is allowed. */
+void gb_node_free_scraper(gb_node *node, struct gb_scraper *scraper);
 
 /* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
  * referenced for the caller. NULL: none. */
@@ -455,6 +479,8 @@ void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addres
                       bool *is_own);
 /* Whether this node listens on the address or advertises it. Loop thread. */
 bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address);
+/* Whether a seed is the address that this node listens on, judged without a name server. */
+bool gb_node_seed_is_own(const gb_node *node, const gb_endpoint *seed);
 /* Seeds without our own addresses; slices point into `seeds`. Errors: GB_EINVAL. */
 gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
                            gb_address_list *list, gb_err_info *info);
