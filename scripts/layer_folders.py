@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 # use its own folder and the folders after it.
 ORDER = {
     "engine": ["", "session", "messaging", "traversal", "membership", "shared", "replication", "overlay", "core"],
-    "transport": ["", "api", "node", "client", "metrics", "store", "problems", "handoff", "net", "tls", "loop"],
+    "transport": ["", "api", "node", "client", "inspect", "metrics", "store", "problems", "handoff", "net", "tls", "loop"],
 }
 
 # The end of a member closes its connections at once, because deferring that would reorder effects.

@@ -8,7 +8,7 @@ fuzz_runs() {
     case $1 in
     messages) echo 500000 ;;
     parser) echo 30000 ;;
-    identity | secrets) echo 50000 ;;
+    identity | inspection | secrets) echo 50000 ;;
     *) echo 20000 ;;
     esac
 }
@@ -45,6 +45,8 @@ make_corpora() {
     printf '\003\002/\001\na.b\na b\ns://a.b/a%%20b' >"$corpora/identity/uri"
     printf '%064d # old\n%043d=\n' 1 0 >"$corpora/secrets/keys"
     printf '%016d read-only\n%016d read-write\n' 1 2 >"$corpora/secrets/tokens"
+    printf '%s' '{"expected":[{"name":"b","version":{"generation":1,"user":2,"config":3}},{"name":"\u00e9"}]}' >"$corpora/inspection/check"
+    printf '%s' '{"trace":"\ud83d\udc39\n","time":null,"age":7,"other":[{"a":-1.5e+3},true,false,[]]}' >"$corpora/inspection/trace"
     awk -v folder="$corpora/configuration" '
         /^```conf/ { number++; is_in = 1; next }
         /^```/ { is_in = 0 }

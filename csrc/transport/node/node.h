@@ -8,6 +8,7 @@
  *   diagnostics.c  traces, lane versions and token checks
  *   joins.c       calls of gb_node_join_through
  *   seed_files.c  following the seed files
+ *   inspection.c, report.c  answers to the surveys and traces of other members
  *   metrics.c     collects the readings for a scrape
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, flushing the engine
@@ -32,6 +33,7 @@
 #include <goferbroke_bridge.h>
 
 #include "transport/handoff/epoch.h"
+#include "transport/inspect/inspector.h"
 #include "transport/metrics/counts.h"
 #include "transport/metrics/health.h"
 #include "transport/net/interfaces.h"
@@ -176,6 +178,14 @@ typedef struct gb_node_calls {
     gb_command_list receipts; /* they wait for earlier writes to reach the engine */
 } gb_node_calls;
 
+typedef struct gb_node_inspection {
+    gb_inspector inspector;
+    gb_time_us started_at;
+    int64_t started_ms; /* since 1970 */
+    bool is_joined;
+    bool has_host_detector;
+} gb_node_inspection;
+
 typedef struct gb_node_metrics_state {
     char *data_directory;                 /* absolute and constant; NULL: none */
     _Atomic(struct gb_scraper *) scraper; /* NULL until the first scrape */
@@ -278,6 +288,7 @@ struct gb_node {
     gb_engine *engine;
     gb_detector *detector; /* NULL: the built-in one is not used */
     gb_store *store;       /* NULL: no data directory */
+    gb_node_inspection inspection;
     gb_own_network own;
     gb_node_joins joins;
     struct gb_seed_files *seed_files; /* NULL: the node has none */
@@ -380,6 +391,15 @@ gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_e
 bool gb_node_detect(gb_node *node, const gb_event *event);
 /* Carries out the actions of node->detector, and returns whether there were any. */
 bool gb_node_run_detector(gb_node *node, gb_time_us now);
+
+/* inspection.c. Call it when the engine is open. */
+void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
+/* Gives an event to the inspector. Returns true if the event is not for the host. */
+bool gb_node_inspect(gb_node *node, const gb_event *event);
+/* report.c. Notes the start of the node. */
+void gb_node_begin_reports(gb_node *node);
+/* Loop thread. See gb_inspector_hooks. */
+void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
 
 /* cluster_config.c. Loop thread. Gives the engine's settings to the node's limits and detector. */
 void gb_node_follow_settings(gb_node *node);

@@ -164,6 +164,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_epoch_settle(&node->epoch);
     gb_engine_close(node->engine);
     gb_detector_close(node->detector);
+    gb_inspector_deinit(&node->inspection.inspector);
     gb_health_deinit(&node->health);
     gb_node_free_scraper(node, atomic_load(&node->metrics.scraper));
     gb_free(node->allocator, node->metrics.data_directory);
@@ -401,6 +402,7 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
             gb_engine_restore_cluster_ids(node->engine, gb_store_cluster_ids(node->store));
         }
         gb_node_enable_traversal(node);
+        gb_node_open_inspector(node, options);
         gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
     }
     return err;

@@ -365,6 +365,9 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
 
 void gb_node_notify(gb_node *node, const gb_event *event)
 {
+    if (gb_node_inspect(node, event)) {
+        return;
+    }
     if (event->kind == GB_EVENT_CALL) {
         if (!gb_event_queue_stage(&node->events, event)) {
             (void)gb_engine_answer(node->engine, gb_now(), event->call, GB_EOVERLOADED,
@@ -510,6 +513,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->config_at);
     at = earlier(at, atomic_load(&node->problems.due_at));
     at = earlier(at, node->socket_at);
+    at = earlier(at, gb_inspector_deadline(&node->inspection.inspector));
     if (node->is_stats_dirty) {
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
     }
@@ -584,6 +588,7 @@ static void node_on_timer(gb_timer *timer, gb_time_us now)
     if (now >= node->socket_at) {
         node_keep_socket(node, now);
     }
+    gb_inspector_run(&node->inspection.inspector, now);
     gb_node_mark_dirty(node);
 }
 
