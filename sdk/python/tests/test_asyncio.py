@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 import asyncio
+import tempfile
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import goferbroke as gb
 from support import PATIENCE, options
@@ -65,6 +67,20 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([change async for change in changes], [])
         await self.a.close()
         await asyncio.wait_for(cancelled.wait(), PATIENCE)
+
+    async def test_flush_and_close_need_no_executor(self):
+        executor = ThreadPoolExecutor()
+        executor.shutdown()
+        asyncio.get_running_loop().set_default_executor(executor)
+        async with gb.AsyncNode("c", **options(data_directory=self.enterContext(tempfile.TemporaryDirectory()))) as c:
+            c.set("g", "k", 1)
+            await asyncio.gather(*(c.flush() for _ in range(100)))
+        with self.assertRaises(gb.ClosedError):
+            await c.flush()
+
+    async def test_join_counts_the_addresses_that_answered(self):
+        async with gb.AsyncNode("c", **options()) as c:
+            self.assertEqual(await c.join(f"127.0.0.1:{self.a.port}", timeout=PATIENCE), 1)
 
     async def test_a_plain_function_can_be_a_handler(self):
         self.a.serve("upper", lambda request: request.payload.upper())

@@ -24,6 +24,9 @@ def operations(node):
         node.wait_joined,
         node.wait_synced,
         node.flush,
+        node.problems,
+        node.statistics,
+        node.metrics,
     ]
 
 
@@ -86,12 +89,20 @@ class Misuse(NodeTest):
             for future in work:
                 future.result()
 
-    def test_a_handler_can_close_its_node(self):
-        a = self.node("a")
-        closed = threading.Event()
-        a.serve("quit", lambda _: a.close() or closed.set())
-        self.assertRaises(gb.ClosedError, a.request, "a", "quit", timeout=PATIENCE)
-        self.assertTrue(closed.wait(PATIENCE))
+    def test_a_handler_that_stops_its_node_waits_for_the_others_but_not_for_itself(self):
+        for stop in (gb.Node.close, gb.Node.leave):
+            with self.subTest(stop.__name__), ThreadPoolExecutor(1) as pool:
+                a, b = self.pair(settings={"LeaveTimeout": "300s"})
+                started, may_answer, stopped = threading.Event(), threading.Event(), threading.Event()
+                a.serve("work", lambda _, started=started, may_answer=may_answer: started.set() or str(may_answer.wait(PATIENCE)))
+                a.serve("quit", lambda _, a=a, stop=stop, stopped=stopped: (stop(a), stopped.set()))
+                work = pool.submit(b.request, "a", "work", timeout=PATIENCE)
+                self.assertTrue(started.wait(PATIENCE))
+                self.assertRaisesRegex(gb.HandlerError, "stopped its node", b.request, "a", "quit", timeout=PATIENCE)
+                self.assertFalse(stopped.is_set())
+                may_answer.set()
+                self.assertEqual(work.result(), b"True")
+                self.assertTrue(stopped.wait(PATIENCE))
 
     def test_close_frees_descriptors_and_threads(self):
         def resources():
@@ -126,7 +137,7 @@ class Misuse(NodeTest):
         a = self.node("a")
         self.run_program(f"""
             import asyncio, threading, goferbroke as gb
-            b = gb.Node("b", port=0, seeds="127.0.0.1:{a.port}")
+            b = gb.Node("b", port=0, seeds="127.0.0.1:{a.port}", settings={{"LeaveTimeout": "1s"}})
             b.wait_synced()
             started = threading.Event()
             b.serve("t", lambda _: started.set() or threading.Event().wait())
@@ -147,7 +158,7 @@ class Misuse(NodeTest):
         output = self.run_program("""
             import os, signal, threading, goferbroke as gb
             signal.signal(signal.SIGINT, signal.default_int_handler)
-            a = gb.Node("a", port=0)
+            a = gb.Node("a", port=0, settings={"LeaveTimeout": "100ms"})
             signal.signal(signal.SIGTERM, lambda *_: a.close())
             cancelled = threading.Event()
             def handler(request):

@@ -24,6 +24,7 @@ from ._errors import (
     UnknownMemberError,
     WrongTypeError,
 )
+from ._monitoring import METRICS_CONTENT_TYPE, Problem, Severity, Statistics
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, Status, UserEvent
 from ._values import Payload, Value, ValueType
 from ._waiting import Stream
@@ -65,6 +66,7 @@ __all__ = [
     "InvalidArgumentError",
     "Lagged",
     "LimitError",
+    "METRICS_CONTENT_TYPE",
     "Member",
     "MemberChange",
     "MemberEvent",
@@ -73,11 +75,14 @@ __all__ = [
     "Node",
     "NotFoundError",
     "Payload",
+    "Problem",
     "RejectedError",
     "Report",
     "Request",
     "SecurityError",
+    "Severity",
     "ShardTable",
+    "Statistics",
     "Status",
     "StorageError",
     "Stream",

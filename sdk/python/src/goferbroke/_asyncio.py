@@ -2,20 +2,39 @@
 """The asyncio API."""
 
 import asyncio
+import contextlib
 import os
+import weakref
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import Any
 
 from ._base import BaseNode
-from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call, deadline_after, time_until
+from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SYNC, Call, Join, deadline_after, time_until
+from ._process import close_file, open_duplicate
 from ._serving import Job
+from ._threads import Flusher
 from ._types import Report, Request
 from ._values import Payload
+
+
+class _HandlerTask(asyncio.Task[Payload | None]):
+    """asyncio.run cancels all tasks at its end, while the loop is stopped. A handler then drains with its node instead."""
+
+    request: Request
+    drain: Callable[[], None]
+
+    def cancel(self, msg: Any = None) -> bool:
+        if self.done() or self.request.cancelled.is_set() or self.get_loop().is_running():
+            return super().cancel(msg)
+        self.drain()
+        return False
 
 
 class AsyncNode(BaseNode):
     """A member of a cluster, for asyncio. Create it in a running event loop, which then reads the node's event descriptor.
 
     The methods mean the same as those of Node. Cancelling a task cancels its call, also on the members that work on it.
+    When its event loop is closed, the node leaves and closes too.
     """
 
     def _prepare(self) -> None:
@@ -23,25 +42,56 @@ class AsyncNode(BaseNode):
             self._loop = asyncio.get_running_loop()
         except RuntimeError:
             raise RuntimeError("there is no running event loop; create an AsyncNode in a coroutine, or use Node") from None
+        self._creator = asyncio.current_task()
+        self._cancellations = self._creator.cancelling() if self._creator else 0
+
+    def _check_cancelled(self) -> None:
+        # Under asyncio.run, the first Ctrl-C only cancels the main task.
+        if self._creator is not None and self._creator.cancelling() > self._cancellations:
+            raise asyncio.CancelledError
 
     def _attach(self, descriptor: int) -> Callable[[], None]:
         loop = self._loop
         self._tasks: set[asyncio.Task[Payload | None]] = set()
+        self._creator = None
+        self._flusher = Flusher(self._handle)
+        self._has_loop_ended = False
+        process = os.getpid()
         # The loop reads a duplicate, because another thread closes the original.
-        events = os.dup(descriptor)
-        loop.add_reader(events, self._take_events)
+        events = open_duplicate(descriptor)
+
+        def read() -> None:
+            self._take_events()
+
+        def on_loop_closed() -> None:
+            if process == os.getpid():
+                self._has_loop_ended = True
+                self._closer.begin(leave=True)
+                close_file(events)
+
+        # asyncio has no callback for the end of a loop, but a loop that closes drops its readers.
+        finalizer = weakref.finalize(read, on_loop_closed)
+        finalizer.atexit = False
+        loop.add_reader(events.fileno(), read)
 
         def remove() -> None:
-            loop.remove_reader(events)
-            os.close(events)
+            if finalizer.detach() is not None:
+                loop.remove_reader(events.fileno())
+                close_file(events)
 
         def detach() -> None:
-            if loop.is_running():
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
                 loop.call_soon_threadsafe(remove)
-            else:
-                remove()
 
         return detach
+
+    def _before_exit(self) -> None:
+        self._has_loop_ended = not self._loop.is_running()
+
+    def _while_leaving(self) -> None:
+        if self._has_loop_ended:
+            self._abandon_handlers()
+            self._take_events()
 
     def _is_on_loop(self) -> bool:
         try:
@@ -65,14 +115,23 @@ class AsyncNode(BaseNode):
         await self.close()
 
     async def close(self, *, leave: bool = True) -> None:
-        """See Node.close. The node closes even if the calling task is cancelled."""
-        if self._process == os.getpid():
-            await asyncio.shield(asyncio.get_running_loop().run_in_executor(None, self._close, leave))
+        """See Node.close. Cancelling the calling task cuts the leave short, and the node still closes."""
+        if leave:
+            self._give_up_own_call(asyncio.current_task())
+        await self._closer.close_async(leave=leave)
 
     async def leave(self) -> bool:
         """See Node.leave."""
         self._check_loop()
+        self._give_up_own_call(asyncio.current_task())
         return await self._begin_leave().wait_async()
+
+    async def join(self, *addresses: str, timeout: float = 10) -> int:
+        """See Node.join."""
+        self._check_loop()
+        with self._calls.start(Join(JOIN, timeout, "join", addresses=addresses)) as outcome:
+            await outcome.wait_async()
+            return outcome.count
 
     async def wait_joined(self, timeout: float | None = None) -> None:
         """See Node.wait_joined."""
@@ -87,8 +146,7 @@ class AsyncNode(BaseNode):
 
     async def flush(self) -> None:
         """See Node.flush."""
-        self._handle.check()
-        await asyncio.to_thread(self._handle.flush)
+        await self._flusher.request().wait_async()
 
     async def wait_receipt(
         self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
@@ -118,7 +176,7 @@ class AsyncNode(BaseNode):
         return await self._run(Call(EVENT, timeout, topic, payload, context, members=members, tags=tags))
 
     def serve(self, topic: str, handler: Callable[[Request], Awaitable[Payload | None] | Payload | None], *, concurrency: int = 16) -> None:
-        """As Node.serve, but each request is a task, which is cancelled when the caller gives up or this node stops.
+        """As Node.serve, but each request is a task, which is cancelled when the caller gives up or this node has left.
 
         A plain function is allowed too. It runs in the event loop, so it must not block.
         """
@@ -128,7 +186,8 @@ class AsyncNode(BaseNode):
             return await result if isinstance(result, Awaitable) else result
 
         def launch(job: Job) -> None:
-            task = self._loop.create_task(run(job.request), name=f"goferbroke handler of {topic}")
+            task = job.runner = _HandlerTask(run(job.request), loop=self._loop, name=f"goferbroke handler of {topic}")
+            task.request, task.drain = job.request, lambda: self._closer.begin(leave=True)
             self._tasks.add(task)  # The loop holds only a weak reference.
             task.add_done_callback(self._tasks.discard)
             task.add_done_callback(lambda _: self._server.finish(job, task.result))

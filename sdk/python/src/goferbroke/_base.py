@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """What Node and AsyncNode share: every method that does not wait, and the handling of events."""
 
-import atexit
 import contextlib
 import dataclasses
+import datetime
 import os
 import threading
 import weakref
@@ -11,11 +11,15 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from ._calls import Calls
+from ._closing import Closer, Steps
 from ._errors import ECLOSED, EREPLACED, ClosedError, Error, UnknownMemberError, error_for
-from ._events import Kind, RawEvent, log, log_event
+from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
+from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, watch_bit
 from ._placement import ShardTable
+from ._process import open_nodes, watch_worker_exit
 from ._serving import Server
+from ._threads import interruptibly, start_handle
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, Status, UserEvent
 from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ticks
 from ._waiting import Buffer, Outcome, Stream
@@ -23,22 +27,9 @@ from ._waiting import Buffer, Outcome, Stream
 T = TypeVar("T")
 _LANE_MEMBERSHIP, _LANE_USER = 0, 3
 _MEMBER_IS_SELF = 0x04
-_LEFT_UNDELIVERED = 0x01
 _TTL_SECONDS_MAX = (2**32 - 1) // 1000
 # Bounds the time for which a busy node holds up the other tasks of an event loop.
 _EVENTS_PER_TURN = 256
-
-_open_nodes: set["BaseNode"] = set()
-os.register_at_fork(after_in_child=_open_nodes.clear)
-
-
-@atexit.register
-def _close_open_nodes() -> None:
-    for node in _open_nodes.copy():
-        try:
-            node._close(leave=True)
-        except Error as error:
-            log.error("cannot close the node cleanly node=%r cause=%r", node.name, str(error))
 
 
 def _setting_text(key: str, value: object) -> str:
@@ -68,7 +59,7 @@ class BaseNode:
         tls: TLS | None = None,
         settings: Mapping[str, Path | int | float | bool] | None = None,
     ) -> None:
-        """Starts a node, which begins to join through `seeds` ("HOST:PORT"). Without seeds it starts a cluster.
+        """Starts a node, which begins to join through `seeds` ("HOST:PORT" or "file=PATH"). Without seeds it starts a cluster.
 
         The defaults are cluster "default", host "localhost" and port 8081; port 0 picks a free one. `settings` takes the keys of
         docs/CONFIGURATION.md, such as {"Cluster.HeartbeatInterval": "500ms"}. The named arguments take precedence over it.
@@ -81,14 +72,12 @@ class BaseNode:
                 raise TypeError(f"tls must be a goferbroke.TLS, such as TLS(cluster_key_file=...), not {type(tls).__name__}")
             named |= {f"TLS.{key}": value for key, value in dataclasses.asdict(tls).items()}
         pairs = [*pairs_of("settings", settings), ("Name", name), *(pair for pair in named.items() if pair[1] is not None)]
-        self._handle = Handle(tuple((key, _setting_text(key, value)) for key, value in pairs), pairs_of("tags", tags))
+        texts, tag_pairs = tuple((key, _setting_text(key, value)) for key, value in pairs), pairs_of("tags", tags)
+        self._handle = start_handle(lambda: Handle(texts, tag_pairs), self._check_cancelled)
         self._handle.watch(0)
         self.name, self.cluster, self.port, descriptor = self._handle.describe()
-        self._process = os.getpid()
-        # Both locks are reentrant, because a signal handler may call close() on a thread that holds one.
+        # The lock is reentrant, because a signal handler may call close() on a thread that holds it.
         self._lock = threading.RLock()
-        self._close_lock = threading.RLock()
-        self._is_closed = False
         self._stop_error: Error | None = None
         # By event kind; each buffer has its watch bits. Only its stream keeps a buffer alive.
         self._buffers: dict[int, dict[weakref.ref[Buffer[Any]], int]] = {Kind.DELTA: {}, Kind.MEMBER: {}, Kind.USER: {}}
@@ -96,12 +85,15 @@ class BaseNode:
         self._left: Outcome[bool] = Outcome("the node has not left yet")
         self._calls = Calls(self._handle)
         self._server = Server(self._handle)
+        steps = Steps(self._while_leaving, self._abandon_handlers, self._stop_taking_events, self._end_waits)
+        self._closer = Closer(self.name, self._handle, self._left, steps)
         try:
             self._detach = self._attach(descriptor)
         except BaseException:
             self._handle.close(False)
             raise
-        _open_nodes.add(self)
+        open_nodes[self._closer] = self._before_exit
+        watch_worker_exit()
 
     def _prepare(self) -> None:
         """Runs before the node starts, and raises an error if it could not be attached."""
@@ -110,21 +102,35 @@ class BaseNode:
         """Arranges for _take_events to run while the descriptor is readable. Returns the function that ends this."""
         raise NotImplementedError("use goferbroke.Node or goferbroke.AsyncNode")
 
+    def _check_cancelled(self) -> None:
+        """Runs repeatedly during a slow start, and raises to end the wait."""
+
+    def _before_exit(self) -> None:
+        """Runs before the program's end closes the node."""
+
+    def _while_leaving(self) -> None:
+        """Runs repeatedly on the closing thread, until the node has left."""
+
     def _check_blocking(self) -> None:
         """Raises an error if blocking this thread would keep the node's events from being taken."""
 
     def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.name!r} of {self.cluster!r} on port {self.port}{', closed' if self._is_closed else ''}>"
+        state = ", closed" if self._closer.has_begun else ""
+        return f"<{type(self).__name__} {self.name!r} of {self.cluster!r} on port {self.port}{state}>"
 
     # Values
 
-    def set(self, group: str, key: str, value: Value | Payload, *, type: ValueType | None = None, ttl: float | None = None) -> None:
+    def set(
+        self, group: str, key: str, value: Value | Payload, *, type: ValueType | None = None, ttl: float | None = None,
+        ordered: bool = False,
+    ) -> None:
         """Sets one of this node's values, for `ttl` seconds or until it is deleted. It does not wait for other members.
 
-        Without `type`, a str, bytes, int, float or bool becomes STRING, BYTES, INT, FLOAT64 or BOOL.
+        Without `type`, a str, bytes, int, float or bool becomes STRING, BYTES, INT, FLOAT64 or BOOL. With `ordered`, a member that
+        sees this value has also seen this node's earlier writes, or newer values of their keys.
         """
         kind, data = encode(value, type)
-        self._handle.set(group, key, kind, data, 0 if ttl is None else ticks("ttl", ttl, 1000, _TTL_SECONDS_MAX))
+        self._handle.set(group, key, kind, data, 0 if ttl is None else ticks("ttl", ttl, 1000, _TTL_SECONDS_MAX), ordered)
 
     def delete(self, group: str, key: str) -> bool:
         """Deletes one of this node's values, and returns whether it existed."""
@@ -177,6 +183,10 @@ class BaseNode:
         live = (member for member in self.members() if member.status in (Status.ALIVE, Status.SUSPECT))
         return ShardTable((member for member in live if wanted <= member.tags.items()), count, replicas)
 
+    def forget(self, name: str) -> None:
+        """Removes a member that is dead or has left, with its values. MemberChange.FORGOTTEN follows. Raises UnknownMemberError."""
+        self._handle.forget(name)
+
     def set_tag(self, key: str, value: str) -> None:
         """Adds or replaces one of this node's tags."""
         self._handle.set_tag(key, value)
@@ -188,6 +198,29 @@ class BaseNode:
     def stop_serving(self, topic: str) -> None:
         """Removes a topic's handler. Requests that have arrived already are still answered."""
         self._server.stop_serving(topic)
+
+    # Monitoring
+
+    def problems(self) -> list[Problem]:
+        """Lists the conditions that an operator should fix, oldest first. A healthy node has none."""
+        return [
+            Problem(
+                code, Severity.ERROR if severity == SEVERITY_ERROR else Severity.WARNING, summary_of(message, detail), advice,
+                datetime.datetime.fromtimestamp(since_ms / 1000, datetime.UTC),
+            )
+            for code, severity, message, detail, advice, since_ms in self._handle.problems()
+        ]
+
+    def statistics(self) -> Statistics:
+        """Returns the protocol's counters."""
+        return Statistics(**self._handle.statistics())
+
+    def metrics(self, *, process: bool = True) -> str:
+        """Returns the metrics of docs/MONITORING.md in Prometheus' text format. A stuck disk can make it wait for a second.
+
+        Pass process=False to leave out the process_... metrics, if the application's own Prometheus client exports them.
+        """
+        return interruptibly(lambda: self._handle.metrics(bool(process)), "metrics")
 
     # Streams. Each buffers at most `buffer` items and 64 MiB.
 
@@ -313,7 +346,7 @@ class BaseNode:
                 for kind in self._buffers:
                     self._publish(kind, Lagged(event.number))
             case Kind.LEFT:
-                self._left.succeed(not event.flags & _LEFT_UNDELIVERED)
+                self._left.succeed(not event.flags & LEFT_UNDELIVERED)
                 self._stop(error_for(ECLOSED, "the node has left the cluster"))
             case Kind.REJECTED:
                 self._on_rejected(error_for(event.code, event.text))
@@ -321,6 +354,11 @@ class BaseNode:
                 self._on_rejected(error_for(EREPLACED, event.text))
 
     # Stopping
+
+    def _give_up_own_call(self, runner: object) -> None:
+        with contextlib.suppress(ClosedError):  # In a forked child, the server's lock may be held for ever.
+            self._handle.check()
+            self._server.give_up(runner)
 
     def _begin_leave(self) -> Outcome[bool]:
         self._handle.check()
@@ -344,22 +382,17 @@ class BaseNode:
                     buffer.fail(error)
         self._server.stop()
 
-    def _close(self, leave: bool) -> None:
-        if self._process != os.getpid():
-            return
-        with self._close_lock:
-            if self._is_closed:
-                return
-            self._is_closed = True
-            try:
-                self._detach()
-                if warning := self._handle.close(bool(leave)):
-                    log.warning("left without confirmation node=%r cause=%r", self.name, warning)
-            finally:
-                error = error_for(ECLOSED, "the node is closed")
-                self._calls.fail_all(error)
-                self._stop(error)
-                _open_nodes.discard(self)
+    def _stop_taking_events(self) -> None:
+        self._detach()
+
+    def _abandon_handlers(self) -> None:
+        self._server.abandon(b"the node stopped before the handler answered")
+
+    def _end_waits(self) -> None:
+        error = error_for(ECLOSED, "the node is closed")
+        self._calls.fail_all(error)
+        self._stop(error)
+        open_nodes.pop(self._closer, None)
 
 
 def _check_filters(*filters: str | None) -> None:

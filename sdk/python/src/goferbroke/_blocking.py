@@ -2,14 +2,15 @@
 """The blocking API."""
 
 import inspect
-import os
 import select
 import threading
 from collections.abc import Callable, Iterable, Mapping
 
 from ._base import BaseNode
-from ._calls import EVENT, QUERY, RECEIPT, REQUEST, SYNC, Call, deadline_after, time_until
+from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SYNC, Call, Join, deadline_after, time_until
+from ._process import close_file, open_duplicate, open_pipe
 from ._serving import Job
+from ._threads import interruptibly
 from ._types import Report, Request
 from ._values import Payload
 
@@ -23,21 +24,24 @@ class Node(BaseNode):
 
     def _attach(self, descriptor: int) -> Callable[[], None]:
         # The thread polls a duplicate, because the library closes the original while the thread may still run.
-        events = open(os.dup(descriptor), "rb", buffering=0)
-        stop_reader, stop_writer = (open(end, mode, buffering=0) for end, mode in zip(os.pipe(), ("rb", "wb"), strict=True))
+        events = open_duplicate(descriptor)
+        stop_reader, stop_writer = open_pipe()
 
         def run() -> None:
-            with events, stop_reader:
+            try:
                 poller = select.poll()
                 poller.register(events, select.POLLIN)
                 poller.register(stop_reader, select.POLLIN)
                 while all(ready != stop_reader.fileno() for ready, _ in poller.poll()):
                     self._take_events()
+            finally:
+                close_file(events)
+                close_file(stop_reader)
 
         def detach() -> None:
-            # Closing alone would not wake the thread if a forked child holds this end too.
-            with stop_writer:
-                stop_writer.write(b"x")
+            # Closing alone would not wake the thread while a child that C code has forked holds this end too.
+            stop_writer.write(b"x")
+            close_file(stop_writer)
 
         threading.Thread(target=run, name=f"goferbroke events of {self.name}", daemon=True).start()
         return detach
@@ -49,16 +53,32 @@ class Node(BaseNode):
         self.close()
 
     def close(self, *, leave: bool = True) -> None:
-        """Leaves the cluster (for at most LeaveTimeout) and frees the node. Without `leave`, the others will consider it dead.
+        """Drains and leaves as leave() does, and frees the node. Without `leave` it does neither, and the others will consider it dead.
 
-        Waiting calls raise ClosedError. Running handlers are cancelled, but not waited for. Closing again does nothing.
+        Waiting calls raise ClosedError. Ctrl-C cuts the leave short, and the node still closes. Closing again does nothing.
         Raises StorageError if the last values could not be written; the node is closed all the same.
         """
-        self._close(leave)
+        if leave:
+            self._give_up_own_call(threading.current_thread())
+        self._closer.close(leave=leave)
 
     def leave(self) -> bool:
-        """Leaves the cluster; values can be read until close(). Returns False if no member that stays confirmed the leave."""
+        """Leaves the cluster; values can be read until close(). Returns False if no member that stays confirmed the leave.
+
+        First it drains: new requests get NoHandlerError, and those that have arrived are answered. Handlers that outlast
+        LeaveTimeout are cancelled. A handler that calls this cannot answer afterwards, so its caller gets HandlerError.
+        """
+        self._give_up_own_call(threading.current_thread())
         return self._begin_leave().wait()
+
+    def join(self, *addresses: str, timeout: float = 10) -> int:
+        """Adds seeds ("HOST:PORT") and dials them now. Returns how many answered, or raises the last failure if none did.
+
+        Two separate clusters with the same name merge. A seed that failed stays in the list.
+        """
+        with self._calls.start(Join(JOIN, timeout, "join", addresses=addresses)) as outcome:
+            outcome.wait()
+            return outcome.count
 
     def wait_joined(self, timeout: float | None = None) -> None:
         """Waits until the node is part of a cluster. Raises TimedOutError, which names the last failed seed, or RejectedError."""
@@ -73,7 +93,7 @@ class Node(BaseNode):
 
     def flush(self) -> None:
         """Waits until this node's values are in the data directory (fsync). Raises StorageError."""
-        self._handle.flush()
+        interruptibly(self._handle.flush, "flush")
 
     def wait_receipt(
         self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
@@ -116,7 +136,9 @@ class Node(BaseNode):
 
         def launch(job: Job) -> None:
             arguments = (job, lambda: handler(job.request))
-            threading.Thread(target=self._server.finish, args=arguments, name=f"goferbroke handler of {topic}", daemon=True).start()
+            thread = threading.Thread(target=self._server.finish, args=arguments, name=f"goferbroke handler of {topic}", daemon=True)
+            job.runner = thread
+            thread.start()
 
         self._server.serve(topic, handler, launch, concurrency)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""This node's own calls: requests, queries, user events, receipts and waiting for sync."""
+"""This node's own calls: requests, queries, user events, receipts, joins and waiting for sync."""
 
 import contextlib
 import threading
@@ -15,6 +15,7 @@ from ._values import Payload, pairs_of, payload_bytes, ticks
 from ._waiting import Outcome
 
 REQUEST, QUERY, EVENT, RECEIPT, SYNC = range(1, 6)
+JOIN = 0  # not a kind of gb_call
 
 
 def _timeout_us(timeout: float) -> int:
@@ -63,11 +64,22 @@ class Call:
         )
 
 
+@dataclass
+class Join(Call):
+    """A call of gb_node_join_through, which ends like the others."""
+
+    addresses: tuple[str, ...] = ()
+
+    def start(self, handle: Handle) -> int:
+        return handle.join(",".join(self.addresses), _timeout_us(self.timeout))
+
+
 class OpenCall(Outcome[Report]):
     """Collects a call's events. The answer to a request is in the report under the name that was asked."""
 
     def __init__(self, call: Call) -> None:
         super().__init__("the call did not end in time")
+        self.count = 0  # of a join: the addresses that answered
         self._call = call
         self._answers: dict[str, bytes] = {}
         self._errors: dict[str, Error] = {}
@@ -81,7 +93,7 @@ class OpenCall(Outcome[Report]):
             self._errors[event.name] = error_for(event.code, event.payload)
 
     def _finish(self, event: RawEvent) -> None:
-        call = self._call
+        call, self.count = self._call, event.number
         report = Report(event.code == 0, {call.to: event.payload} if call.kind == REQUEST else self._answers, self._errors)
         if event.code == 0 or (event.code == EINCOMPLETE and call.kind in (QUERY, EVENT)):
             self.succeed(report)

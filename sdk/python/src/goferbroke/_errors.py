@@ -121,7 +121,7 @@ _CLASS_BY_NAME = {name: kind for kind, names in _CLASSES.items() for name in nam
 
 
 def error_for(code: int, message: str | bytes = "", *, about: str = "") -> Error:
-    """Makes the exception for a code. Without a message it gets the library's text. native.c calls this too."""
+    """Makes the exception for a code. Without a message it gets the library's text. The extension calls this too."""
     name, text = describe_error(code)
     text = (message.decode(errors="replace") if isinstance(message, bytes) else message) or text
     return _CLASS_BY_NAME.get(name, Error)(code, f"{about}: {text}" if about else text)

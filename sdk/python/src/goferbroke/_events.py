@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The events of event.h as native.c returns them, and their log lines."""
+"""The events of event.h as the extension returns them, and their log lines."""
 
 import enum
 import logging
 from typing import NamedTuple
 
 log = logging.getLogger("goferbroke")
+SEVERITY_ERROR = 2
+LEFT_UNDELIVERED = 0x01
+_PROBLEM_HAS_ENDED = 0x01
 
 
 class Kind(enum.IntEnum):
@@ -26,6 +29,7 @@ class Kind(enum.IntEnum):
     USER = 52
     ANSWER = 53
     CALL_DONE = 54
+    PROBLEM = 70
 
 
 class RawEvent(NamedTuple):
@@ -47,6 +51,7 @@ class RawEvent(NamedTuple):
     before: tuple[str, str, int, bytes] | None
     call: int
     context: bytes
+    reason: int
 
 
 _LINES: dict[int, tuple[int, str]] = {
@@ -63,11 +68,29 @@ _LINES: dict[int, tuple[int, str]] = {
 }
 
 
+def summary_of(message: str, detail: str) -> str:
+    return f"{message} ({detail})" if detail else message
+
+
+def _log_problem(node: str, event: RawEvent) -> None:
+    detail, advice = event.payload.decode(errors="replace"), event.context.decode(errors="replace")
+    if event.flags & _PROBLEM_HAS_ENDED:
+        log.info("problem ended node=%r problem=%s was=%r", node, event.name, summary_of(event.text, detail))
+    else:
+        level = logging.ERROR if event.reason == SEVERITY_ERROR else logging.WARNING
+        log.log(level, "%s node=%r problem=%s detail=%r advice=%r", event.text, node, event.name, detail, advice)
+
+
 def log_event(node: str, event: RawEvent) -> None:
+    if event.kind == Kind.PROBLEM:
+        _log_problem(node, event)
+        return
     line = (logging.INFO, "reloaded the TLS credentials") if event.kind == Kind.SECURITY and event.code == 0 else _LINES.get(event.kind)
     if line is None:
         return
     level, message = line
+    if event.kind == Kind.LEFT and event.flags & LEFT_UNDELIVERED:
+        level, message = logging.WARNING, "left without confirmation; the others may declare this node dead and lack its latest changes"
     if event.kind == Kind.SEED_FAILED and event.number > 1:
         level = logging.DEBUG
     details = {"node": node, "member": event.name, "address": event.host and f"{event.host}:{event.port}", "cause": event.text}

@@ -22,6 +22,7 @@ class Job:
     request: Request
     service: "Service"
     interrupt: Callable[[], object] | None = None
+    runner: object = None  # the thread or task of the handler
 
 
 @dataclass
@@ -92,6 +93,25 @@ class Server:
             if job.interrupt is not None:
                 with contextlib.suppress(RuntimeError):  # The task's loop is closed.
                     job.interrupt()
+
+    def give_up(self, runner: object) -> None:
+        """Ends the call that this thread or task handles, if any. The leave that it is about to wait for would wait for its answer."""
+        with self._lock:
+            for job in list(self._jobs.values()):
+                if runner is not None and job.runner is runner:
+                    del self._jobs[job.call]
+                    job.request.cancelled.set()
+                    self._answer(job.call, EHANDLER, b"the handler stopped its node before it answered")
+
+    def abandon(self, reason: bytes) -> None:
+        """Ends all calls, present and future, so that a leave does not wait for them. Those that never ran are safe to retry."""
+        with self._lock:
+            for job in list(self._jobs.values()):
+                if job.call in job.service.waiting:
+                    self._answer(job.call, ENO_HANDLER, b"")
+                else:
+                    self._answer(job.call, EHANDLER, reason)
+            self.stop()
 
     def stop(self) -> None:
         with self._lock:

@@ -32,7 +32,7 @@ class Source(Generic[T]):
 
     def __init__(self, timeout_message: str) -> None:
         self.timeout_message = timeout_message
-        self._error: Error | None = None
+        self._error: Exception | None = None
         self._wakers: set[Callable[[], None]] = set()
         self._process = os.getpid()
 
@@ -43,7 +43,7 @@ class Source(Generic[T]):
         for wake in self._wakers.copy():
             wake()
 
-    def fail(self, error: Error) -> None:
+    def fail(self, error: Exception) -> None:
         self._error = self._error or error
         self._wake()
 
@@ -115,6 +115,19 @@ class Outcome(Source[T]):
     def succeed(self, result: T) -> None:
         self._result = (result,)
         self._wake()
+
+    def settle(self, work: Callable[[], T]) -> None:
+        """Takes what `work` returns or raises."""
+        try:
+            self.succeed(work())
+        except Exception as error:
+            self.fail(error)
+
+    def ends_within(self, timeout: float) -> bool:
+        """Waits, and returns whether there is a result or an error. It raises one that is not an Error."""
+        with contextlib.suppress(Error):
+            self.wait(timeout)
+        return self._result is not None or self._error is not None
 
 
 class Buffer(Source[T | Lagged]):

@@ -1,0 +1,262 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Forks, signals and the ends of a program."""
+
+import os
+import signal
+import subprocess
+import sys
+import textwrap
+from concurrent.futures import ThreadPoolExecutor
+
+import goferbroke as gb
+from support import PATIENCE, NodeTest
+
+PRELUDE = """
+import asyncio, concurrent.futures, multiprocessing, os, signal, sys, threading, time
+import goferbroke as gb
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
+def wait_until_draining(node):
+    while node.request("peer", "is-draining", node.name, timeout=60) != b"True":
+        pass
+
+def say(text):
+    print(text, flush=True)
+"""
+
+
+class ProcessTest(NodeTest):
+    def setUp(self):
+        self.peer = self.node("peer", settings={"Cluster.PhiAcceptablePause": "600s"})
+        self.peer.serve("is-draining", lambda request: str(self.is_draining(request.payload.decode())))
+
+    def is_draining(self, name):
+        try:
+            self.peer.request(name, "ping", timeout=PATIENCE)
+        except gb.NoHandlerError:
+            return True
+        return False
+
+    def start(self, source):
+        """Starts a program in which OPTIONS joins the peer. Its waits last longer than the test's patience."""
+        settings = {"LeaveTimeout": "300s", "Cluster.PhiAcceptablePause": "600s"}
+        options = {"host": "127.0.0.1", "port": 0, "seeds": f"127.0.0.1:{self.peer.port}", "settings": settings}
+        path = self.folder() / "program.py"
+        path.write_text(f"{PRELUDE}\nOPTIONS = {options!r}\n{textwrap.dedent(source)}")
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        program = self.enterContext(subprocess.Popen([sys.executable, path], text=True, cwd=path.parent, **pipes))
+        self.addCleanup(program.kill)
+        return program
+
+    def expect(self, program, line):
+        found = program.stdout.readline()
+        self.assertEqual(found, line + "\n", "" if found else program.stderr.read())
+
+    def expect_success(self, program, output=""):
+        self.assertEqual((*program.communicate(timeout=PATIENCE), program.returncode), (output, "", 0))
+
+    def expect_left(self, *names):
+        self.until(lambda: {each.name for each in self.peer.members() if each.status is gb.Status.LEFT} == set(names))
+
+    def ask(self, name):
+        """Sends a request in the background, and returns its future."""
+        pool = ThreadPoolExecutor(1)
+        self.addCleanup(pool.shutdown, wait=False)
+        self.until(lambda: name in [member.name for member in self.peer.members()])
+        return pool.submit(self.peer.request, name, "work", timeout=10 * PATIENCE)
+
+
+class Fork(ProcessTest):
+    def test_a_child_has_no_descriptor_of_a_node(self):
+        self.expect_success(self.start("""
+            def descriptors():
+                return sorted(os.listdir("/proc/self/fd"))
+
+            async def main():
+                await gb.AsyncNode("first", port=0).close()  # libuv keeps a pipe for the whole process.
+                before = descriptors()
+                with gb.Node("a", data_directory="a", **OPTIONS) as a:
+                    async with gb.AsyncNode("b", data_directory="b", **OPTIONS) as b:
+                        a.wait_synced()
+                        await b.wait_synced()
+                        if os.fork() == 0:
+                            say(len(descriptors()) - len(before))
+                            os._exit(0)
+                        os.wait()
+                        await b.query("anything")
+            asyncio.run(main())
+        """), "0\n")
+        self.expect_left("a", "b")
+
+    def test_a_killed_parent_frees_its_port_and_directory_while_its_child_lives(self):
+        folder = self.folder()
+        program = self.start(f"""
+            node = gb.Node("a", port=0, host="127.0.0.1", data_directory={str(folder)!r})
+            if os.fork() != 0:
+                say(node.port)
+            sys.stdin.read()
+            say("the child was alive")
+        """)
+        port = int(program.stdout.readline())
+        program.kill()
+        program.wait()
+        self.node("a", port=port, data_directory=folder).close()
+        self.assertEqual(program.communicate(timeout=PATIENCE), ("the child was alive\n", ""))
+
+
+class Exits(ProcessTest):
+    def test_workers_leave_after_their_threads_have_ended(self):
+        self.expect_success(self.start("""
+            def work(name):
+                node = gb.Node(name, **OPTIONS)
+                node.wait_synced()
+                threading.Thread(target=lambda: threading.main_thread().join() or node.set("job", "result", 42)).start()
+
+            if __name__ == "__main__":
+                for method in ("fork", "forkserver", "spawn"):
+                    context = multiprocessing.get_context(method)
+                    worker = context.Process(target=work, args=(f"process-{method}",))
+                    worker.start()
+                    worker.join()
+                    with concurrent.futures.ProcessPoolExecutor(1, context) as pool:
+                        pool.submit(work, f"executor-{method}").result()
+        """))
+        names = [f"{kind}-{method}" for kind in ("process", "executor") for method in ("fork", "forkserver", "spawn")]
+        self.expect_left(*names)
+        self.assertEqual([self.peer.get("job", "result", member=name) for name in names], [42] * 6)
+
+    def check_drains(self, source, number=None):
+        program = self.start(source)
+        self.expect(program, "serving")
+        answer = self.ask("a")
+        self.expect(program, "working")
+        if number is not None:
+            program.send_signal(number)
+        self.assertEqual(answer.result(PATIENCE), b"done")
+        self.expect_success(program)
+        self.expect_left("a")
+
+    BLOCKING = """
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+        started = threading.Event()
+        def work(request):
+            say("working")
+            started.set()
+            wait_until_draining(node)
+            return "done"
+        node = gb.Node("a", **OPTIONS)
+        node.serve("ping", lambda _: None)
+        node.serve("work", work)
+        node.wait_synced()
+        say("serving")
+        started.wait()
+        {}
+    """
+    ASYNC = """
+        async def main():
+            started = asyncio.Event()
+            async def work(request):
+                say("working")
+                started.set()
+                while await node.request("peer", "is-draining", "a", timeout=60) != b"True":
+                    pass
+                return "done"
+            node = gb.AsyncNode("a", **OPTIONS)
+            node.serve("ping", lambda _: None)
+            node.serve("work", work)
+            await node.wait_synced()
+            say("serving")
+            await started.wait()
+            {}
+        asyncio.run(main())
+    """
+
+    def test_the_end_of_the_program_drains(self):
+        self.check_drains(self.BLOCKING.format(""))
+
+    def test_the_sigterm_recipe_drains(self):
+        self.check_drains(self.BLOCKING.format("threading.Event().wait()"), signal.SIGTERM)
+
+    def test_the_end_of_asyncio_run_drains(self):
+        self.check_drains(self.ASYNC.format(""))
+
+    def test_async_close_drains(self):
+        self.check_drains(self.ASYNC.format("await node.close()"))
+
+    def test_a_signal_handler_can_close_while_the_event_thread_is_blocked(self):
+        self.expect_success(self.start("""
+            node = gb.Node("a", **OPTIONS)
+            node.wait_synced()
+            signal.signal(signal.SIGTERM, lambda *_: node.close())
+            changes = node.watch()
+            with changes._buffer._lock:
+                node.set("g", "k", 1)
+                signal.raise_signal(signal.SIGTERM)
+        """))
+        self.expect_left("a")
+
+    def test_an_async_node_leaves_when_its_loop_is_closed(self):
+        program = self.start("""
+            async def start(name):
+                node = gb.AsyncNode(name, **OPTIONS)
+                await node.wait_synced()
+                return node
+            a = asyncio.run(start("a"))
+            loop = asyncio.new_event_loop()
+            b = loop.run_until_complete(start("b"))
+            loop.close()
+            sys.stdin.read()
+            asyncio.run(a.close())
+        """)
+        self.expect_left("a", "b")
+        self.expect_success(program)
+
+
+class CtrlC(ProcessTest):
+    def interrupt(self, program):
+        program.send_signal(signal.SIGINT)
+        self.assertEqual(program.wait(PATIENCE), -signal.SIGINT, program.stderr.read())
+
+    def test_it_ends_a_start_that_waits_for_a_pipe(self):
+        for start in ("gb.Node('a', port=0, tls=tls)", "asyncio.run(main())"):
+            with self.subTest(start):
+                key = self.folder() / "key"
+                os.mkfifo(key, 0o600)
+                program = self.start(f"""
+                    tls = gb.TLS(cluster_key_file={str(key)!r})
+                    async def main():
+                        gb.AsyncNode("a", port=0, tls=tls)
+                    {start}
+                """)
+                with key.open("w"):  # This returns when the node has opened the pipe.
+                    self.interrupt(program)
+
+    def check_ends_drain(self, source):
+        program = self.start(source)
+        self.expect(program, "serving")
+        answer = self.ask("a")
+        self.until(lambda: self.is_draining("a"))
+        self.interrupt(program)
+        self.assertRaises(gb.CallError, answer.result, PATIENCE)
+
+    def test_it_ends_the_drain_of_close(self):
+        self.check_ends_drain("""
+            with gb.Node("a", **OPTIONS) as node:
+                started = threading.Event()
+                node.serve("ping", lambda _: None)
+                node.serve("work", lambda _: started.set() or threading.Event().wait())
+                say("serving")
+                started.wait()
+        """)
+
+    def test_it_ends_the_drain_of_async_close(self):
+        self.check_ends_drain("""
+            async def main():
+                async with gb.AsyncNode("a", **OPTIONS) as node:
+                    started = asyncio.Event()
+                    node.serve("ping", lambda _: None)
+                    node.serve("work", lambda _: started.set() or asyncio.Future())
+                    say("serving")
+                    await started.wait()
+            asyncio.run(main())
+        """)
