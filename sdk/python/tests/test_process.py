@@ -231,6 +231,33 @@ class CtrlC(ProcessTest):
                 with key.open("w"):  # This returns when the node has opened the pipe.
                     self.interrupt(program)
 
+    def test_it_ends_join_flush_and_leave(self):
+        self.expect_success(self.start("""
+            import socket
+            def interrupt(call):
+                threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
+                try:
+                    call()
+                except KeyboardInterrupt:
+                    say("interrupted")
+
+            node = gb.Node("a", data_directory="data", **OPTIONS)
+            node.wait_synced()
+            with socket.create_server(("127.0.0.1", 0)) as silent:
+                interrupt(lambda: node.join(f"127.0.0.1:{silent.getsockname()[1]}", timeout=300))
+
+            handle, node._handle = node._handle, type("StuckDisk", (), {"flush": threading.Event().wait})
+            interrupt(node.flush)
+            node._handle = handle
+
+            started, may_end = threading.Event(), threading.Event()
+            node.serve("t", lambda _: started.set() or str(may_end.wait()))
+            threading.Thread(target=lambda: node.query("t", members=["a"], timeout=300)).start()
+            started.wait()
+            interrupt(node.leave)
+            may_end.set()
+        """), "interrupted\n" * 3)
+
     def check_ends_drain(self, source):
         program = self.start(source)
         self.expect(program, "serving")

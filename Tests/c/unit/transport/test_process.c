@@ -2,6 +2,8 @@
 /* test_process.c: the library in a process that closes stdin, forks, or has few descriptors. */
 #include "kit.h"
 
+#include "transport/loop/fork.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -198,6 +200,16 @@ GB_TEST(process, a_forked_child_has_the_descriptors_of_the_host_and_none_of_a_no
         expect_true(dup(STDERR_FILENO) >= 0);
     }
     expect_child_has_descriptors(t, count + 64);
+}
+
+GB_TEST(process, a_stuck_open_delays_a_fork_only_for_a_while)
+{
+    if (!is_fresh_process(t)) {
+        return;
+    }
+    gb_fork_postpone();
+    expect_child_exits(t);
+    gb_fork_allow();
 }
 
 typedef struct churn {
