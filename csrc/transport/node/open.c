@@ -281,7 +281,6 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
 static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     struct sockaddr_storage bound;
-    char host[64];
     gb_err err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port,
                                &node->member_door.fd, &bound, info);
     if (err != GB_OK) {
@@ -295,7 +294,7 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
             gb_err_info_wrap(info, "client port");
             return err;
         }
-        gb_sockaddr_host(&bound, host, sizeof host, &node->client_port);
+        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
     }
     if (node->socket_path != NULL) {
         gb_node_note_socket_folder(node);
@@ -476,6 +475,7 @@ static gb_err node_restore(gb_node *node, const gb_node_options *options, gb_err
 /* What the engine has to say before it talks to anybody: itself first. */
 static gb_err node_publish_first(gb_node *node)
 {
+    gb_node_start_checks(node);
     gb_effect effect;
     while (gb_engine_effect_next(node->engine, &effect)) {
         GB_ASSERT(effect.kind == GB_EFFECT_NOTIFY); /* there are no links */
@@ -484,6 +484,7 @@ static gb_err node_publish_first(gb_node *node)
     gb_node_count_keys(node);
     gb_node_publish_members(node, gb_now());
     gb_engine_read_stats(node->engine, &node->stats);
+    gb_problems_publish(&node->problems, gb_now(), &node->events);
     gb_event_queue_publish(&node->events);
     return atomic_load(&node->members) == NULL ? GB_ENOMEM : GB_OK;
 }

@@ -113,6 +113,7 @@ void gb_node_apply_security(gb_node *node)
                             .code = state.error.code,
                             .text = gb_slice_from_str(state.error.text)};
     (void)gb_event_queue_stage(&node->events, &event);
+    gb_node_check_security(node, &state.error);
     if (is_new) {
         close_forbidden(node);
         publish_status(node);
