@@ -5,8 +5,10 @@
 #include "transport/node/node.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #define SECOND UINT64_C(1000000)
 #define HOUR INT64_C(3600)
@@ -410,20 +412,23 @@ GB_TEST(problems, failing_writes_are_a_problem_by_the_time_that_a_sync_fails)
 {
     kit k;
     kit_open(&k, t);
-    char directory[128];
-    char moved[128];
-    (void)snprintf(directory, sizeof directory, "%s/data", kit_directory(&k));
-    (void)snprintf(moved, sizeof moved, "%s/moved", k.directory);
     gb_node_options options = kit_options("a");
-    options.data_directory = directory;
+    options.data_directory = kit_directory(&k);
     gb_node *node = kit_node(&k, &options);
     expect_ok(gb_node_join(node));
-    expect_int(rename(directory, moved), 0);
-    expect_ok(kit_set(node, "k", "v"));
-    expect_err(gb_node_sync(node, NULL), GB_ESTORE);
-    expect_codes(t, node, "data_directory_unwritable");
+    struct rlimit before;
+    expect_int(getrlimit(RLIMIT_FSIZE, &before), 0);
+    (void)signal(SIGXFSZ, SIG_IGN);
+    expect_int(setrlimit(RLIMIT_FSIZE, &(struct rlimit){1, before.rlim_max}), 0);
+    gb_err set = kit_set(node, "k", "v");
+    gb_err synced = gb_node_sync(node, NULL);
+    listing list = {{0}, {0}};
+    (void)gb_node_problems(node, list_problem, &list);
+    expect_int(setrlimit(RLIMIT_FSIZE, &before), 0);
+    expect_ok(set);
+    expect_err(synced, GB_ESTORE);
+    expect_str(list.codes, "data_directory_unwritable");
     expect_event(&k, node, "data_directory_unwritable", 0);
-    expect_int(rename(moved, directory), 0);
     expect_event(&k, node, "data_directory_unwritable", GB_PROBLEM_HAS_ENDED);
     expect_ok(gb_node_close(node));
     kit_close(&k);
