@@ -104,6 +104,19 @@ func TestJoinArguments(t *testing.T) {
 	equal(t, count, 2)
 }
 
+func TestMetricsWithAndWithoutProcess(t *testing.T) {
+	n := start(t, Config{Name: "a"})
+	all, err := n.Metrics()
+	must(t, err)
+	own, err := n.MetricsWithoutProcess()
+	must(t, err)
+	grown, err := n.metrics(0, 1)
+	must(t, err)
+	equal(t, strings.Count(grown, "# TYPE"), strings.Count(own, "# TYPE"))
+	equal(t, []bool{strings.Contains(all, "\nprocess_"), strings.Contains(own, "\nprocess_")}, []bool{true, false})
+	equal(t, []bool{strings.HasSuffix(all, "\n"), strings.HasSuffix(own, "\n")}, []bool{true, true})
+}
+
 // operations lists every call that needs a running node.
 func operations(ctx context.Context, n *Node) []func() error {
 	return []func() error{
@@ -132,6 +145,7 @@ func operations(ctx context.Context, n *Node) []func() error {
 		func() error { return n.Forget("b") },
 		func() error { return errorOf(n.Join(ctx)) },
 		func() error { return errorOf(n.Stats()) },
+		func() error { return errorOf(n.Metrics()) },
 	}
 }
 
