@@ -12,6 +12,7 @@
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
+#include "engine/core/reserved.h"
 #include "engine/core/upcalls.h"
 #include "engine/overlay/dial.h"
 #include "platform/alloc.h"
@@ -141,6 +142,7 @@ static void tell_detector(gb_engine *e, const gb_probe_op *op, uint8_t outcome, 
     event.generation = op->generation;
     event.outcome = outcome;
     event.newer_generation = newer;
+    event.flags = op->is_reserved ? GB_EVENT_IS_RESERVED : 0;
     if (outcome == GB_PROBE_ANSWERED && op->has_dialled) {
         event.duration_us = e->now - op->begun_at;
     }
@@ -365,12 +367,20 @@ void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us ti
     op_dial_within(e, op, timeout_us);
 }
 
-bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
+bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
+                    bool is_reserved)
 {
+    uint32_t reserved_count = 0;
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        reserved_count += op_of(node)->is_reserved ? 1 : 0;
+    }
     /* Most of the room for dials stays with the detector. */
-    bool has_room = e->probing.probe_count < GB_DIALS_MAX / 4;
+    bool has_room = is_reserved ? reserved_count < GB_DIALS_MAX / 8
+                                : e->probing.probe_count - reserved_count < GB_DIALS_MAX / 4;
     gb_probe_op *op = has_room ? op_open(e, PROBE_FOR_HOST, name, generation) : NULL;
     if (op != NULL) {
+        op->is_reserved = is_reserved;
         op_dial_within(e, op, timeout_us);
     }
     return op != NULL;
@@ -474,11 +484,11 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
     }
 }
 
-void probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_slice text)
+bool probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_slice text)
 {
     gb_probe_op *op = link->purpose == PURPOSE_PROBE ? op_find(e, link->dial.probe_no) : NULL;
     if (op == NULL || op->kind != PROBE_FOR_HOST || op->refusal != NULL) {
-        return;
+        return op != NULL && op->is_reserved;
     }
     op->refusal = gb_alloc_zeroed(e->allocator, sizeof *op->refusal + text.len);
     if (op->refusal != NULL) {
@@ -486,6 +496,7 @@ void probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_sl
         op->refusal->text_size = text.len;
         memcpy(op->refusal->text, text.base, text.len);
     }
+    return op->is_reserved;
 }
 
 #ifdef GB_PLANTED_BUGS

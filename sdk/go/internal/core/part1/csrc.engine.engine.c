@@ -384,12 +384,10 @@ void gb_engine_sent(gb_engine *e, gb_time_us now, uint64_t id, size_t byte_count
     }
 }
 
-void gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice text)
+bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice text)
 {
     const gb_link *link = link_find(e, id);
-    if (link != NULL) {
-        probe_dial_refused(e, link, reason, text);
-    }
+    return link != NULL && probe_dial_refused(e, link, reason, text);
 }
 
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)

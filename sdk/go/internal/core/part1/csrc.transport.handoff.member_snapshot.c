@@ -8,6 +8,7 @@
 #include "platform/assert.h"
 #include "state/map.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static void copy_slice(gb_slice *slice, uint8_t **at)
@@ -60,6 +61,21 @@ gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine, g
     }
     gb_free(allocator, found);
     return members == NULL ? GB_ENOMEM : GB_OK;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return gb_slice_compare(((const gb_member *)a)->name, ((const gb_member *)b)->name);
+}
+
+gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
+                              gb_members **out)
+{
+    gb_err err = gb_members_open(allocator, engine, out);
+    if (err == GB_OK) {
+        qsort((*out)->members, (*out)->count, sizeof(gb_member), compare_names);
+    }
+    return err;
 }
 
 gb_members *gb_members_ref(gb_members *members)

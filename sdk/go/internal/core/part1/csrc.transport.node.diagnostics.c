@@ -24,7 +24,7 @@ static gb_err run_dial(gb_node *node, void *argument, gb_time_us now)
 {
     const dial_request *request = argument;
     return gb_engine_dial(node->engine, now, request->name, request->generation,
-                          request->timeout_us);
+                          request->timeout_us, false);
 }
 
 gb_err gb_node_dial(gb_node *node, gb_slice name, uint64_t generation, gb_time_us timeout_us)

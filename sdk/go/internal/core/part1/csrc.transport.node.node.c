@@ -49,6 +49,7 @@ void gb_node_notify_limit(gb_node *node, gb_err code, const char *text)
         .code = code,
         .text = gb_slice_from_str(text),
     };
+    gb_check_limit(&node->problems, &event);
     (void)gb_event_queue_stage(&node->events, &event);
     gb_node_mark_dirty(node);
 }

@@ -19,16 +19,22 @@ static void on_store_stopped(void *user)
     gb_node_check_gone(user);
 }
 
-static void on_store_problem(void *user, gb_err code, const char *text)
+static void on_store_changed(void *user, int before, int status)
 {
-    gb_node_notify_limit(user, code, text);
+    gb_node *node = user;
+    gb_err_info result;
+    gb_err err = gb_store_describe(node->store, status, &result);
+    gb_check_storage(&node->problems, &result);
+    if (before == 0) {
+        gb_node_notify_limit(node, err, result.text);
+    }
 }
 
 gb_err gb_node_start_store(gb_node *node)
 {
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
     static const gb_store_hooks hooks = {
-        .stopped = on_store_stopped, .problem = on_store_problem, .synced = gb_node_on_synced};
+        .stopped = on_store_stopped, .changed = on_store_changed, .synced = gb_node_on_synced};
     return gb_store_start(node->store, node->loop, node->map, &hooks, node);
 }
 

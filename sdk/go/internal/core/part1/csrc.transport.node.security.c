@@ -30,9 +30,10 @@ void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
     if (refusal->text == NULL) {
         return;
     }
-    if (refusal->is_dialled && node->state == GB_NODE_RUNNING) {
+    if (refusal->is_dialled && node->state == GB_NODE_RUNNING &&
         gb_engine_dial_refused(node->engine, refusal->link, refusal->reason,
-                               gb_slice_from_str(refusal->text));
+                               gb_slice_from_str(refusal->text))) {
+        return; /* a test dial of a survey, whose answer reports it */
     }
     gb_time_us now = gb_now();
     gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
@@ -114,6 +115,7 @@ void gb_node_apply_security(gb_node *node)
                             .code = state.error.code,
                             .text = gb_slice_from_str(state.error.text)};
     (void)gb_event_queue_stage(&node->events, &event);
+    gb_node_check_security(node, &state.error);
     if (is_new) {
         close_forbidden(node);
         publish_status(node);

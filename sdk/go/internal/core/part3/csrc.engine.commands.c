@@ -93,14 +93,19 @@ gb_err gb_engine_set_fact(gb_engine *e, gb_time_us now, gb_slice group, gb_slice
     return self_set_fact(e, group, key, value);
 }
 
+void gb_engine_reserve_topic(gb_engine *e, const char *topic)
+{
+    e->calls.reserved_topic = topic;
+}
+
 gb_err gb_engine_dial(gb_engine *e, gb_time_us now, gb_slice name, uint64_t generation,
-                      gb_time_us timeout_us)
+                      gb_time_us timeout_us, bool is_reserved)
 {
     engine_at(e, now);
     if (e->is_stopped || e->is_leaving) {
         return GB_ECLOSED;
     }
-    return probe_for_host(e, name, generation, timeout_us) ? GB_OK : GB_EFULL;
+    return probe_for_host(e, name, generation, timeout_us, is_reserved) ? GB_OK : GB_EFULL;
 }
 
 gb_err gb_engine_trace(gb_engine *e, gb_time_us now, gb_slice mark)

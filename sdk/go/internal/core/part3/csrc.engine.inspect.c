@@ -4,6 +4,7 @@
 /* inspect.c: read-only views of an engine, and the check of its invariants. */
 #include <goferbroke/engine.h>
 
+#include "engine/driver.h"
 #include "engine/core/addresses.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
@@ -27,6 +28,12 @@
 struct gb_map *gb_engine_map(const gb_engine *e)
 {
     return e->map;
+}
+
+uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive)
+{
+    *alive = e->members.member_counts[GB_STATUS_ALIVE];
+    return e->sync.awaited_members;
 }
 
 void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)

@@ -166,6 +166,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_epoch_settle(&node->epoch);
     gb_engine_close(node->engine);
     gb_detector_close(node->detector);
+    gb_inspector_deinit(&node->inspection.inspector);
     gb_health_deinit(&node->health);
     gb_node_free_scraper(node, atomic_load(&node->metrics.scraper));
     gb_free(node->allocator, node->metrics.data_directory);
@@ -282,7 +283,6 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
 static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     struct sockaddr_storage bound;
-    char host[64];
     gb_err err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port,
                                &node->member_door.fd, &bound, info);
     if (err != GB_OK) {
@@ -296,7 +296,7 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
             gb_err_info_wrap(info, "client port");
             return err;
         }
-        gb_sockaddr_host(&bound, host, sizeof host, &node->client_port);
+        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
     }
     if (node->socket_path != NULL) {
         gb_node_note_socket_folder(node);
@@ -403,6 +403,7 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
             gb_engine_restore_cluster_ids(node->engine, gb_store_cluster_ids(node->store));
         }
         gb_node_enable_traversal(node);
+        gb_node_open_inspector(node, options);
         gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
     }
     return err;
@@ -476,6 +477,7 @@ static gb_err node_restore(gb_node *node, const gb_node_options *options, gb_err
 /* What the engine has to say before it talks to anybody: itself first. */
 static gb_err node_publish_first(gb_node *node)
 {
+    gb_node_start_checks(node);
     gb_effect effect;
     while (gb_engine_effect_next(node->engine, &effect)) {
         GB_ASSERT(effect.kind == GB_EFFECT_NOTIFY); /* there are no links */
@@ -484,6 +486,7 @@ static gb_err node_publish_first(gb_node *node)
     gb_node_count_keys(node);
     gb_node_publish_members(node, gb_now());
     gb_engine_read_stats(node->engine, &node->stats);
+    gb_problems_publish(&node->problems, gb_now(), &node->events);
     gb_event_queue_publish(&node->events);
     return atomic_load(&node->members) == NULL ? GB_ENOMEM : GB_OK;
 }

@@ -312,9 +312,8 @@ static void on_job_done(void *user)
         store->synced_at = gb_now();
     }
     int before = atomic_exchange(&store->status, result);
-    if (result != 0 && before == 0 && !store->is_stopped) {
-        gb_err_info info;
-        store->hooks->problem(store->user, gb_store_describe(store, result, &info), info.text);
+    if (result != before && !store->is_stopped) {
+        store->hooks->changed(store->user, before, result);
     }
     store_schedule(store, result != 0 ? GB_JOURNAL_RETRY_MS : GB_JOURNAL_SYNC_MS);
     if (job->is_sync) {

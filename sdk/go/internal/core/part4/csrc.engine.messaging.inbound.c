@@ -4,6 +4,7 @@
 #include "engine/messaging/inbound.h"
 
 #include "engine/core/effects.h"
+#include "engine/core/reserved.h"
 #include "engine/messaging/channel.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/outbound.h"
@@ -13,6 +14,8 @@
 
 /* Calls that a node passes on at one time. Beyond that, their callers must use other paths. */
 #define ACTIVE_MAX (4u * GB_CALLS_MAX)
+/* Calls of the reserved topic that wait for the driver's answer. */
+#define RESERVED_MAX 256u
 /* Answers wait this long for the rest of the subtree, unless they already fill a fragment. */
 #define HOLD_TIME (5 * ENGINE_MS)
 #define HOLD_SIZE (16 * GB_KIB)
@@ -181,7 +184,10 @@ static void set_running(gb_engine *e, gb_inbound *in, bool is_running)
     gb_messaging *m = e->calls.state;
     uint32_t receipts = in->kind == GB_CALL_RECEIPT ? 1 : 0;
     in->is_running = is_running;
-    if (is_running) {
+    if (in->is_reserved) {
+        m->reserved_running_count =
+            is_running ? m->reserved_running_count + 1 : m->reserved_running_count - 1;
+    } else if (is_running) {
         m->running_count++;
         m->receipt_count += receipts;
         m->running_bytes += in->payload_size;
@@ -227,7 +233,19 @@ static void notify(gb_engine *e, const gb_inbound *in, const gb_call_message *me
     event.context = message->context;
     event.duration_us = message->timeout_us;
     event.flags = in->kind == GB_CALL_QUERY ? GB_CALL_IS_QUERY : 0;
+    event.flags |= in->is_reserved ? GB_EVENT_IS_RESERVED : 0;
     effect_notify(e, &event);
+}
+
+static gb_err deliver_reserved(gb_engine *e, gb_inbound *in, const gb_call_message *message)
+{
+    if (e->calls.state->reserved_running_count >= RESERVED_MAX) {
+        return GB_EOVERLOADED;
+    }
+    in->is_reserved = true;
+    set_running(e, in, true);
+    notify(e, in, message);
+    return GB_EAGAIN;
 }
 
 /* Returns the outcome, or GB_EAGAIN if the call now runs. */
@@ -243,6 +261,9 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
     if (in->kind == GB_CALL_EVENT) {
         notify(e, in, message);
         return GB_OK;
+    }
+    if (in->kind != GB_CALL_RECEIPT && topic_is_reserved(e, message->topic)) {
+        return deliver_reserved(e, in, message);
     }
     /* A running handler may still call its own node. */
     if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
@@ -270,13 +291,15 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
 
 void inbound_answer(gb_engine *e, uint64_t id, gb_err code, gb_slice payload)
 {
-    /* A handler's outcome counts even if its caller no longer waits. */
-    e->calls.state->answered_count += code == GB_OK ? 1 : 0;
-    e->calls.state->failed_count += code == GB_EHANDLER ? 1 : 0;
-    e->calls.state->refused_count += code == GB_EOVERLOADED ? 1 : 0;
     gb_inbound *in = find(e, id);
+    /* A handler's outcome counts even if its caller no longer waits. */
+    if (in == NULL || !in->is_reserved) {
+        e->calls.state->answered_count += code == GB_OK ? 1 : 0;
+        e->calls.state->failed_count += code == GB_EHANDLER ? 1 : 0;
+        e->calls.state->refused_count += code == GB_EOVERLOADED ? 1 : 0;
+    }
     if (in != NULL && in->is_running && in->kind != GB_CALL_RECEIPT) {
-        if (in->parent != 0) {
+        if (in->parent != 0 && !in->is_reserved) {
             e->calls.state->answered_at = e->now;
         }
         conclude(e, in, code, payload);
@@ -293,6 +316,7 @@ static void abandon(gb_engine *e, gb_inbound *in)
         if (in->kind != GB_CALL_RECEIPT) {
             gb_event event = event_make(e, GB_EVENT_CALL_CANCELLED);
             event.call = in->id;
+            event.flags = in->is_reserved ? GB_EVENT_IS_RESERVED : 0;
             effect_notify(e, &event);
         }
     }

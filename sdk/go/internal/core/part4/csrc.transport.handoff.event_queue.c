@@ -423,6 +423,9 @@ void gb_event_queue_publish(gb_event_queue *queue)
     while (oldest->next != NULL) {
         oldest = oldest->next;
     }
+    if (queue->is_urgent && atomic_load(&queue->unread_since) == 0) {
+        atomic_store(&queue->unread_since, queue->staged->event.time_us);
+    }
     gb_queued_event *published = atomic_load(&queue->published);
     do {
         oldest->next = published;
@@ -464,6 +467,7 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     gb_queued_event *queued = queue->taken;
     queue->taken = queued->next;
     queued->next = NULL;
+    atomic_store_explicit(&queue->unread_since, 0, memory_order_relaxed);
     gb_call_backlog *backlog = backlog_of(queue, queued->event.kind);
     if (backlog != NULL) {
         atomic_fetch_sub(&backlog->count, 1);

@@ -231,10 +231,14 @@ void gb_node_publish_network(gb_node *node)
     if (node->own.has_changed) {
         node->network_status = node->own.status;
         node->own.has_changed = false;
+        node->checks.are_addresses_due = true;
     }
     gb_traversal_status traversal;
     gb_engine_read_traversal(node->engine, &traversal);
     gb_network_status *status = &node->network_status;
+    if (strncmp(status->observed, traversal.observed, sizeof status->observed - 1) != 0) {
+        node->checks.are_addresses_due = true;
+    }
     size_t length = strnlen(traversal.observed, sizeof status->observed - 1);
     memcpy(status->observed, traversal.observed, length);
     status->observed[length] = '\0';

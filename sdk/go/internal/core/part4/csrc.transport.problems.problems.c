@@ -6,6 +6,7 @@
 
 #include "platform/alloc.h"
 
+#include <stdio.h>
 #include <time.h>
 
 /* Nothing reports that the host has made room in the event queue. */
@@ -20,11 +21,9 @@ gb_moment gb_moment_now(void)
 
 void gb_problems_init(gb_problems *problems, const gb_allocator *allocator)
 {
+    *problems = (gb_problems){
+        .list = {.allocator = allocator}, .clock = gb_moment_now, .due_at = UINT64_MAX};
     (void)pthread_mutex_init(&problems->mutex, NULL);
-    problems->list = (gb_problem_list){.allocator = allocator};
-    problems->loop = NULL;
-    problems->task = NULL;
-    atomic_init(&problems->due_at, UINT64_MAX);
 }
 
 void gb_problems_deinit(gb_problems *problems)
@@ -41,31 +40,81 @@ void gb_problems_attach(gb_problems *problems, gb_loop *loop, gb_loop_task *task
     (void)pthread_mutex_unlock(&problems->mutex);
 }
 
-void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
-                        const char *detail)
+static gb_time_us deadline_locked(const gb_problems *problems)
+{
+    return problems->is_stopped ? UINT64_MAX : gb_problem_list_deadline(&problems->list);
+}
+
+static void update_locked(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
+                          const char *detail)
 {
     gb_problem_list *list = &problems->list;
-    (void)pthread_mutex_lock(&problems->mutex);
-    (void)gb_problem_list_update(list, kind, subject, detail, gb_moment_now());
-    gb_time_us due_at = gb_problem_list_has_news(list) ? 0 : gb_problem_list_deadline(list);
+    if (detail == NULL && list->first == NULL) {
+        return;
+    }
+    (void)gb_problem_list_update(list, kind, subject, detail, problems->clock());
+    gb_time_us due_at = gb_problem_list_has_news(list) ? 0 : deadline_locked(problems);
     if (due_at < atomic_load(&problems->due_at)) {
         atomic_store(&problems->due_at, due_at);
         if (problems->loop != NULL) {
             gb_loop_post(problems->loop, problems->task);
         }
     }
+}
+
+void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
+                        const char *detail)
+{
+    (void)pthread_mutex_lock(&problems->mutex);
+    update_locked(problems, kind, subject, detail);
     (void)pthread_mutex_unlock(&problems->mutex);
+}
+
+void gb_problems_set(gb_problems *problems, gb_problem_id id, const char *subject,
+                     const char *detail)
+{
+    gb_problems_update(problems, gb_problem_kind_of(id), subject, detail);
 }
 
 void gb_problems_observe(gb_problems *problems, gb_problem_id id, const char *subject,
                          const char *detail)
 {
-    gb_problems_update(problems, gb_problem_kind_of(id), subject, detail);
+    gb_problems_set(problems, id, subject, detail);
 }
 
 void gb_problems_resolve(gb_problems *problems, gb_problem_id id, const char *subject)
 {
-    gb_problems_update(problems, gb_problem_kind_of(id), subject, NULL);
+    gb_problems_set(problems, id, subject, NULL);
+}
+
+void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt)
+{
+    char detail[1024] = "no attempt has finished yet";
+    if (attempt != NULL) {
+        (void)snprintf(detail, sizeof detail, "last attempt: %s", attempt);
+    }
+    (void)pthread_mutex_lock(&problems->mutex);
+    if (problems->joining == GB_JOINING_NOT_YET ||
+        (problems->joining == GB_JOINING_NOW && attempt != NULL)) {
+        problems->joining = GB_JOINING_NOW;
+        update_locked(problems, gb_problem_kind_of(id), "", detail);
+    }
+    (void)pthread_mutex_unlock(&problems->mutex);
+}
+
+void gb_problems_note_joined(gb_problems *problems)
+{
+    (void)pthread_mutex_lock(&problems->mutex);
+    problems->joining = GB_JOINING_DONE;
+    update_locked(problems, gb_problem_kind_of(GB_PROBLEM_NO_SEED_ANSWERS), "", NULL);
+    (void)pthread_mutex_unlock(&problems->mutex);
+}
+
+void gb_problems_stop_clock(gb_problems *problems)
+{
+    (void)pthread_mutex_lock(&problems->mutex);
+    problems->is_stopped = true;
+    (void)pthread_mutex_unlock(&problems->mutex);
 }
 
 static bool stage_event(void *user, const gb_problem *problem, bool has_ended)
@@ -90,9 +139,11 @@ void gb_problems_publish(gb_problems *problems, gb_time_us now, gb_event_queue *
     }
     gb_problem_list *list = &problems->list;
     (void)pthread_mutex_lock(&problems->mutex);
-    gb_problem_list_advance(list, now);
+    if (!problems->is_stopped) {
+        gb_problem_list_advance(list, now);
+    }
     gb_problem_list_announce(list, stage_event, events);
-    gb_time_us due_at = gb_problem_list_deadline(list);
+    gb_time_us due_at = deadline_locked(problems);
     if (gb_problem_list_has_news(list) && due_at > now + RETRY_PAUSE_US) {
         due_at = now + RETRY_PAUSE_US;
     }

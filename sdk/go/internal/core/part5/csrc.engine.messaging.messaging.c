@@ -222,6 +222,9 @@ gb_err gb_engine_serve(gb_engine *e, gb_slice topic, bool is_served)
     if (gb_name_validate(topic) != GB_OK) {
         return GB_ENAME;
     }
+    if (is_served && topic_is_reserved(e, topic)) {
+        return GB_EBUSY;
+    }
     return ensure_state(e) ? inbound_serve(e, topic, is_served) : GB_ENOMEM;
 }
 
@@ -254,7 +257,7 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
     const gb_messaging *m = e->calls.state;
     out->frames_sent = m == NULL ? 0 : m->frames_sent;
     out->reroutes = m == NULL ? 0 : m->reroutes;
-    out->open_count = m == NULL ? 0 : (uint32_t)m->calls.count;
+    out->open_count = m == NULL ? 0 : (uint32_t)m->calls.count - m->reserved_open_count;
     out->running_count = m == NULL ? 0 : m->running_count;
     return GB_OK;
 }

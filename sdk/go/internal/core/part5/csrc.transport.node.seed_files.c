@@ -95,6 +95,9 @@ static void report(gb_node *node, const seed_file *file)
     char detail[sizeof subject + sizeof ": " + sizeof file->failure.text];
     (void)snprintf(detail, sizeof detail, "%s: %s", subject, file->failure.text);
     gb_problems_observe(&node->problems, GB_PROBLEM_DISCOVERY_FAILED, subject, detail);
+    if (!node->checks.has_seed_failed) {
+        gb_problems_note_joining(&node->problems, GB_PROBLEM_NO_SEED_ANSWERS, detail);
+    }
 }
 
 static void take_readings(void *user)

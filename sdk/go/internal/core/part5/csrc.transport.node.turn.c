@@ -117,6 +117,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
     case GB_COMMAND_JOIN:
+        gb_problems_note_joining(&node->problems, GB_PROBLEM_NO_SEED_ANSWERS, NULL);
         if (node->seed_files == NULL) { /* otherwise the files decide when it may start a cluster */
             gb_engine_join(node->engine, now);
         }
@@ -367,6 +368,9 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
 
 void gb_node_notify(gb_node *node, const gb_event *event)
 {
+    if (gb_node_inspect(node, event)) {
+        return;
+    }
     if (event->kind == GB_EVENT_CALL) {
         if (!gb_event_queue_stage(&node->events, event)) {
             (void)gb_engine_answer(node->engine, gb_now(), event->call, GB_EOVERLOADED,
@@ -380,6 +384,7 @@ void gb_node_notify(gb_node *node, const gb_event *event)
         gb_node_follow_config(node, event->time_us);
     }
     gb_node_joins_observe(node, event);
+    gb_node_check_event(node, event);
     uint64_t close_link = 0;
     if (node->detector == NULL || !gb_node_detect(node, event)) {
         node_queue_event(node, event, &close_link);
@@ -510,8 +515,9 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->own_at);
     at = earlier(at, gb_node_joins_deadline(node));
     at = earlier(at, node->config_at);
-    at = earlier(at, atomic_load(&node->problems.due_at));
+    at = earlier(at, gb_node_checks_deadline(node));
     at = earlier(at, node->socket_at);
+    at = earlier(at, gb_inspector_deadline(&node->inspection.inspector));
     if (node->is_stats_dirty) {
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
     }
@@ -548,7 +554,6 @@ void gb_node_flush(gb_loop_task *task)
     gb_node_advance_sync(node);
     node_publish_stats(node, now);
     gb_node_note_progress(node, now);
-    gb_problems_publish(&node->problems, now, &node->events);
     /* Before the events: who is told of a member finds it. */
     bool was_behind = node->is_members_dirty;
     if (was_behind) {
@@ -558,6 +563,7 @@ void gb_node_flush(gb_loop_task *task)
     if (!node->is_members_dirty) {
         gb_event_queue_settle(&node->events, was_behind, now);
     }
+    gb_node_run_checks(node, now);
     gb_event_queue_publish(&node->events);
     node->reclaim_at = gb_epoch_collect(&node->epoch, GB_RECLAIMS_PER_TURN_MAX)
                            ? UINT64_MAX
@@ -586,6 +592,7 @@ static void node_on_timer(gb_timer *timer, gb_time_us now)
     if (now >= node->socket_at) {
         node_keep_socket(node, now);
     }
+    gb_inspector_run(&node->inspection.inspector, now);
     gb_node_mark_dirty(node);
 }
 

@@ -19,6 +19,8 @@
 
 /* Linux's default for fs.nr_open. Only the pages of the set that are in use take memory. */
 #define DESCRIPTORS_MAX (1 << 20)
+/* A stuck disk must not keep the host from forking. The child may then keep that one file. */
+#define POSTPONE_SECONDS_MAX 2
 /* A debugger may keep the child stopped. */
 #define CHILD_WAIT_MS 1000
 
@@ -58,9 +60,12 @@ static void mark(int fd, bool should_own)
 
 static void before_fork(void)
 {
+    struct timespec deadline;
+    (void)clock_gettime(CLOCK_REALTIME, &deadline);
+    deadline.tv_sec += POSTPONE_SECONDS_MAX;
     (void)pthread_mutex_lock(&mutex);
-    while (postponed_count > 0) {
-        (void)pthread_cond_wait(&may_fork, &mutex);
+    for (int status = 0; status == 0 && postponed_count > 0;) {
+        status = pthread_cond_timedwait(&may_fork, &mutex, &deadline);
     }
     if (owned_count == 0 || gb_os_pipe(farewell) != 0) {
         farewell[0] = -1;
@@ -97,7 +102,8 @@ static void after_fork_in_child(void)
         (void)close(farewell[0]);
         (void)close(farewell[1]);
     }
-    /* Its waiters were threads of the parent. */
+    /* Both are about threads of the parent. */
+    postponed_count = 0;
     may_fork = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     (void)pthread_mutex_unlock(&mutex);
 }
@@ -201,20 +207,8 @@ static void mark_stream(const uv_handle_t *stream, bool should_own)
     }
 }
 
-static void prepare_libuv(void)
-{
-    uv_loop_t loop;
-    if (uv_loop_init(&loop) == 0) {
-        (void)uv_loop_close(&loop);
-    }
-}
-
 int gb_uv_loop_init(uv_loop_t *loop)
 {
-    /* libuv's first loop calls pthread_atfork. With some C libraries that waits for a fork in
-     * progress, so it must not happen while that fork waits for this thread. */
-    static pthread_once_t first = PTHREAD_ONCE_INIT;
-    (void)pthread_once(&first, prepare_libuv);
     gb_fork_postpone();
     int status = uv_loop_init(loop);
     if (status == 0) {

@@ -4,6 +4,7 @@
 #include "engine/messaging/outbound.h"
 
 #include "engine/core/effects.h"
+#include "engine/core/reserved.h"
 #include "engine/messaging/selection.h"
 #include "engine/messaging/sending.h"
 #include "engine/messaging/sync.h"
@@ -37,6 +38,12 @@ static gb_outbound *find(const gb_engine *e, uint64_t number)
     return gb_hash_map_find(&e->calls.state->calls, gb_hash_mix(number), &number);
 }
 
+/* The driver bounds the number of its own calls. */
+static bool is_reserved(const gb_engine *e, uint64_t id)
+{
+    return e->calls.reserved_topic != NULL && id >= GB_CALL_ID_RESERVED;
+}
+
 static void call_free(gb_engine *e, gb_outbound *call)
 {
     blob_release(e, call->payload);
@@ -55,6 +62,7 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     gb_list_push_back(&m->finished, &call->node);
     m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
     m->paced_count -= call->is_paced ? 1 : 0;
+    m->reserved_open_count -= is_reserved(e, call->id) ? 1 : 0;
 
     gb_event event = event_make(e, GB_EVENT_CALL_DONE);
     event.call = call->id;
@@ -353,7 +361,7 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
     if (request->kind == GB_CALL_RECEIPT && version == 0) {
         return GB_ENOTFOUND;
     }
-    if (m->calls.count >= GB_CALLS_MAX ||
+    if ((!is_reserved(e, id) && m->calls.count - m->reserved_open_count >= GB_CALLS_MAX) ||
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
@@ -368,6 +376,7 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
         return GB_ENOMEM;
     }
     call->id = id;
+    m->reserved_open_count += is_reserved(e, id) ? 1 : 0;
     call->message.version = version;
     call->is_paced = version > gb_map_version(e->self, GB_LANE_USER);
     m->paced_count += call->is_paced ? 1 : 0;

@@ -10,6 +10,7 @@
 #include "platform/err_info.h"
 #include "platform/forms.h"
 #include "platform/utf8.h"
+#include "transport/loop/fork.h"
 #include "transport/tls/text.h"
 
 #include <errno.h>
@@ -211,7 +212,7 @@ gb_err gb_seed_list_read(const gb_allocator *allocator, const char *path, gb_end
                          gb_err_info *info)
 {
     /* Opening a named pipe would block without O_NONBLOCK. */
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    int fd = gb_fd_open(AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0) {
         return fail(info, "cannot open the file");
     }
@@ -220,7 +221,7 @@ gb_err gb_seed_list_read(const gb_allocator *allocator, const char *path, gb_end
     gb_err err = bytes == NULL
                      ? gb_err_info_set(info, GB_ENOMEM, 0, "cannot read the list: out of memory")
                      : read_all(fd, bytes, &size, info);
-    (void)close(fd);
+    (void)gb_fd_close(fd);
     if (err == GB_OK) {
         err = gb_seed_list_parse(gb_slice_make(bytes, size), out, info);
     }

@@ -37,6 +37,41 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
  * static. False beyond the last code. */
 bool gb_bridge_problem_kind(size_t index, gb_problem *out);
 
+/* The choices of Cluster.ClusterNetworkType, in the order of that key. */
+enum {
+    GB_BRIDGE_NETWORK_UNDEFINED = 0,
+    GB_BRIDGE_NETWORK_LOCAL = 1,
+    GB_BRIDGE_NETWORK_PRIVATE = 2,
+    GB_BRIDGE_NETWORK_PUBLIC = 3,
+    GB_BRIDGE_NETWORK_DYNAMIC = 4,
+};
+
+/* What the problem checks need from configuration files, which the core does not read. */
+typedef struct gb_bridge_host {
+    uint32_t own_network_type;  /* NetworkType; UNDEFINED: the cluster's */
+    uint32_t file_network_type; /* the cluster's until its configuration is settled */
+    bool has_default_seed;      /* localhost:8081 is tried only because no seed was given */
+} gb_bridge_host;
+
+/* Waits for the loop. Errors: GB_EINVAL, GB_ECLOSED, GB_EBUSY, GB_EFULL, GB_ENOMEM. */
+gb_err gb_bridge_describe_host(gb_node *node, gb_bridge_host host);
+/* Describes how the node's addresses contradict a GB_BRIDGE_NETWORK_…. False if they fit. */
+bool gb_bridge_network_mismatch(gb_node *node, uint32_t type, char *out, size_t capacity);
+
+/* These three copy their texts and never wait for the loop. The first records a condition with one
+ * of the library's codes, or ends it if `detail` is NULL. */
+void gb_bridge_set_problem(gb_node *node, const char *code, const char *subject,
+                           const char *detail);
+/* Records a warning of the application, which ends `quiet_us` after its latest report. */
+void gb_bridge_report_problem(gb_node *node, const char *code, const char *message,
+                              const char *detail, const char *advice, uint64_t quiet_us);
+/* The node wants to join, but may still lack seeds. `attempt` says what failed; NULL: nothing. */
+void gb_bridge_note_joining(gb_node *node, const char *attempt);
+
+/* For a host that is about to close the node. Returns whether a GB_EVENT_PROBLEM is outstanding,
+ * and then waits until gb_node_event_next has it. */
+bool gb_bridge_publish_problems(gb_node *node);
+
 /* The fields of DetectorStatistics, and the detector's local health. */
 typedef struct gb_bridge_detector_work {
     uint64_t checks;

@@ -7,6 +7,7 @@
 
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
+#include "engine/core/reserved.h"
 #include "engine/traversal/tunnel.h"
 
 /* Without an authorizer, every peer is accepted. */
@@ -69,15 +70,41 @@ void gb_engine_seed_is_own(gb_engine *engine, uint64_t link);
 gb_err gb_engine_set_fact(gb_engine *engine, gb_time_us now, gb_slice group, gb_slice key,
                           gb_slice value);
 
+/* The minimum_members that the node still waits for, or 0, and how many members are alive. */
+uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive);
+
 /* Whether a user change that is made now gets its version without waiting for flow control. */
 bool gb_engine_admits_at_once(gb_engine *engine, gb_time_us now);
 
-/* See gb_node_dial. Errors: GB_ECLOSED, GB_EFULL. */
+/* The driver serves this topic itself, also during a drain, and starts calls of its own with ids
+ * from GB_CALL_ID_RESERVED up. Neither kind counts towards the host's limits or gb_call_stats.
+ * gb_engine_serve refuses the topic with GB_EBUSY. Borrows `topic` for the engine's life. */
+void gb_engine_reserve_topic(gb_engine *engine, const char *topic);
+
+/* Whether an event of an engine with a reserved topic is for the driver, and not for the host. */
+static inline bool gb_event_is_reserved(const gb_event *event)
+{
+    switch (event->kind) {
+    case GB_EVENT_CALL:
+    case GB_EVENT_CALL_CANCELLED:
+    case GB_EVENT_DIAL_RESULT:
+        return (event->flags & GB_EVENT_IS_RESERVED) != 0;
+    case GB_EVENT_ANSWER:
+    case GB_EVENT_CALL_DONE:
+        return event->call >= GB_CALL_ID_RESERVED;
+    default:
+        return false;
+    }
+}
+
+/* See gb_node_dial. A reserved dial is the driver's own, and has a limit of its own.
+ * Errors: GB_ECLOSED, GB_EFULL. */
 gb_err gb_engine_dial(gb_engine *engine, gb_time_us now, gb_slice name, uint64_t generation,
-                      gb_time_us timeout_us);
+                      gb_time_us timeout_us, bool is_reserved);
 /* Says why TLS refuses a dialled link, before the link is closed. `reason` is a GB_REFUSAL_… value.
- * It only takes a note for GB_EVENT_DIAL_RESULT, so the authorizer may call it. */
-void gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice text);
+ * It only takes a note for GB_EVENT_DIAL_RESULT, so the authorizer may call it. Returns true
+ * if the link belongs to a reserved dial. */
+bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice text);
 /* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 

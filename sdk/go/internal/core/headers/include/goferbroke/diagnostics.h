@@ -12,6 +12,12 @@
 extern "C" {
 #endif
 
+/* Every node answers this topic itself, for `gofer doctor`, `reachability` and `trace`. The host
+ * gets no event for such a call, even if it serves GB_TOPIC_ANY, and gb_node_serve refuses the
+ * topic with GB_EBUSY. A node with `has_detector` does not answer while its host has left events
+ * unread for more than 5 s. */
+#define GB_TOPIC_INSPECT "gofer.inspect"
+
 /* Publishes `mark` (1 to GB_TRACE_MARK_SIZE_MAX bytes, as in a name) in GB_LANE_MEMBERSHIP. This
  * node, and each member that the mark reaches, gets GB_EVENT_TRACE. A mark replaces the previous
  * one, and repeating that one sends nothing. Waits for the loop. Errors: GB_EINVAL, GB_ECLOSED,

@@ -309,7 +309,8 @@ struct gb_engine {
     struct {
         struct gb_messaging *state; /* NULL until the first call */
         gb_time_us due_at;
-        uint64_t epoch; /* counts the changes of members and links */
+        uint64_t epoch;             /* counts the changes of members and links */
+        const char *reserved_topic; /* NULL: none; see gb_engine_reserve_topic */
     } calls;
 
     /* messaging/sync.c */

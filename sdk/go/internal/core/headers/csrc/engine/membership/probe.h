@@ -42,6 +42,7 @@ typedef struct gb_probe_op {
     bool is_waiting;         /* not dialled yet, for want of a place among our dials */
     bool has_other;          /* somebody else answered */
     bool is_answered;        /* whom we asked has answered */
+    bool is_reserved;        /* PROBE_FOR_HOST: see gb_engine_dial */
     gb_time_us begun_at;     /* when it was dialled first */
     gb_time_us timeout_us;   /* of each dial */
     uint64_t newer_generation;
@@ -54,7 +55,8 @@ typedef struct gb_probe_op {
 /* Dial (name, generation) afresh for the host's detector; timeout 0: probe_timeout_us. */
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us);
 /* As probe_local, but the result is GB_EVENT_DIAL_RESULT. False if there is no room for it. */
-bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us);
+bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
+                    bool is_reserved);
 /* How long a dial of a probe may take to connect. */
 gb_time_us probe_timeout(gb_engine *e, const gb_link *link);
 /* Dial (name, generation) afresh for others. `request_id` and `link` as the kind says. */
@@ -73,8 +75,9 @@ void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame);
 void probe_pong(gb_engine *e, gb_link *link, uint32_t request_id);
 /* A dialled probe link met somebody (hello != NULL), or failed. */
 void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_t cause);
-/* TLS has refused `link`. If it is a dial of probe_for_host, the result will say so. */
-void probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_slice text);
+/* TLS has refused `link`. If it is a dial of probe_for_host, the result will say so. Returns
+ * whether that dial is reserved. */
+bool probe_dial_refused(gb_engine *e, const gb_link *link, uint8_t reason, gb_slice text);
 #ifdef GB_PLANTED_BUGS
 /* The planted bug that takes a connect for an answer. */
 void probe_planted_answer(gb_engine *e, gb_link *link);

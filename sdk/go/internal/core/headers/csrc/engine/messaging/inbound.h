@@ -23,6 +23,7 @@ typedef struct gb_inbound {
     bool is_active;
     bool is_delivered;
     bool is_running;
+    bool is_reserved; /* it is for the driver; see gb_engine_reserve_topic */
     gb_time_us deadline;
 
     /* Of the latest attempt. */

@@ -41,7 +41,8 @@ typedef struct gb_messaging {
     uint64_t number;
     uint64_t reroutes;
     uint32_t sync_count;
-    uint32_t paced_count; /* receipts whose write has no version yet */
+    uint32_t reserved_open_count; /* of `calls`, the driver's own */
+    uint32_t paced_count;         /* receipts whose write has no version yet */
 
     /* inbound.c */
     gb_hash_map inbounds; /* by id; those in `active` and in `history` */
@@ -50,8 +51,9 @@ typedef struct gb_messaging {
     uint32_t running_count;
     uint32_t receipt_count; /* of them, receipts */
     size_t running_bytes;
-    gb_time_us answered_at;  /* when the host last answered another member; 0: never */
-    uint64_t answered_count; /* these three: see gb_handler_counts */
+    uint32_t reserved_running_count; /* of the reserved topic; not in the three above */
+    gb_time_us answered_at;          /* when the host last answered another member; 0: never */
+    uint64_t answered_count;         /* these three: see gb_handler_counts */
     uint64_t failed_count;
     uint64_t refused_count;
     gb_list topics;
@@ -69,6 +71,12 @@ typedef struct gb_messaging {
 static inline void messaging_wake_at(gb_engine *e, gb_time_us at)
 {
     e->calls.due_at = earlier(e->calls.due_at, at);
+}
+
+static inline bool topic_is_reserved(const gb_engine *e, gb_slice topic)
+{
+    return e->calls.reserved_topic != NULL &&
+           gb_slice_equal(topic, gb_slice_from_str(e->calls.reserved_topic));
 }
 
 /* NULL is allowed. */

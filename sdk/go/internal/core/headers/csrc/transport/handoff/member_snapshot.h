@@ -18,6 +18,9 @@ typedef struct gb_members {
 
 /* Take a picture. Owner thread of the engine. Errors: GB_ENOMEM. */
 gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine, gb_members **out);
+/* The same, in the order of the names' bytes. */
+gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
+                              gb_members **out);
 /* Any thread that holds a reference, or is in a read section of who publishes it. */
 gb_members *gb_members_ref(gb_members *members);
 /* Any thread; NULL is allowed. The last one frees. Fits gb_epoch_retire. */

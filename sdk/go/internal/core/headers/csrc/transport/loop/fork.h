@@ -13,8 +13,9 @@
 #include <sys/types.h>
 #include <uv.h>
 
-/* No fork happens between these two calls, so a descriptor and its ownership change together. They
- * nest, do not exclude other threads, and keep errno. Do not wait for a peer in between. */
+/* A fork waits for the second call, for up to 2 s, so a descriptor and its ownership change
+ * together. They nest, do not exclude other threads, and keep errno. Do not wait for a peer in
+ * between. */
 void gb_fork_postpone(void);
 void gb_fork_allow(void);
 

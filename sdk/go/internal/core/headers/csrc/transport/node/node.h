@@ -10,6 +10,7 @@
  *   diagnostics.c  traces, lane versions and token checks
  *   joins.c       calls of gb_node_join_through
  *   seed_files.c  following the seed files
+ *   inspection.c, report.c  answers to the surveys and traces of other members
  *   metrics.c     collects the readings for a scrape
  *   read.c        what threads of the host read
  *   turn.c        the loop's side: commands, flushing the engine
@@ -34,6 +35,7 @@
 #include <goferbroke_bridge.h>
 
 #include "transport/handoff/epoch.h"
+#include "transport/inspect/inspector.h"
 #include "transport/metrics/counts.h"
 #include "transport/metrics/health.h"
 #include "transport/net/interfaces.h"
@@ -42,7 +44,7 @@
 #include "transport/handoff/member_snapshot.h"
 #include "transport/handoff/pending.h"
 #include "transport/handoff/event_queue.h"
-#include "transport/problems/problems.h"
+#include "transport/problems/conditions.h"
 #include "transport/node/joins.h"
 #include "transport/node/seed_files.h"
 #include "transport/store/store.h"
@@ -178,6 +180,14 @@ typedef struct gb_node_calls {
     gb_command_list receipts; /* they wait for earlier writes to reach the engine */
 } gb_node_calls;
 
+typedef struct gb_node_inspection {
+    gb_inspector inspector;
+    gb_time_us started_at;
+    int64_t started_ms; /* since 1970 */
+    bool is_joined;
+    bool has_host_detector;
+} gb_node_inspection;
+
 typedef struct gb_node_metrics_state {
     char *data_directory;                 /* absolute and constant; NULL: none */
     _Atomic(struct gb_scraper *) scraper; /* NULL until the first scrape */
@@ -209,6 +219,23 @@ typedef struct gb_own_network {
     bool was_on_host[GB_HELLO_ADDRESSES_MAX]; /* for each advertised address */
 } gb_own_network;
 
+/* When problems.c checks what. A time is UINT64_MAX while nothing is pending. */
+typedef struct gb_problem_checks {
+    gb_bridge_host host;
+    gb_seed_causes seed_causes;
+    bool has_seed_failed;
+    bool has_joined;
+    bool are_addresses_due;
+    gb_time_us members_at;
+    gb_time_us members_from_us; /* the earliest time for the next check */
+    gb_time_us pacing_at;
+    gb_time_us dates_at;
+    gb_time_us dates_from_us; /* from then on, any turn reads the wall clock */
+    /* The seconds of the wall clock for which the last check of the credentials holds. */
+    int64_t dates_from;
+    int64_t dates_until;
+} gb_problem_checks;
+
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
@@ -231,6 +258,7 @@ struct gb_node {
     uint64_t socket_inode;
     mode_t socket_folder_mode; /* 0: the folder belongs to another user, and is not restored */
     char bound_host[64];       /* numeric: what `listen_host` meant */
+    char client_host[64];      /* numeric, of the client port */
     uint16_t port;
     uint16_t client_port;
     uint32_t client_count_max;
@@ -280,7 +308,9 @@ struct gb_node {
     gb_engine *engine;
     gb_detector *detector; /* NULL: the built-in one is not used */
     gb_store *store;       /* NULL: no data directory */
+    gb_node_inspection inspection;
     gb_own_network own;
+    gb_problem_checks checks;
     gb_node_joins joins;
     struct gb_seed_files *seed_files; /* NULL: the node has none */
     gb_conn_set net;
@@ -383,10 +413,29 @@ bool gb_node_detect(gb_node *node, const gb_event *event);
 /* Carries out the actions of node->detector, and returns whether there were any. */
 bool gb_node_run_detector(gb_node *node, gb_time_us now);
 
+/* inspection.c. Call it when the engine is open. */
+void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
+/* Gives an event to the inspector. Returns true if the event is not for the host. */
+bool gb_node_inspect(gb_node *node, const gb_event *event);
+/* report.c. Notes the start of the node. */
+void gb_node_begin_reports(gb_node *node);
+/* Loop thread. See gb_inspector_hooks. */
+void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
+
 /* cluster_config.c. Loop thread. Gives the engine's settings to the node's limits and detector. */
 void gb_node_follow_settings(gb_node *node);
 /* The same, and replaces what gb_node_read_config returns. */
 void gb_node_follow_config(gb_node *node, gb_time_us now);
+
+/* problems.c. Finds the problems that exist at the start, once the node has its engine. */
+void gb_node_start_checks(gb_node *node);
+/* Loop thread, as the rest. It does not call the engine. */
+void gb_node_check_event(gb_node *node, const gb_event *event);
+/* After a reload of the credentials, with its result. */
+void gb_node_check_security(gb_node *node, const gb_err_info *reload);
+/* Runs the checks that are due, and stages GB_EVENT_PROBLEM. */
+void gb_node_run_checks(gb_node *node, gb_time_us now);
+gb_time_us gb_node_checks_deadline(const gb_node *node);
 
 /* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
 void gb_node_advance_sync(gb_node *node);

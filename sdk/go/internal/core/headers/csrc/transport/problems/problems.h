@@ -5,7 +5,8 @@
  *
  *   kinds.c       the wording and timing of each code
  *   list.c        when a problem begins and ends, without a clock
- *   problems.c    the lock, the clocks and GB_EVENT_PROBLEM */
+ *   problems.c    the lock, the clocks and GB_EVENT_PROBLEM
+ *   conditions.h  which facts are a problem; node/problems.c supplies the facts */
 #ifndef GB_TRANSPORT_PROBLEMS_PROBLEMS_H
 #define GB_TRANSPORT_PROBLEMS_PROBLEMS_H
 
@@ -16,6 +17,9 @@
 typedef struct gb_problems {
     pthread_mutex_t mutex; /* nobody waits or runs the host's code while holding it */
     gb_problem_list list;
+    gb_moment (*clock)(void); /* tests replace it */
+    enum { GB_JOINING_NOT_YET, GB_JOINING_NOW, GB_JOINING_DONE } joining;
+    bool is_stopped;
     gb_loop *loop; /* NULL while the node does not run on it */
     gb_loop_task *task;
     _Atomic gb_time_us due_at; /* of gb_problems_publish; UINT64_MAX: nothing is pending */
@@ -33,9 +37,19 @@ void gb_problems_attach(gb_problems *problems, gb_loop *loop, gb_loop_task *task
 void gb_problems_observe(gb_problems *problems, gb_problem_id id, const char *subject,
                          const char *detail);
 void gb_problems_resolve(gb_problems *problems, gb_problem_id id, const char *subject);
-/* Either of them, for any kind. A NULL `detail` resolves. */
+/* Either of them: a NULL `detail` resolves. */
+void gb_problems_set(gb_problems *problems, gb_problem_id id, const char *subject,
+                     const char *detail);
+/* The same for any kind. */
 void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
                         const char *detail);
+
+/* Any thread. The node wants to join, which is no_seed_answers in the wording `id` until
+ * gb_problems_note_joined. `attempt` says what failed last; NULL: nothing new. */
+void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt);
+void gb_problems_note_joined(gb_problems *problems);
+/* The node has stopped, so no delay or quiet time passes any more. */
+void gb_problems_stop_clock(gb_problems *problems);
 
 /* Loop thread. Applies delays and quiet times, and stages GB_EVENT_PROBLEM. Before `due_at` it
  * returns at once. */

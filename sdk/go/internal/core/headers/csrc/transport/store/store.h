@@ -53,8 +53,8 @@ const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
 typedef struct gb_store_hooks {
     /* The store has stopped, so gb_store_is_running is false. */
     void (*stopped)(void *user);
-    /* Writes have begun to fail. `text` is valid only during the call. */
-    void (*problem)(void *user, gb_err code, const char *text);
+    /* A write had another result than the one before. Each is 0 or -errno. */
+    void (*changed)(void *user, int before, int status);
     /* The result of gb_store_sync: 0 or -errno. */
     void (*synced)(void *user, int status);
 } gb_store_hooks;
