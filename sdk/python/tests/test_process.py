@@ -154,6 +154,7 @@ class Exits(ProcessTest):
     """
     ASYNC = """
         async def main():
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sys.exit)
             started = asyncio.Event()
             async def work(request):
                 say("working")
@@ -179,6 +180,9 @@ class Exits(ProcessTest):
 
     def test_the_end_of_asyncio_run_drains(self):
         self.check_drains(self.ASYNC.format(""))
+
+    def test_the_sigterm_recipe_for_asyncio_drains(self):
+        self.check_drains(self.ASYNC.format("async with node: await asyncio.Future()"), signal.SIGTERM)
 
     def test_async_close_drains(self):
         self.check_drains(self.ASYNC.format("await node.close()"))
@@ -233,10 +237,11 @@ class CtrlC(ProcessTest):
 
     def test_it_ends_join_flush_and_leave(self):
         self.expect_success(self.start("""
-            import socket
+            import logging, socket
+            logging.getLogger("goferbroke").setLevel("ERROR")  # The silent seed causes a warning.
             def interrupt(call):
-                threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
                 try:
+                    threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
                     call()
                 except KeyboardInterrupt:
                     say("interrupted")
@@ -246,16 +251,23 @@ class CtrlC(ProcessTest):
             with socket.create_server(("127.0.0.1", 0)) as silent:
                 interrupt(lambda: node.join(f"127.0.0.1:{silent.getsockname()[1]}", timeout=300))
 
-            handle, node._handle = node._handle, type("StuckDisk", (), {"flush": threading.Event().wait})
+            class StuckDisk:
+                flush = threading.Event().wait
+                def __getattr__(self, name):
+                    return getattr(handle, name)
+            handle = node._handle
+            node._handle = StuckDisk()
             interrupt(node.flush)
             node._handle = handle
 
             started, may_end = threading.Event(), threading.Event()
             node.serve("t", lambda _: started.set() or str(may_end.wait()))
-            threading.Thread(target=lambda: node.query("t", members=["a"], timeout=300)).start()
+            asker = threading.Thread(target=lambda: node.query("t", members=["a"], timeout=300))
+            asker.start()
             started.wait()
             interrupt(node.leave)
             may_end.set()
+            asker.join()
         """), "interrupted\n" * 3)
 
     def check_ends_drain(self, source):
