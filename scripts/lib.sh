@@ -109,6 +109,7 @@ need_pip_package() {
 
 # The versions are pinned so that a new release cannot fail the tests.
 need_ruff() { need_pip_package "$lint_scratch/venv" ruff 0.17.8; }
+need_gunicorn() { need_pip_package "$c_scratch/gunicorn" gunicorn 27.0.1; }
 need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 
 # What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc.

@@ -66,13 +66,23 @@ stage_sdks() {
     return $status
 }
 
+# Installs the client as a machine without a compiler would, and runs its tests, now with those that need gunicorn.
+check_python_client() {
+    local bin=$c_scratch/gunicorn/bin
+    CC=false GOFERBROKE_CLIENT_ONLY=1 "$bin/pip" install --quiet --disable-pip-version-check --force-reinstall ./sdk/python &&
+        GUNICORN=$bin/gunicorn PYTHONDONTWRITEBYTECODE=1 \
+            timeout 600 "$bin/python" -m unittest discover -s sdk/python/tests -p 'test_client*'
+}
+
 # The packages as users get them, outside the checkout.
 stage_sdks-install() {
     local status=0
     need_packages "${log:?}" debootstrap
+    need_gunicorn
     export CC=gcc GOFER=${GOFER:-$(release_path gofer)}
     check "Go program with go mod vendor" sdk/go/check-vendor || status=1
     PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py test_go_install || status=1
     check "Python wheel and git URL" sdk/python/check-install || status=1
+    check "Python client under gunicorn" check_python_client || status=1
     return $status
 }

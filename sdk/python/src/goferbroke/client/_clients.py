@@ -1,0 +1,138 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The two front ends."""
+
+import functools
+import inspect
+import ssl
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from .._types import TLS, Path, Request
+from .._values import Payload
+from ._operations import Operations
+from ._waiters import ASYNCIO, BLOCKING, run_blocking
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _check_handler(handler: object) -> None:
+    if not callable(handler):
+        raise TypeError(f"the handler must be callable, not {type(handler).__name__}")
+
+
+class AsyncClient(Operations):
+    """A client of a running node, for asyncio. It belongs to no event loop, so it can be created at import or before a fork.
+
+    Cancelling a task cancels its call, also on the members that work on it.
+    """
+
+    _waiter = ASYNCIO
+
+    async def __aenter__(self) -> "AsyncClient":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def serve(
+        self, topic: str, handler: Callable[[Request], Awaitable[Payload | None] | Payload | None], *, concurrency: int = 16
+    ) -> None:
+        """As Client.serve, but each request is a task in the current loop, which is cancelled when the caller gives up.
+
+        A plain function is allowed too. It runs in the event loop, so it must not block.
+        """
+        _check_handler(handler)
+
+        async def run(request: Request) -> Payload | None:
+            result = handler(request)
+            return await result if isinstance(result, Awaitable) else result
+
+        await self._serve(topic, run, concurrency)
+
+
+class _BlockingOperations(Operations):
+    _waiter = BLOCKING
+
+
+def _blocking(method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate["Client", P], T]:
+    def run(client: "Client", /, *arguments: P.args, **options: P.kwargs) -> T:
+        return run_blocking(method(client._operations, *arguments, **options))
+
+    functools.update_wrapper(run, method)
+    return run
+
+
+class Client:
+    """A client of a running node. Any number of threads may share it, and a forked child gets connections of its own.
+
+    After the node has restarted, the next call connects again. A request is never sent twice. Timeouts are in seconds.
+    """
+
+    def __init__(
+        self,
+        node: Path | None = None,
+        *,
+        token: str | None = None,
+        token_file: Path | None = None,
+        tls: TLS | ssl.SSLContext | None = None,
+        timeout: float = 10,
+        max_connections: int = 16,
+    ) -> None:
+        self._operations = _BlockingOperations(
+            node, token=token, token_file=token_file, tls=tls, timeout=timeout, max_connections=max_connections
+        )
+
+    __init__.__doc__ = Operations.__init__.__doc__
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def serve(self, topic: str, handler: Callable[[Request], Payload | None], *, concurrency: int = 16) -> None:
+        """Answers the node's requests and queries with this topic; "*" serves all topics that have no handler of their own.
+
+        The handler runs on at most `concurrency` threads, and further requests wait. If it raises, the caller gets HandlerError.
+        A topic has one handler on a node, so a second client gets GB_EBUSY. Serving resumes after the node has restarted.
+        """
+        _check_handler(handler)
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError("a Client cannot run an `async def` handler; use a plain function, or AsyncClient")
+
+        async def run(request: Request) -> Payload | None:
+            return handler(request)
+
+        run_blocking(self._operations._serve(topic, run, concurrency))
+
+    close = _blocking(Operations.close)
+    set = _blocking(Operations.set)
+    delete = _blocking(Operations.delete)
+    get = _blocking(Operations.get)
+    entry = _blocking(Operations.entry)
+    entries = _blocking(Operations.entries)
+    scan = _blocking(Operations.scan)
+    watch = _blocking(Operations.watch)
+    members = _blocking(Operations.members)
+    member_events = _blocking(Operations.member_events)
+    events = _blocking(Operations.events)
+    wait_members = _blocking(Operations.wait_members)
+    wait_synced = _blocking(Operations.wait_synced)
+    tags = _blocking(Operations.tags)
+    set_tag = _blocking(Operations.set_tag)
+    set_tags = _blocking(Operations.set_tags)
+    delete_tag = _blocking(Operations.delete_tag)
+    request = _blocking(Operations.request)
+    query = _blocking(Operations.query)
+    send_event = _blocking(Operations.send_event)
+    user_events = _blocking(Operations.user_events)
+    stop_serving = _blocking(Operations.stop_serving)
+    info = _blocking(Operations.info)
+    problems = _blocking(Operations.problems)
+    join = _blocking(Operations.join)
+    forget = _blocking(Operations.forget)
+    ping = _blocking(Operations.ping)
+    leave = _blocking(Operations.leave)
+    call = _blocking(Operations.call)
+    call_stream = _blocking(Operations.call_stream)

@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads credential files by the rules of a node (docs/SECURITY.md). Errors never quote a file's text."""
+
+import base64
+import hashlib
+import os
+import re
+from typing import NamedTuple
+
+from .._errors import Error
+from .._types import Path
+from ._errors import failure
+
+CERTIFICATE, PRIVATE_KEY = "CERTIFICATE", "PRIVATE KEY"
+
+_FILE_MAX = 4 << 20
+_BLOCKS_MAX = 1024
+_SPACES = " \t\u00a0\u200b\ufeff"
+_BEGIN, _END, _DASHES = "-----BEGIN ", "-----END ", "-----"
+_OTHER_CONTENTS = {
+    "-----BEGIN PKCS7": "it is a PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs`",
+    "CERTIFICATE REQUEST-----": "it is a certificate request (CSR); give the certificate that the CA issued for it",
+    "PUBLIC KEY-----": "it is a public key; give the certificate or the private key",
+    "LS0tLS1CRUdJTi": "it is PEM that was encoded again in base64; decode it with `base64 -d`",
+    "-----\\": "its line breaks are written as \\n, as in JSON; save it with real line breaks and without quotes",
+}
+
+
+class Block(NamedTuple):
+    label: str
+    der: bytes
+    headers: tuple[str, ...] = ()  # of an encrypted key in the traditional format
+
+    def pem(self) -> str:
+        body = base64.b64encode(self.der).decode()
+        lines = [*self.headers, ""] if self.headers else []
+        lines += [body[start : start + 64] for start in range(0, len(body), 64)]
+        return "\n".join([_BEGIN + self.label + _DASHES, *lines, _END + self.label + _DASHES, ""])
+
+
+class CredentialFile:
+    def __init__(self, what: str, path: Path) -> None:
+        self._name = f"{what} file {os.fspath(path)}"
+        try:
+            with open(path, "rb") as file:
+                self._data = file.read(_FILE_MAX + 1)
+        except OSError as error:
+            raise failure("GB_ETLS", f"cannot read the {self._name}: {error.strerror}") from error
+        if len(self._data) > _FILE_MAX:
+            raise self.refusal("it is larger than 4 MiB; check the path")
+        if self._data.startswith((b"\xff\xfe", b"\xfe\xff")) or b"-\0-\0" in self._data:
+            raise self.refusal("the text is UTF-16; save it as UTF-8")
+        self._lines = [line.decode(errors="replace").strip(_SPACES) for line in self._data.splitlines()]
+
+    def refusal(self, cause: str) -> Error:
+        return failure("GB_ETLS", f"{self._name}: {cause}")
+
+    def password(self) -> bytes:
+        return b"".join(self._data.removeprefix(b"\xef\xbb\xbf").splitlines()[:1])
+
+    def _secret_lines(self, what: str) -> list[tuple[int, str]]:
+        lines = [(number, line) for number, line in enumerate(self._lines, 1) if line and not line.startswith("#")]
+        if not lines:
+            raise self.refusal(f"no {what} found; make one with `gofer keygen`")
+        for number, line in lines:
+            if re.match(f"([\"'`])[^{_SPACES}]*\\1($|[{_SPACES}])", line):
+                raise self.refusal(f"line {number} has quotes around the {what}; remove them")
+        return lines
+
+    def token(self) -> bytes:
+        """The first token."""
+        tokens = []
+        for number, line in self._secret_lines("token"):
+            match = re.fullmatch(f"([!-~]{{16,255}})([{_SPACES}]+(?i:read-only|read-write))?([{_SPACES}]+#.*)?", line)
+            if match is None:
+                raise self.refusal(f"line {number} is not a token of 16 to 255 printable ASCII characters, with an optional role")
+            tokens.append(match[1].encode())
+        return tokens[0]
+
+    def shared_key(self) -> tuple[str, bytes]:
+        """The first key, after its identity in TLS."""
+        keys = []
+        for number, line in self._secret_lines("key"):
+            word = line.partition("#")[0].rstrip(_SPACES)
+            if re.fullmatch("[0-9a-fA-F]{64}", word):
+                keys.append(bytes.fromhex(word))
+            elif re.fullmatch("[A-Za-z0-9+/_-]{42}[AEIMQUYcgkosw048]=?", word):  # No encoder sets the last two bits.
+                keys.append(base64.urlsafe_b64decode(word[:43] + "="))
+            else:
+                raise self.refusal(f"line {number} is not a key of 32 bytes in base64 or hexadecimal; make one with `gofer keygen`")
+        return "goferbroke-" + hashlib.sha256(b"goferbroke key id" + keys[0]).hexdigest()[:8], keys[0]
+
+    def blocks(self, kind: str) -> list[Block]:
+        """The PEM blocks whose label ends with `kind`. OpenSSL alone skips an indented block, which would silently drop a CA."""
+        blocks, count = [], 0
+        lines = enumerate(self._lines, 1)
+        for number, line in lines:
+            incomplete = f"the PEM block at line {number} is incomplete; copy the whole file again, with its line breaks"
+            if line.startswith(_END) or (number == len(self._lines) and line and _BEGIN.startswith(line)):
+                raise self.refusal(incomplete)
+            if not line.startswith(_BEGIN):
+                continue
+            if (count := count + 1) > _BLOCKS_MAX:
+                raise self.refusal(f"more than {_BLOCKS_MAX} PEM blocks; keep only those of this cluster")
+            label, body = line.removeprefix(_BEGIN), []
+            while not (last := next(lines, (0, _DASHES))[1]).startswith(_DASHES):
+                body.append(last)
+            if last != _END + label:
+                raise self.refusal(incomplete)
+            if label.endswith(kind + _DASHES):
+                blocks.append(self._decode(number, label.removesuffix(_DASHES), body))
+        if not blocks:
+            raise self.refusal(self._explain_missing(kind))
+        return blocks
+
+    def _decode(self, number: int, label: str, lines: list[str]) -> Block:
+        headers = tuple(line for line in lines if line.startswith(("Proc-Type:", "DEK-Info:")))
+        try:
+            der = base64.b64decode(re.sub("[ \t]", "", "".join(line for line in lines if line not in headers)), validate=True)
+        except ValueError:
+            der = b""
+        size = len(der) if headers else _sequence_size(der)
+        if not 0 < size <= len(der):
+            raise self.refusal(f"the {label.lower()} at line {number} is damaged; copy or export it again as PEM")
+        # In a TRUSTED CERTIFICATE block, OpenSSL's trust settings follow the certificate.
+        return Block(CERTIFICATE if label.endswith(CERTIFICATE) else label, der[:size], headers)
+
+    def _explain_missing(self, kind: str) -> str:
+        data, text = self._data, "\n".join(self._lines)
+        if len(data) > 2 and data[0] == 0x30 and (data[1] >= 0x80 or data[2] < 0x20):
+            return "it is binary (DER or PKCS#12), not PEM; convert it with openssl"
+        for mark, cause in _OTHER_CONTENTS.items():
+            if mark in text:
+                return cause
+        if _BEGIN in text and kind + _DASHES not in text:
+            return f"found other PEM blocks but no {kind.lower()}; check whether the files are swapped"
+        return f'no {kind.lower()} found; it must be PEM, with a line that starts with "-----BEGIN"'
+
+
+def _sequence_size(der: bytes) -> int:
+    """The size of the DER sequence at the start, or 0 if there is none."""
+    if len(der) < 2 or der[0] != 0x30:
+        return 0
+    digits = max(der[1] - 0x80, 0)
+    return 2 + digits + (int.from_bytes(der[2 : 2 + digits]) if digits else der[1])

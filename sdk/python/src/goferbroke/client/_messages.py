@@ -1,0 +1,218 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The JSON of docs/CLIENT.md to and from the package's types, without I/O."""
+
+import base64
+import contextlib
+import datetime
+import json
+import math
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Literal, TypeAlias, TypeVar
+
+from .._errors import ClosedError, Error, IncompleteError
+from .._monitoring import Problem, Severity
+from .._types import Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, Status, UserEvent
+from .._values import Payload, Value, ValueType, decode, encode, pairs_of, payload_bytes
+from ._errors import disconnected, failure, malformed, node_error
+from ._wire import PAYLOAD_MAX
+
+T = TypeVar("T")
+Json: TypeAlias = dict[str, Any]
+Wait: TypeAlias = Literal["all"] | int | None
+
+_to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+# The node writes the float -0.0 as -0, which would lose its sign as an integer.
+_from_json = json.JSONDecoder(parse_int=lambda digits: -0.0 if digits == "-0" else int(digits)).decode
+_TYPES = {kind.name.lower(): kind for kind in ValueType}
+_MEMBER_CHANGES = {f"member_{change.name.lower()}": change for change in MemberChange} | {
+    f"member_{status.name.lower()}": MemberChange.STATUS for status in Status
+}
+
+
+# Requests
+
+
+def request(verb: str, fields: Mapping[str, object]) -> bytes:
+    """Leaves out the fields that are None, because the node refuses null."""
+    try:
+        return _to_json({name: value for name, value in fields.items() if value is not None} | {"verb": verb}).encode()
+    except ValueError as error:
+        raise failure("GB_EINVAL", f"cannot send the request as JSON: {error}") from None
+
+
+def blob(payload: Payload) -> Json:
+    return {"base64": base64.b64encode(payload_bytes(payload)).decode()}
+
+
+def text(what: str, value: str) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{what} must be a str, not {type(value).__name__}")
+    return value
+
+
+def _name(what: str, value: str) -> str | Json:
+    """A group or key may hold any bytes. Those that are not UTF-8 are surrogate escapes, as in file names."""
+    try:
+        text(what, value).encode()
+    except UnicodeEncodeError:
+        return blob(value.encode(errors="surrogateescape"))
+    return value
+
+
+def place(group: str, key: str) -> Json:
+    return {"group": _name("group", group), "key": _name("key", key)}
+
+
+def filters(group: str | None, key: str | None) -> Json:
+    """The node filters by key only within a group, so the caller must check the key too."""
+    if key is not None:
+        text("key", key)
+    if group is None:
+        return {}
+    return {"group": _name("group", group)} if key is None else place(group, key)
+
+
+def typed_value(value: Value | Payload, wanted: ValueType | None) -> Json:
+    kind, data = encode(value, wanted)
+    # An escape takes up to 6 bytes, so a long string may fit into a frame only as base64.
+    is_blob = kind is ValueType.BYTES or len(data) > PAYLOAD_MAX // 8
+    plain = blob(data) if is_blob else decode(kind, data)
+    return {"type": kind.name.lower(), "value": json.dumps(plain) if isinstance(plain, float) and not math.isfinite(plain) else plain}
+
+
+def selection(members: Iterable[str] | None, tags: Mapping[str, str] | None) -> Json:
+    names = [members] if isinstance(members, str) else list(members or ())
+    if members is not None and not names:
+        raise failure("GB_EINVAL", "members is empty; pass None to select every member")
+    return {"nodes": names or None, "tags": dict(pairs_of("tags", tags)) or None}
+
+
+# Answers
+
+
+def parse(payload: bytes, convert: Callable[[Json], T]) -> T:
+    """Raises the answer's error if it has one."""
+    try:
+        answer = _from_json(payload.decode())
+        if "error" in answer.keys():
+            raise node_error(answer["error"]["code"], answer["error"].get("message", ""))
+        return convert(answer)
+    except Error:
+        raise
+    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as error:
+        raise malformed(f"the node sent an answer that this client cannot read: {type(error).__name__}: {error}") from error
+
+
+def whole(answer: Json) -> Json:
+    return answer
+
+
+def check_complete(last_answer: bytes) -> None:
+    """Raises an error if a stream was cut short. It is never ClosedError, which would end a loop as if nothing were missing."""
+    try:
+        reason = parse(last_answer, whole).get("reason", "complete")
+    except ClosedError:
+        reason = "closed"
+    if reason != "complete":
+        raise disconnected(f"the node has ended the stream ({reason})")
+
+
+def bytes_of(value: str | Json) -> bytes:
+    return value.encode() if isinstance(value, str) else base64.b64decode(value["base64"], validate=True)
+
+
+def _name_of(value: str | Json) -> str:
+    return value if isinstance(value, str) else bytes_of(value).decode(errors="surrogateescape")
+
+
+def _value_of(answer: Json) -> tuple[Value, ValueType]:
+    """A value that is invalid for its type, or whose type is unknown, is BYTES."""
+    kind, value = _TYPES.get(answer["type"], ValueType.BYTES), answer["value"]
+    if kind is not ValueType.BYTES and not isinstance(value, dict):
+        return float(value) if kind is ValueType.FLOAT64 else value, kind
+    data = bytes_of(value)
+    if kind is ValueType.STRING:
+        with contextlib.suppress(UnicodeDecodeError):
+            return data.decode(), kind
+    return data, ValueType.BYTES
+
+
+def entry(answer: Json) -> Entry:
+    return Entry(answer["node"], _name_of(answer["group"]), _name_of(answer["key"]), *_value_of(answer))
+
+
+def change(item: Json) -> Change | None:
+    if item["event"] not in ("set", "deleted"):
+        return None
+    value, kind = _value_of(item) if item["event"] == "set" else (None, None)
+    return Change(item["node"], _name_of(item["group"]), _name_of(item["key"]), value, kind)
+
+
+def member(fields: Json, own_name: str) -> Member:
+    host, _, port = (fields.get("address") or ":0").rpartition(":")
+    name, status = fields["name"], Status[fields["status"].upper()]
+    return Member(name, fields["generation"], status, host.strip("[]"), int(port), name == own_name, fields.get("tags", {}))
+
+
+def members(answer: Json) -> list[Member]:
+    return [member(fields, answer["self"]) for fields in answer["members"]]
+
+
+def problems(answer: Json) -> list[Problem]:
+    return [
+        Problem(
+            fields["code"], Severity.ERROR if fields["severity"] == "error" else Severity.WARNING, fields["summary"], fields["advice"],
+            datetime.datetime.fromisoformat(fields["since"]),
+        )
+        for fields in answer.get("problems", ())
+    ]
+
+
+def joined_count(answer: Json) -> int:
+    count, last = sum(seed["joined"] for seed in answer["seeds"]), answer["seeds"][-1]
+    if count == 0:
+        raise node_error(last["code"], f"cannot join through {last['address']}: {last['message']}")
+    return int(count)
+
+
+def member_event(item: Json, own_name: str) -> MemberEvent | Lagged | None:
+    if item["event"] in _MEMBER_CHANGES:
+        return MemberEvent(_MEMBER_CHANGES[item["event"]], member(item["member"], own_name))
+    return _lagged(item)
+
+
+def user_event(item: Json) -> UserEvent | Lagged | None:
+    return UserEvent(item["node"], item["name"], bytes_of(item["payload"]), b"") if item["event"] == "user" else _lagged(item)
+
+
+def _lagged(item: Json) -> Lagged | None:
+    return Lagged(item["count"]) if item["event"] == "lagged" else None
+
+
+def served_call(item: Json) -> tuple[int, Request | None] | None:
+    """The number of a call, with its request, or with None if it was cancelled."""
+    if item["event"] in ("request", "query"):
+        return int(item["call"]), Request(item["node"], item["name"], bytes_of(item["payload"]), b"", item["event"] == "query", math.inf)
+    return (int(item["call"]), None) if item["event"] == "cancelled" else None
+
+
+def query_outcome(item: Json) -> tuple[str, bytes | Error] | None:
+    if item["event"] == "answer":
+        return item["node"], bytes_of(item["payload"])
+    return (item["node"], node_error(item["code"], item.get("message", ""))) if item["event"] == "failed" else None
+
+
+def receipt(answer: Json) -> Report:
+    fields = answer["receipt"]
+    codes = dict.fromkeys(fields["too_old"], "peer_too_old") | fields["missing"]
+    return Report(fields["complete"], dict.fromkeys(fields["confirmed"], b""), {name: node_error(code) for name, code in codes.items()})
+
+
+def complete_receipt(answer: Json) -> Report:
+    report = receipt(answer)
+    if not report.is_complete:
+        error = failure("GB_EINCOMPLETE", f"the change was made, but too few members confirmed it ({len(report.answers)})")
+        if isinstance(error, IncompleteError):
+            error.report = report
+        raise error
+    return report

@@ -1,0 +1,379 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every method of a client, written once. AsyncClient inherits them, and Client runs them without an event loop."""
+
+import contextlib
+import math
+import os
+import ssl
+import time
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, TypeVar
+
+from .._errors import Error, NotFoundError
+from .._monitoring import Problem
+from .._types import TLS, Change, Entry, Lagged, Member, MemberEvent, Path, Report, Status, UserEvent
+from .._values import Payload, Value, ValueType, pairs_of, ticks
+from . import _messages, _wire
+from ._connection import Connection
+from ._dialing import Dialer
+from ._errors import DisconnectedError, failure, malformed
+from ._messages import Json, Wait, text, whole
+from ._pool import Pool, closed_error
+from ._serving import Handler, Server
+from ._stream import Stream
+from ._waiters import Waiter
+
+T = TypeVar("T")
+_TTL_SECONDS_MAX = (2**32 - 1) // 1000
+# The node ends a call at its timeout and says which members are missing. The client waits this much longer for that.
+_GRACE_SECONDS = 1
+
+
+def _deadline(timeout: float) -> float:
+    return time.monotonic() + ticks("timeout", timeout, 1000, 86_400) / 1000
+
+
+class _Process:
+    """What a forked child must not share with its parent, including every lock."""
+
+    def __init__(self, pool: Pool) -> None:
+        self.pool = pool
+        self.servers: dict[str, Server] = {}
+
+
+class Operations:
+    _waiter: Waiter
+
+    def __init__(
+        self,
+        node: Path | None = None,
+        *,
+        token: str | None = None,
+        token_file: Path | None = None,
+        tls: TLS | ssl.SSLContext | None = None,
+        timeout: float = 10,
+        max_connections: int = 16,
+    ) -> None:
+        """Makes a client, which connects when it is first used.
+
+        `node` is a node's name, the path of its socket, or "HOST:PORT" of its client port. The default is $GOFER_NODE, or else the
+        only node that you run. Only a client port uses `token`, `token_file` and `tls`. `timeout` limits the methods that have
+        none of their own. At most `max_connections` reads and writes run at once, and as many calls; further ones wait.
+        """
+        _deadline(timeout)
+        if not isinstance(max_connections, int) or max_connections < 1:
+            raise failure("GB_EINVAL", f"max_connections must be a whole number from 1 up, not {max_connections!r}")
+        self._dialer = Dialer(node, token, token_file, tls)
+        self._timeout, self._max_connections = timeout, max_connections
+        self._processes: dict[int, _Process] = {}
+        self._is_closed = False
+
+    def _process(self) -> _Process:
+        """Goes by the process id, because uWSGI forks without running Python's fork handlers."""
+        own = os.getpid()
+        if own not in self._processes:
+            self._processes.setdefault(own, _Process(Pool(self._dialer, self._waiter, self._max_connections)))
+            for other in self._processes.copy().keys() - {own}:
+                self._processes.pop(other, None)
+            if self._is_closed:
+                self._processes[own].pool.close()
+        return self._processes[own]
+
+    async def _exchange(
+        self, verb: str, fields: Json, convert: Callable[[Json], T], *, timeout: float | None = None, is_call: bool = False,
+        on_item: Callable[[Json], T | None] | None = None,
+    ) -> T:
+        """Sends one request, and never sends it again. A call gets the rest of the timeout as its `timeout_ms`.
+
+        If `on_item` returns a result for an element of a stream, the rest of the stream is cancelled.
+        """
+        waiter, pool = self._waiter, self._process().pool
+        deadline = _deadline(self._timeout if timeout is None else timeout)
+        with (pool.call_turns if is_call or "timeout_ms" in fields else pool.plain_turns).ticket() as ticket:
+            if ticket is not None:
+                await waiter.result(ticket, deadline)
+            connection, is_reusable = await pool.take(deadline), False
+            try:
+                if is_call:
+                    fields = fields | {"timeout_ms": max(math.floor((deadline - time.monotonic()) * 1000), 1)}
+                    deadline += _GRACE_SECONDS
+                request_id = await connection.send(waiter, _wire.REQUEST, _messages.request(verb, fields), deadline)
+                while (frame := await connection.receive(waiter, deadline))[:2] == (_wire.ITEM, request_id):
+                    if on_item is None:
+                        raise failure("GB_EINVAL", f"the verb {verb!r} answers with a stream; use call_stream")
+                    if (result := _messages.parse(frame.payload, on_item)) is not None:
+                        return result
+                if frame[:2] != (_wire.RESPONSE, request_id):
+                    raise malformed("the node answered a request that was not sent")
+                is_reusable = True
+                if on_item is not None:
+                    _messages.check_complete(frame.payload)
+                return _messages.parse(frame.payload, convert)
+            except DisconnectedError:
+                if pool.is_closed:
+                    raise closed_error() from None
+                raise
+            finally:
+                if is_reusable:
+                    pool.give_back(connection)
+                else:
+                    connection.close()
+
+    async def _open(self, verb: str, fields: Json, *, skips_first: bool = False) -> tuple[Pool, Connection]:
+        """Starts a stream. The first element of some streams only says that they have started."""
+        pool, deadline = self._process().pool, _deadline(self._timeout)
+        with contextlib.ExitStack() as cleanup:
+            connection = await pool.dial(deadline)
+            cleanup.callback(connection.close)
+            await connection.send(self._waiter, _wire.REQUEST, _messages.request(verb, fields), deadline)
+            if skips_first:
+                _messages.parse((await connection.receive(self._waiter, deadline)).payload, whole)
+            cleanup.pop_all()
+        return pool, connection
+
+    async def close(self, *, timeout: float = 5) -> None:
+        """Lets running handlers answer for at most `timeout` seconds, and then ends this process's calls and streams.
+
+        Waiting calls raise ClosedError. The node keeps running, and closing again does nothing.
+        """
+        process, deadline = self._process(), _deadline(timeout)
+        servers = list(process.servers.values())
+        try:
+            for server in servers:
+                server.begin_stop(deadline)
+            for server in servers:
+                await server.wait_stopped()
+        finally:
+            self._is_closed = True
+            process.pool.close()
+
+    # Values
+
+    async def set(
+        self, group: str, key: str, value: Value | Payload, *, type: ValueType | None = None, ttl: float | None = None,
+        ordered: bool = False, sync: bool = False, wait: Wait = None, timeout: float | None = None,
+    ) -> Report | None:
+        """Sets one of the node's values, for `ttl` seconds or until it is deleted. Types are as for Node.set.
+
+        With `ordered`, a member that sees the value also sees the node's earlier changes. `sync` waits for the node's disk.
+        `wait` is "all" or the number of other members that must have the change. The method then returns their report, or
+        raises IncompleteError. Neither that error nor a timeout undoes the change.
+        """
+        fields = _messages.place(group, key) | _messages.typed_value(value, type) | {"ordered": bool(ordered) or None}
+        fields["ttl_ms"] = None if ttl is None else ticks("ttl", ttl, 1000, _TTL_SECONDS_MAX)
+        return await self._change("set", fields, sync, wait, timeout)
+
+    async def delete(self, group: str, key: str, *, sync: bool = False, wait: Wait = None, timeout: float | None = None) -> bool:
+        """Deletes one of the node's values, and returns whether it existed. The options are those of set()."""
+        try:
+            await self._change("delete", _messages.place(group, key), sync, wait, timeout)
+        except NotFoundError:
+            return False
+        return True
+
+    async def _change(self, verb: str, fields: Json, sync: bool, wait: Wait, timeout: float | None) -> Report | None:
+        fields |= {"sync": bool(sync) or None, "wait": wait}
+        if wait is not None:
+            return await self._exchange(verb, fields, _messages.complete_receipt, timeout=timeout, is_call=True)
+        await self._exchange(verb, fields, whole, timeout=timeout)
+        return None
+
+    async def get(self, group: str, key: str, *, member: str | None = None) -> Value | None:
+        """Returns the newest known value of `member` (default: the node), or None if the key or the member is unknown."""
+        try:
+            return (await self.entry(group, key, member=member)).value
+        except NotFoundError:
+            return None
+
+    async def entry(self, group: str, key: str, *, member: str | None = None) -> Entry:
+        """As get(), but with the value's type. Raises NotFoundError or its subclass UnknownMemberError."""
+        return await self._exchange("get", _messages.place(group, key) | {"node": member}, _messages.entry)
+
+    async def entries(self, group: str | None = None, *, member: str | None = None) -> list[Entry]:
+        """Lists values, sorted by member, group and key; None matches everything. For very many, use scan()."""
+        found: list[Entry] = []
+
+        def add(item: Json) -> None:
+            if item["event"] == "value":
+                found.append(_messages.entry(item))
+
+        await self._exchange("list", _messages.filters(group, None) | {"node": member}, lambda _: None, on_item=add)
+        return sorted(found, key=lambda entry: (entry.member, entry.group, entry.key))
+
+    async def scan(self, group: str | None = None, key: str | None = None, *, member: str | None = None) -> Stream[Entry]:
+        """Streams the current values, sorted by group, key and member, and then ends."""
+
+        def convert(item: Json) -> Entry | None:
+            entry = _messages.entry(item) if item["event"] == "value" else None
+            return entry if entry is not None and key in (None, entry.key) else None
+
+        return Stream(*await self._open("list", _messages.filters(group, key) | {"node": member}), convert)
+
+    async def watch(self, group: str | None = None, key: str | None = None, *, member: str | None = None) -> Stream[Change]:
+        """Streams the current values and then each change; None matches everything.
+
+        Unlike with Node.watch, a slow reader never gets Lagged. It skips to the newest value of each key.
+        """
+        if member is not None:
+            text("member", member)
+
+        def convert(item: Json) -> Change | None:
+            change = _messages.change(item)
+            return change if change is not None and key in (None, change.key) and member in (None, change.member) else None
+
+        return Stream(*await self._open("watch", _messages.filters(group, key)), convert)
+
+    # Members
+
+    async def members(self) -> list[Member]:
+        """Lists all known members by name, including the node (`is_self`) and those that are dead or have left."""
+        return await self._exchange("members", {}, _messages.members)
+
+    async def member_events(self) -> Stream[MemberEvent | Lagged]:
+        """Streams later changes of members. To miss nothing, call this first and then members()."""
+        pool, connection = await self._open("events", {}, skips_first=True)
+        own_name = connection.node
+        return Stream(pool, connection, lambda item: _messages.member_event(item, own_name))
+
+    async def events(self) -> Stream[dict[str, Any]]:
+        """Streams a snapshot of the members and then every event of the node, as the objects of docs/CLIENT.md."""
+        return await self.call_stream("events")
+
+    async def wait_members(self, count: int, timeout: float = 30) -> None:
+        """Waits until the node has joined and at least `count` members, including the node, are alive. Raises TimedOutError."""
+        deadline = _deadline(timeout)
+
+        def count_alive(answer: Json) -> int:
+            return sum(member.status is Status.ALIVE for member in _messages.members(answer)) if answer["joined"] else 0
+
+        while (alive := await self._exchange("members", {}, count_alive, timeout=max(deadline - time.monotonic(), 1))) < max(count, 1):
+            if time.monotonic() >= deadline:
+                raise failure("GB_ETIMEDOUT", f"{alive} of {count} members are alive" if alive else "the node has not joined a cluster yet")
+            await self._waiter.ready([], min(deadline, time.monotonic() + 0.1))
+
+    async def wait_synced(self, timeout: float = 30) -> None:
+        """Waits until the node has joined, has seen MinimumMembers, and holds what its peers held. Raises TimedOutError."""
+        await self._exchange("wait_synced", {}, whole, timeout=timeout, is_call=True)
+
+    async def tags(self) -> dict[str, str]:
+        """The node's own tags."""
+        return await self._exchange("tags", {}, lambda answer: dict(answer["tags"]))
+
+    async def set_tag(self, key: str, value: str) -> None:
+        """Adds or replaces one of the node's tags, until the node restarts."""
+        await self.set_tags({key: value})
+
+    async def set_tags(self, tags: Mapping[str, str]) -> None:
+        """Adds or replaces several tags. If one is invalid, nothing changes."""
+        if pairs := pairs_of("tags", tags):
+            await self._exchange("tags_set", {"tags": {text("a tag's key", key): value for key, value in pairs}}, whole)
+
+    async def delete_tag(self, key: str) -> bool:
+        """Deletes one of the node's tags, and returns whether it existed."""
+        try:
+            await self._exchange("tags_delete", {"keys": [key]}, whole)
+        except NotFoundError:
+            return False
+        return True
+
+    # Calls
+
+    async def request(self, member: str, topic: str, payload: Payload = b"", *, timeout: float = 5, bulk: bool = False) -> bytes:
+        """Asks one member and returns its answer. `bulk` uses a connection apart from gossip, for large payloads.
+
+        Raises a CallError, UnknownMemberError, LimitError or TimedOutError. The handler runs at most once.
+        """
+        fields = {"node": member, "name": topic, "payload": _messages.blob(payload), "bulk": bool(bulk)}
+        return await self._exchange("request", fields, lambda answer: _messages.bytes_of(answer["payload"]), timeout=timeout, is_call=True)
+
+    async def query(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5,
+    ) -> Report:
+        """Asks the selected members (default: all live ones). With `needed`, it ends as soon as so many have answered."""
+        if needed is not None and not needed >= 1:
+            raise failure("GB_EINVAL", f"needed must be a number of members from 1 up, or None for all, not {needed}")
+        answers: dict[str, bytes] = {}
+        errors: dict[str, Error] = {}
+
+        def add(item: Json) -> Report | None:
+            if (outcome := _messages.query_outcome(item)) is not None:
+                name, answer = outcome
+                if isinstance(answer, Error):
+                    errors[name] = answer
+                else:
+                    answers[name] = answer
+            return Report(True, answers, errors) if needed is not None and len(answers) >= needed else None
+
+        def finish(_: Json) -> Report:
+            return Report(needed is None and all(error.name == "GB_ETOO_OLD" for error in errors.values()), answers, errors)
+
+        fields = {"name": topic, "payload": _messages.blob(payload)} | _messages.selection(members, tags)
+        return await self._exchange("query", fields, finish, timeout=timeout, is_call=True, on_item=add)
+
+    async def send_event(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        timeout: float = 5,
+    ) -> Report:
+        """Sends a user event to the selected members, including the node. The report says which of them received it."""
+        fields = {"name": topic, "payload": _messages.blob(payload)} | _messages.selection(members, tags)
+        return await self._exchange("event", fields, _messages.receipt, timeout=timeout, is_call=True)
+
+    async def user_events(self, topic: str | None = None) -> Stream[UserEvent | Lagged]:
+        """Streams the user events that the node receives from now on; None matches every topic."""
+        pool, connection = await self._open("user_events", {"name": topic}, skips_first=True)
+        return Stream(pool, connection, _messages.user_event)
+
+    async def _serve(self, topic: str, handler: Handler, concurrency: int) -> None:
+        if not concurrency >= 1:
+            raise failure("GB_EINVAL", f"concurrency must be at least 1, not {concurrency}")
+        process = self._process()
+        if (earlier := process.servers.get(topic)) is not None and not earlier.has_ended:
+            raise failure("GB_EBUSY", f"topic {topic!r} has a handler already; call stop_serving first")
+        server = Server(process.pool, self._waiter, topic, handler, concurrency, self._timeout)
+        await server.start()
+        process.servers[topic] = server
+
+    async def stop_serving(self, topic: str, *, timeout: float = 5) -> None:
+        """Refuses new requests for a topic, and waits at most `timeout` seconds until those that have arrived are answered."""
+        deadline = _deadline(timeout)
+        if (server := self._process().servers.pop(topic, None)) is not None:
+            server.begin_stop(deadline)
+            await server.wait_stopped()
+
+    # The node
+
+    async def info(self) -> dict[str, Any]:
+        """The node's name (`node`), `cluster`, counters and problems, as the object of docs/CLIENT.md."""
+        return await self.call("info")
+
+    async def problems(self) -> list[Problem]:
+        """Lists the node's conditions that an operator should fix. A healthy node has none."""
+        return await self._exchange("info", {}, _messages.problems)
+
+    async def join(self, *addresses: str, timeout: float = 10) -> int:
+        """Adds seeds ("HOST:PORT") and dials them now. Returns how many answered, or raises the last failure if none did."""
+        return await self._exchange("join", {"addresses": addresses}, _messages.joined_count, timeout=timeout, is_call=True)
+
+    async def forget(self, name: str) -> None:
+        """Removes a member that is dead or has left, with its values. Raises UnknownMemberError."""
+        await self.call("forget", {"node": name})
+
+    async def ping(self) -> None:
+        """Raises an error unless the node answers. Use it to find a wrong address or token at the start."""
+        await self.get("system", "ping")
+
+    async def leave(self, timeout: float = 30) -> None:
+        """Makes the node leave the cluster and stop. Returns when it has closed the connection."""
+        deadline = _deadline(timeout)
+        _, connection = await self._open("leave", {}, skips_first=True)
+        with contextlib.closing(connection), contextlib.suppress(DisconnectedError):
+            await connection.receive(self._waiter, deadline)
+
+    async def call(self, verb: str, fields: Mapping[str, Any] | None = None, *, timeout: float | None = None) -> dict[str, Any]:
+        """Sends any verb of docs/CLIENT.md that has one answer. `timeout` should exceed a `timeout_ms` in `fields`."""
+        return await self._exchange(verb, dict(pairs_of("fields", fields)), whole, timeout=timeout)
+
+    async def call_stream(self, verb: str, fields: Mapping[str, Any] | None = None) -> Stream[dict[str, Any]]:
+        """Sends any verb of docs/CLIENT.md that answers with a stream. The first read raises the error of a refused request."""
+        return Stream(*await self._open(verb, dict(pairs_of("fields", fields))), whole)

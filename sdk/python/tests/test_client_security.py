@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+import base64
+import contextlib
+import json
+import os
+import random
+import socket
+import ssl
+import subprocess
+import threading
+import unittest
+
+import goferbroke as gb
+from client_support import ClientTest
+from goferbroke.client import Client, NoNodeError, _wire
+from support import PATIENCE
+
+HAS_PSK = getattr(ssl, "HAS_PSK", False)
+
+
+class Security(ClientTest):
+    def tls(self, name=None, **more):
+        pair = {"cert_file": self.home / f"ca/{name}.crt", "key_file": self.home / f"ca/{name}.key"} if name else {}
+        return gb.TLS(**{"ca_file": self.home / "ca/ca.crt", **pair, **more})
+
+    def write(self, name, data):
+        (self.home / name).write_bytes(data.encode() if isinstance(data, str) else data)
+        return self.home / name
+
+    def openssl(self, command):
+        subprocess.run(["openssl", *command.split()], cwd=self.home, check=True, capture_output=True)
+
+    def make_ca(self):
+        for command in ("init --cluster shop", "issue a --dns a.example", "client writer"):
+            self.gofer("cert", *command.split(), "--dir", "ca")
+
+    def accepts(self, certificate, key, tls):
+        """Whether the client sends its HELLO, which has the token, to a TLS server with that certificate."""
+        context, received = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+        context.load_cert_chain(self.home / certificate, self.home / key)
+
+        def serve():
+            with contextlib.suppress(OSError), context.wrap_socket(listener.accept()[0], server_side=True) as connection:
+                received.append(connection.recv(100))
+
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            listener.settimeout(PATIENCE)
+            thread = threading.Thread(target=serve)
+            thread.start()
+            self.assertRaises((gb.SecurityError, NoNodeError), self.client(f"127.0.0.1:{listener.getsockname()[1]}", tls=tls).ping)
+            thread.join()
+        return received == [_wire.hello(b"")]
+
+    def test_tokens(self):
+        writer, reader = "w" * 200, "r" * 16
+        self.write("tokens", f"{writer} read-write\n{reader} read-only\n")
+        node = self.start("a", "--client-token-file", "tokens")
+        self.client(node.port, token=writer).set("g", "k", 1)
+        file = self.write("token", f"\ufeff# ours\r\n\r\n\u00a0{reader} Read-Only # why\r\n")
+        client = self.client(node.port, token_file=file)
+        self.assertEqual(client.get("g", "k"), 1)
+        self.assertRaises(gb.SecurityError, client.set, "g", "k", 2)
+        for token in (None, "x" * 16):
+            self.assertRaisesRegex(gb.SecurityError, "GB_EUNAUTHORIZED", self.client(node.port, token=token).ping)
+        for text in (writer, ""):  # A new connection uses the changed file, unless that is unusable.
+            file.write_text(text)
+            client.serve(f"topic {len(text)}", print)
+        for text, cause in ((f'"{reader}"', "quotes"), ("short", "line 1"), ("#", "no token"), (reader.encode("utf-16"), "UTF-16")):
+            self.assertRaisesRegex(gb.SecurityError, cause, Client, node.port, token_file=self.write("bad", text))
+
+    def test_certificates(self):
+        self.make_ca()
+        for command in ("client reader --read-only --dir ca", "init --cluster shop --dir other", "client writer --dir other"):
+            self.gofer("cert", *command.split())
+        self.write("tokens", "t" * 16)
+        node = self.start("a", *"--tls-ca ca/ca.crt --tls-cert ca/a.crt --tls-key ca/a.key --client-token-file tokens".split())
+        client, value = self.client(node.port, tls=self.tls("writer", identity="gofer://shop/a")), random.randbytes(60_000)
+        client.serve("echo", lambda request: request.payload)
+        self.assertEqual(client.request("a", "echo", value, timeout=PATIENCE), value)
+        self.client(node.port, tls=self.tls(identity="A.example"), token="t" * 16).set("g", "k", 1)
+        reader = self.client(node.port, tls=self.tls("reader"))
+        self.assertEqual(reader.get("g", "k"), 1)
+        self.assertRaises(gb.SecurityError, reader.set, "g", "k", 2)
+        foreign_ca = self.tls("writer", ca_file=self.home / "other/ca.crt")
+        for tls in (None, self.tls(), self.tls("../other/writer"), foreign_ca, self.tls("writer", identity="gofer://shop/b")):
+            with self.subTest(tls):
+                self.assertRaises(gb.SecurityError, self.client(node.port, tls=tls).ping)
+        for form in ("", "-traditional"):
+            self.openssl(f"pkey -in ca/writer.key -aes256 -passout pass:secret -out locked.key {form}")
+            locked = {"key_file": self.home / "locked.key"}
+            self.client(node.port, tls=self.tls("writer", **locked, key_password_file=self.write("password", "secret\r\n"))).ping()
+            self.assertRaisesRegex(gb.SecurityError, "encrypted", Client, node.port, tls=self.tls("writer", **locked))
+        self.assertFalse(self.accepts("ca/writer.crt", "ca/writer.key", self.tls()))
+
+    def test_a_chain_is_checked_up_to_the_highest_ca_and_must_be_a_nodes(self):
+        self.write("empty.cnf", "")
+
+        def issue(name, issuer, extension, subject=""):
+            signer = f"-CA {issuer}.crt -CAkey {issuer}.key" if issuer else ""
+            is_ca = "" if "subjectAltName" in extension else "-addext basicConstraints=critical,CA:TRUE"
+            files = f"-keyout {name}.key -out {name}.crt -subj /CN={name}{subject}"
+            self.openssl(f"req -config empty.cnf -x509 -newkey ed25519 -nodes {files} {signer} {is_ca} -addext {extension}")
+
+        def accepts(leaf, authorities, **more):
+            for file, names in (("chain.pem", [leaf, "lower"]), ("ca.pem", authorities.split())):
+                self.write(file, "".join((self.home / f"{name}.crt").read_text() for name in names))
+            return self.accepts("chain.pem", f"{leaf}.key", gb.TLS(ca_file=self.home / "ca.pem", **more))
+
+        issue("root", None, "keyUsage=keyCertSign")
+        issue("upper", "root", "nameConstraints=permitted;DNS:inside.example")
+        issue("lower", "upper", "keyUsage=keyCertSign")
+        issue("inside", "lower", "subjectAltName=DNS:*.a.inside.example")
+        issue("outside", "lower", "subjectAltName=DNS:outside.example")
+        issue("client", "lower", "subjectAltName=DNS:inside.example", "/OU=Read-Only")
+        for authorities in ("lower upper root", "lower upper"):
+            self.assertEqual([accepts(leaf, authorities) for leaf in ("inside", "outside", "client")], [True, False, False])
+        self.assertTrue(accepts("outside", "lower"))
+        names = ("x.a.inside.example", "x.y.a.inside.example", "a.inside.example")
+        self.assertEqual([accepts("inside", "lower", identity=name) for name in names], [True, False, False])
+
+    def test_pem_as_people_save_it(self):
+        self.make_ca()
+        key, certificate, ca = ((self.home / "ca" / name).read_text() for name in ("writer.key", "writer.crt", "ca.crt"))
+        whole = key + certificate + ca
+
+        def load(text):
+            path = self.write("all.pem", text)
+            return gb.TLS(ca_file=path, cert_file=path, key_file=path)
+
+        indented = "\ufeff" + whole.replace("\n", "\u00a0\r\n\r\n  ")
+        for text in (indented, whole.replace("\n", "\r"), whole.replace(" CERTIFICATE", " TRUSTED CERTIFICATE")):
+            self.assertTrue(self.accepts("ca/a.crt", "ca/a.key", load(text)))
+        for text, cause in [
+            (whole + certificate[:200], "incomplete"),
+            (whole + "-----BEG", "incomplete"),
+            (whole.replace("\n", " "), "line breaks"),
+            (whole + certificate.replace("\nM", "\n*", 1), "damaged"),
+            (whole + key, "second private key"),
+            (key + ca, "check the pair"),
+            (key, "swapped"),
+            (whole.encode("utf-16"), "UTF-16"),
+            (b"\x30\x82\x01", "DER"),
+            (json.dumps(whole), "JSON"),
+            (base64.b64encode(whole.encode()), "base64"),
+        ]:
+            with self.subTest(cause), self.assertRaisesRegex(gb.SecurityError, cause):
+                Client("127.0.0.1:1", tls=load(text))  # It does not connect.
+
+    @unittest.skipUnless(HAS_PSK, "needs Python 3.13")
+    def test_a_shared_key(self):
+        key = os.urandom(32)
+        tls = gb.TLS(cluster_key_file=self.write("key", base64.b64encode(key)))
+        node = self.start("a", "--cluster-key-file", "key")
+        for text in (key.hex() + " # ours", base64.urlsafe_b64encode(key)[:43]):
+            self.client(node.port, tls=gb.TLS(cluster_key_file=self.write("copy", text))).set("g", "k", 1)
+        wrong = gb.TLS(cluster_key_file=self.write("wrong", os.urandom(32).hex()))
+        self.assertRaises(gb.SecurityError, self.client(node.port, tls=wrong).ping)
+        self.make_ca()
+        self.assertFalse(self.accepts("ca/a.crt", "ca/a.key", tls))
+
+    @unittest.skipIf(HAS_PSK, "this Python has shared keys")
+    def test_a_shared_key_says_which_python_it_needs(self):
+        tls = gb.TLS(cluster_key_file=self.write("key", self.gofer("keygen")))
+        self.assertRaisesRegex(gb.SecurityError, "Python 3.13", Client, "127.0.0.1:1", tls=tls)
