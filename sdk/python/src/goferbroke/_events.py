@@ -5,6 +5,8 @@ import enum
 import logging
 from typing import NamedTuple
 
+from ._native import describe_error
+
 log = logging.getLogger("goferbroke")
 SEVERITY_ERROR = 2
 LEFT_UNDELIVERED = 0x01
@@ -23,7 +25,6 @@ class Kind(enum.IntEnum):
     LIMIT = 11
     REFUSED = 14
     SECURITY = 15
-    LINK_STALLED = 16
     CALL = 50
     CALL_CANCELLED = 51
     USER = 52
@@ -61,10 +62,9 @@ _LINES: dict[int, tuple[int, str]] = {
     Kind.REPLACED: (logging.ERROR, "a newer process with the same name took over; this node has stopped"),
     Kind.LEFT: (logging.INFO, "left the cluster"),
     Kind.LAGGED: (logging.WARNING, "events were dropped because the process read them too slowly"),
-    Kind.LIMIT: (logging.WARNING, "a limit was reached"),
+    Kind.LIMIT: (logging.DEBUG, "a limit was reached"),  # The problem limit_reached reports it.
     Kind.REFUSED: (logging.WARNING, "a connection was refused"),
     Kind.SECURITY: (logging.WARNING, "cannot reload the TLS credentials; the previous ones stay in use"),
-    Kind.LINK_STALLED: (logging.WARNING, "links to a member open and then stall; check the MTU"),
 }
 
 
@@ -91,6 +91,8 @@ def log_event(node: str, event: RawEvent) -> None:
     level, message = line
     if event.kind == Kind.LEFT and event.flags & LEFT_UNDELIVERED:
         level, message = logging.WARNING, "left without confirmation; the others may declare this node dead and lack its latest changes"
+    if event.kind == Kind.LIMIT and describe_error(event.code)[0] in ("GB_ESTORE", "GB_EIO", "GB_EACCES"):
+        level, message = logging.WARNING, "an I/O operation failed"
     if event.kind == Kind.SEED_FAILED and event.number > 1:
         level = logging.DEBUG
     details = {"node": node, "member": event.name, "address": event.host and f"{event.host}:{event.port}", "cause": event.text}
