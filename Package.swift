@@ -160,6 +160,20 @@ let package = Package(
             // Takes the place of malloc in the whole process: docs/decisions/0015-allocator.md.
             linkerSettings: [.linkedLibrary("mimalloc", .when(platforms: [.linux]))]
         ),
+        // The Swift driver of Tests/conformance. It is not a product, and may use only public API.
+        .executableTarget(
+            name: "ConformanceDriver",
+            dependencies: [
+                "GoferBroke",
+                "GoferBrokeConfiguration",
+                "GoferBrokeHTTP",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "SystemPackage", package: "swift-system"),
+            ],
+            path: "Tests/conformance/drivers/swift",
+            packageAccess: false,
+            swiftSettings: swiftSettings
+        ),
         .testTarget(
             name: "GoferBrokeConfigurationTests",
             dependencies: [

@@ -5,11 +5,16 @@ scripts/test names an interpreter that has the Python package in SDK_PYTHON.
 """
 
 import collections
+import concurrent.futures
 import os
-import subprocess
+import sys
+import threading
 
-from rolling import MAX_VALUE_SIZE, RollingCase
-from support import ROOT
+from rolling import CLUSTER, MAX_VALUE_SIZE, STORED, RollingCase
+from support import PATIENCE, ROOT
+
+sys.path.append(str(ROOT / "Tests/conformance"))
+from members import Member, Refusal  # noqa: E402
 
 IS_LONG = bool(os.environ.get("GB_TEST_LONG"))
 ROLLS = 10 if IS_LONG else 2
@@ -20,9 +25,19 @@ PYTHON = "a-python"
 RETENTION = "15s" if IS_LONG else "8s"
 
 
+def count_up(member, is_resting):
+    """Continues live/counter from its stored value, and returns the last one."""
+    while True:
+        count = (member.value(PYTHON, "live", "counter") or 0) + 1
+        member.set("live", "counter", count, "int")
+        if is_resting.wait(0.02):
+            return count
+
+
 class RollingRestartTests(RollingCase):
     def setUp(self):
         super().setUp()
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
         self.programs = []
 
     @property
@@ -30,24 +45,30 @@ class RollingRestartTests(RollingCase):
         return self.programs[-1]
 
     def start_python(self):
-        command = [os.environ["SDK_PYTHON"], str(ROOT / "Tests/integration/members/rolling_member.py")]
-        arguments = [PYTHON, str(self.place.folder / PYTHON), *self.addresses.values()]
-        self.programs.append(self.place.run(command + arguments, stdin=subprocess.PIPE))
-        self.addresses[PYTHON] = "127.0.0.1:" + self.python.expect(r"^synced (\d+)$")[1][1]
+        """It has no cluster settings of its own."""
+        settings = {"ClusterName": CLUSTER, "Seeds": ",".join(self.addresses.values()), "Tags": f"name={PYTHON}"}
+        self.programs.append(Member(self.place, "python", PYTHON, {**settings, "DataDirectory": self.place.folder / PYTHON}))
+        self.is_resting = threading.Event()
+        self.addCleanup(self.is_resting.set)
+        self.count = self.pool.submit(count_up, self.python, self.is_resting)
+        self.python.sync()
+        # The values of the first sync could overflow the node's event queue. No other member restarts before this point.
+        self.python.do("watch", "*")
+        self.addresses[PYTHON] = self.python.address
 
     def rest_python(self):
-        self.python.say("rest")
-        self.counters[PYTHON] = int(self.python.expect(r"^counted (\d+)$")[1][1])
+        self.is_resting.set()
+        self.counters[PYTHON] = self.count.result(PATIENCE)
 
     def stop_python(self):
         self.rest_python()
         del self.addresses[PYTHON]
-        self.python.popen.stdin.close()
-        self.assertEqual(self.python.end(), 0, self.python.text)
+        self.python.leave()
+        self.assertEqual(self.python.close(), 0, self.python.text[-2000:])
 
     def assert_python_limits_values(self):
-        self.python.say(f"set {MAX_VALUE_SIZE + 1}")
-        self.assertIn("GB_EVALUE_SIZE", self.python.expect(r"^set \d+: (.*)")[1][1])
+        with self.assertRaisesRegex(Refusal, "^value-size"):
+            self.python.set("large", "k", bytes(MAX_VALUE_SIZE + 1), "bytes")
 
     def assert_restarts_were_invisible(self):
         self.assertEqual({(node.name, owner): count for (node, owner), count in self.deletions().items()}, {})
@@ -58,13 +79,14 @@ class RollingRestartTests(RollingCase):
             counts = collections.Counter((item["node"], item["key"]) for _, item in watch.items() if item.get("group") == "stored")
             self.assertEqual([key for key, count in counts.items() if count > 1][:5], [], f"{node.name} repeated unchanged values")
         for program in self.programs:
-            self.assertIsNone(program.find("^(deleted|dead|forgotten|lagged)"), program.text[:2000])
+            self.assertIsNone(program.find(r"^\* (deleted|lagged|member forgotten|member \S+ \S+ dead)"), program.text[-2000:])
 
     def test_watchers_see_no_deletion_and_no_death_and_the_settings_stay(self):
         for name in NAMES:
             self.store_values(self.start(name))
         self.start_python()
-        self.python.say("store")
+        for key, value in STORED.items():
+            self.python.set("stored", key, value)
         settings = self.change_setting("Cluster.DeadMemberRetention", RETENTION)
 
         for _ in range(ROLLS):
@@ -85,4 +107,4 @@ class RollingRestartTests(RollingCase):
         for name in NAMES:
             self.stop(name)
         for name in NAMES:
-            self.python.expect(f"^forgotten {name}$")
+            self.python.expect_event("member", "forgotten", name)

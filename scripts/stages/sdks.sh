@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-# Stages of scripts/test for the Go and Python packages in sdk/.
+# Stages of scripts/test for the Go and Python packages in sdk/, and for the conformance suite.
 # shellcheck shell=bash
 
 # Set by scripts/lib.sh.
 : "${c_scratch:?}"
 
 readonly sdk_scratch=$c_scratch/sdks
-readonly go_modules=(sdk/go Tests/integration/members/go Benchmarks/sdks/go)
+readonly go_modules=(sdk/go Tests/conformance/drivers/go Benchmarks/sdks/go)
 
 # Lets cgo and the programs that it links find the library that build_sdks installs. Without the tag, Go would
 # compile the C core again for each set of flags.
@@ -33,14 +33,14 @@ install_python_package() {
     python3 -m venv "$sdk_scratch/venv" && "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check ./sdk/python
 }
 
-# The Go member is the one program of the gate that compiles the module's copy of the core. -O0 halves the time for that.
-build_members() {
-    gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/integration/members/member.c \
-        -L "$LD_LIBRARY_PATH" -lgoferbroke -o "$sdk_scratch/c-member" &&
-        GOFLAGS='' CGO_CFLAGS=-O0 go_in Tests/integration/members/go build -race -buildvcs=false -o "$sdk_scratch/go-member"
+# The Go driver is the one program of the gate that compiles the module's copy of the core. -O0 halves the time for that.
+build_drivers() {
+    gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/conformance/drivers/c/driver.c \
+        -L "$LD_LIBRARY_PATH" -lgoferbroke -o "$sdk_scratch/c-driver" &&
+        GOFLAGS='' CGO_CFLAGS=-O0 go_in Tests/conformance/drivers/go build -race -buildvcs=false -o "$sdk_scratch/go-driver"
 }
 
-# Builds ahead for the sdks stage, whose tests depend on real time. It also lints the Go code, because go vet must compile it.
+# Builds ahead for the sdks and conformance stages, whose tests depend on real time. It also lints the Go code, because go vet must compile it.
 stage_sdks-build() {
     local module status=0
     export CC=gcc
@@ -49,7 +49,7 @@ stage_sdks-build() {
     for module in "${go_modules[@]}"; do check "go vet in $module" go_in "$module" vet -race ./... || status=1; done
     # This runs no test, but fills Go's build cache.
     go_in sdk/go test -race -run '^$' ./... || status=1
-    build_members || status=1
+    build_drivers || status=1
     install_python_package || status=1
     return $status
 }
@@ -61,8 +61,7 @@ stage_sdks() {
     export CC=gcc PYTHONDONTWRITEBYTECODE=1 GOFER=${GOFER:-$(release_path gofer)}
     check "Go tests" go_in sdk/go test -race -count=1 ./... || status=1
     check "Python tests" timeout 600 "$python" -m unittest discover -s sdk/python/tests || status=1
-    C_MEMBER=$sdk_scratch/c-member GO_MEMBER=$sdk_scratch/go-member SDK_PYTHON=$python \
-        timeout 600 python3 Tests/integration/run.py test_sdks test_rolling_restart || status=1
+    SDK_PYTHON=$python timeout 600 python3 Tests/integration/run.py test_rolling_restart || status=1
     return $status
 }
 
@@ -72,6 +71,15 @@ check_python_client() {
     CC=false GOFERBROKE_CLIENT_ONLY=1 "$bin/pip" install --quiet --disable-pip-version-check --force-reinstall ./sdk/python &&
         GUNICORN=$bin/gunicorn PYTHONDONTWRITEBYTECODE=1 \
             timeout 600 "$bin/python" -m unittest discover -s sdk/python/tests -p 'test_client*'
+}
+
+stage_conformance() {
+    has_passed sdks-build || stage_sdks-build || return 1
+    has_passed swift-build || swift build --product ConformanceDriver "${swift_options[@]:?}" || return 1
+    use_sdk_library
+    GOFER=${GOFER:-$(release_path gofer)} SWIFT_DRIVER=${swift_scratch:?}/debug/ConformanceDriver C_DRIVER=$sdk_scratch/c-driver \
+        GO_DRIVER=$sdk_scratch/go-driver SDK_PYTHON=$sdk_scratch/venv/bin/python PYTHONDONTWRITEBYTECODE=1 \
+        timeout 600 python3 Tests/conformance/run.py
 }
 
 # The packages as users get them, outside the checkout.

@@ -8,7 +8,7 @@ stage_format() {
     mapfile -t files < <(find Sources Tests Examples Package.swift \( -name '.build*' -o -path Tests/Compatibility/swift \) -prune \
         -o -name '*.swift' -print | sort)
     swift format lint --strict --parallel "${files[@]}" || status=1
-    mapfile -t files < <(find csrc include Sources Tests/c Tests/integration Tests/Compatibility/name-clash Examples/c Benchmarks sdk \
+    mapfile -t files < <(find csrc include Sources Tests/c Tests/conformance Tests/Compatibility/name-clash Examples/c Benchmarks sdk \
         \( -name '.build*' -o -name build -o -path sdk/go/internal/core \) -prune -o -name '*.[ch]' -print | sort)
     clang-format --dry-run -Werror "${files[@]}" || status=1
     return $status

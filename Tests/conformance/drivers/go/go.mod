@@ -1,4 +1,4 @@
-module members
+module driver
 
 go 1.19
 

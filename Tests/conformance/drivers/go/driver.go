@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The Go driver of the conformance suite. ../../README.md describes its protocol.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	goferbroke "github.com/kristianJW54/GoferBroke/sdk/go"
+)
+
+var (
+	node     *goferbroke.Node
+	started  = make(chan struct{})
+	released = make(chan struct{})
+	output   = log.New(os.Stdout, "", 0)
+)
+
+var errorWords = map[goferbroke.Code]string{
+	goferbroke.ErrInvalid:       "invalid-argument",
+	goferbroke.ErrBusy:          "busy",
+	goferbroke.ErrGroup:         "group-size",
+	goferbroke.ErrValueSize:     "value-size",
+	goferbroke.ErrNotFound:      "not-found",
+	goferbroke.ErrTimeout:       "timed-out",
+	goferbroke.ErrUnknownMember: "unknown-node",
+	goferbroke.ErrNoHandler:     "no-handler",
+	goferbroke.ErrHandler:       "handler-failed",
+	goferbroke.ErrMemberDied:    "member-died",
+	goferbroke.ErrTLS:           "tls",
+	-302:                        "connection-refused", // GB_ECONNREFUSED has no constant of its own.
+}
+
+var memberChanges = map[goferbroke.EventKind]string{
+	goferbroke.EventMemberJoined:    "joined",
+	goferbroke.EventMemberRestarted: "restarted",
+	goferbroke.EventMemberUpdated:   "updated",
+	goferbroke.EventMemberStatus:    "status",
+	goferbroke.EventMemberForgotten: "forgotten",
+}
+
+var parsers = map[string]func(string) any{
+	"string": func(word string) any { return string(fromHex(word)) },
+	"bytes":  func(word string) any { return fromHex(word) },
+	"int":    scan[int], "int8": scan[int8], "int16": scan[int16], "int32": scan[int32], "int64": scan[int64],
+	"uint8": scan[uint8], "uint16": scan[uint16], "uint32": scan[uint32], "uint64": scan[uint64],
+	"float64": scan[float64], "bool": scan[bool],
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func scan[T any](word string) any {
+	var value T
+	must(fmt.Sscan(word, &value))
+	return value
+}
+
+func fromHex(word string) []byte { return must(hex.DecodeString(word)) }
+
+func toHex[T string | []byte](data T) string { return hex.EncodeToString([]byte(data)) }
+
+func milliseconds(word string) time.Duration {
+	return time.Duration(must(strconv.Atoi(word))) * time.Millisecond
+}
+
+func say(words ...any) { output.Println(words...) }
+
+// logLines takes the output of Go's default logger, whose lines begin with their level.
+type logLines struct{}
+
+func (logLines) Write(line []byte) (int, error) {
+	level, text, _ := strings.Cut(strings.TrimSpace(string(line)), " ")
+	say("* log", strings.Replace(strings.ToLower(level), "warn", "warning", 1), text)
+	return len(line), nil
+}
+
+func errorWord(err error) string {
+	for code, word := range errorWords {
+		if errors.Is(err, code) {
+			return word
+		}
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "timed-out"
+	}
+	if err == nil {
+		return "ok"
+	}
+	return "other"
+}
+
+func memberWords(member goferbroke.Member) []any {
+	port := "0" + member.Address[strings.LastIndex(member.Address, ":")+1:]
+	words := []any{member.Name, member.Status, member.Generation, port}
+	for key, value := range member.Tags {
+		words = append(words, key+"="+value)
+	}
+	return words
+}
+
+func onEvent(event goferbroke.Event) {
+	<-started
+	if change, ok := memberChanges[event.Kind]; ok {
+		member := goferbroke.Member{Name: event.Member, Status: event.Status, Generation: event.Generation, Address: event.Address}
+		members, _ := node.Members() // A closed node has none.
+		for _, known := range members {
+			if known.Name == member.Name {
+				member.Tags = known.Tags
+			}
+		}
+		say(append([]any{"* member", change}, memberWords(member)...)...)
+	}
+	switch event.Kind {
+	case goferbroke.EventUser:
+		say("* user", event.Member, event.Topic, toHex(event.Payload))
+	case goferbroke.EventLagged:
+		say("* lagged")
+	}
+}
+
+func reportChanges(changes <-chan goferbroke.Change) {
+	for change := range changes {
+		switch text, _ := change.Value.(string); change.Kind {
+		case goferbroke.ChangeSet:
+			say("* change", change.Member, change.KeyGroup, change.Key, toHex(text))
+		case goferbroke.ChangeDeleted:
+			say("* deleted", change.Member, change.KeyGroup, change.Key, "")
+		case goferbroke.ChangeReset:
+			say("* lagged")
+		}
+	}
+}
+
+func handle(ctx context.Context, request goferbroke.Request) ([]byte, error) {
+	switch string(request.Payload) {
+	case "fail":
+		return nil, errors.New("out of stock")
+	case "hold":
+		say("* held")
+		select {
+		case <-released:
+			return []byte("released"), node.Set("handler", "state", "released")
+		case <-ctx.Done():
+			say("* cancelled")
+			return nil, ctx.Err()
+		}
+	}
+	kind := "request"
+	if request.IsQuery {
+		kind = "query"
+	}
+	return []byte(fmt.Sprintf("%s %s %s %s", request.From, request.Topic, kind, request.Payload)), nil
+}
+
+// call runs the commands whose last word is a timeout.
+func call(verb string, word []string, item func(...any)) error {
+	ctx, cancel := context.WithTimeout(context.Background(), milliseconds(word[len(word)-1]))
+	defer cancel()
+	var answers []goferbroke.Answer
+	var target goferbroke.Target
+	var err error
+	if len(word) == 5 && word[2] != "" {
+		target.Tags = map[string]string{word[2]: word[3]}
+	}
+	switch verb {
+	case "synced":
+		return node.WaitSynced(ctx)
+	case "request":
+		answer, err := node.Request(ctx, word[0], word[1], fromHex(word[2]))
+		item(toHex(answer))
+		return err
+	case "query":
+		answers, err = node.Query(ctx, word[0], fromHex(word[1]), target)
+	case "event":
+		answers, err = node.SendEvent(ctx, word[0], fromHex(word[1]), target)
+	case "receipt":
+		answers, err = node.WaitReceipt(ctx, word[0], word[1], target)
+	}
+	for _, answer := range answers {
+		item(answer.Member, errorWord(answer.Err), toHex(answer.Payload))
+	}
+	if errors.Is(err, goferbroke.ErrIncomplete) {
+		return nil
+	}
+	return err
+}
+
+func perform(verb string, word []string, item func(...any)) error {
+	ctx := context.Background()
+	switch verb {
+	case "set":
+		value := parsers[word[2]](word[3])
+		if ttl := milliseconds(word[4]); ttl > 0 {
+			return node.SetWithTTL(word[0], word[1], value, ttl)
+		}
+		return node.Set(word[0], word[1], value)
+	case "set-ordered":
+		return node.SetOrdered(word[0], word[1], string(fromHex(word[2])))
+	case "get":
+		delta, err := node.Get(word[0], word[1], word[2])
+		switch value := delta.Value.(type) {
+		case string:
+			item(delta.ValueType, toHex(value))
+		case []byte:
+			item("bytes", toHex(value))
+		default:
+			item(delta.ValueType, value)
+		}
+		return err
+	case "delete":
+		return node.Delete(word[0], word[1])
+	case "watch":
+		go reportChanges(must(node.Watch(ctx, goferbroke.Selector{KeyGroup: strings.TrimPrefix(word[0], "*")})))
+	case "flush":
+		return node.Sync(ctx)
+	case "members":
+		for _, member := range must(node.Members()) {
+			item(memberWords(member)...)
+		}
+	case "tag":
+		return node.SetTag(word[0], word[1])
+	case "untag":
+		return node.DeleteTag(word[0])
+	case "forget":
+		return node.Forget(word[0])
+	case "join":
+		count, err := node.Join(ctx, strings.Split(word[0], ",")...)
+		item(count)
+		return err
+	case "leave":
+		err := node.Stop(ctx)
+		<-node.Closed()
+		item(err == nil)
+		if !errors.Is(err, goferbroke.ErrUndelivered) {
+			return err
+		}
+	case "serve":
+		return node.Handle(word[0], handle)
+	case "release":
+		close(released)
+	case "request", "query", "event", "receipt", "synced":
+		return call(verb, word, item)
+	case "problems":
+		for _, problem := range node.Problems() {
+			item(problem.Code, problem.Severity, problem.Since.UnixMilli(), toHex(problem.Summary), toHex(problem.Advice))
+		}
+	case "statistics":
+		stats := must(node.Stats())
+		item(stats.MembersAlive, stats.BytesSent, stats.DeltasApplied)
+	case "metrics":
+		item("text", toHex(must(node.Metrics())))
+	default:
+		log.Fatalf("unknown verb %q", verb)
+	}
+	return nil
+}
+
+func configuration(arguments []string) goferbroke.Config {
+	config := goferbroke.Config{Settings: map[string]string{}, Tags: map[string]string{}, OnEvent: onEvent}
+	fields := map[string]*string{
+		"Name": &config.Name, "ClusterName": &config.ClusterName, "Host": &config.Host, "DataDirectory": &config.DataDirectory,
+		"TLS.ClusterKeyFile": &config.TLS.ClusterKeyFile, "TLS.CAFile": &config.TLS.CAFile,
+		"TLS.CertFile": &config.TLS.CertFile, "TLS.KeyFile": &config.TLS.KeyFile,
+	}
+	for _, argument := range arguments {
+		switch key, value, _ := strings.Cut(argument, "="); {
+		case fields[key] != nil:
+			*fields[key] = value
+		case key == "Seeds":
+			config.Seeds = strings.Split(value, ",")
+		case key == "Tags":
+			for _, tag := range strings.Split(value, ",") {
+				key, value, _ := strings.Cut(tag, "=")
+				config.Tags[key] = value
+			}
+		default:
+			config.Settings[key] = value
+		}
+	}
+	return config
+}
+
+func main() {
+	log.SetFlags(0)
+	log.SetOutput(logLines{})
+	node = must(goferbroke.Start(configuration(os.Args[1:])))
+	close(started)
+	say("* ready", node.Port())
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, 4<<20)
+	for lines.Scan() {
+		go func(word []string) {
+			item := func(words ...any) { say(append([]any{word[0], "item"}, words...)...) }
+			if err := perform(word[1], word[2:], item); err != nil {
+				say(word[0], "error", errorWord(err), toHex(err.Error()))
+			} else {
+				say(word[0], "ok")
+			}
+		}(strings.Split(lines.Text(), " "))
+	}
+	_ = node.Close() // This fails after a leave and on a full disk, which are parts of scenarios.
+}

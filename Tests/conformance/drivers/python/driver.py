@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Python driver of the conformance suite. ../../README.md describes its protocol."""
+
+import contextlib
+import logging
+import os
+import sys
+import threading
+import traceback
+
+import goferbroke
+
+ERROR_WORDS = {
+    "GB_EINVAL": "invalid-argument",
+    "GB_EBUSY": "busy",
+    "GB_EGROUP": "group-size",
+    "GB_EVALUE_SIZE": "value-size",
+    "GB_ENOTFOUND": "not-found",
+    "GB_ETIMEDOUT": "timed-out",
+    "GB_EUNKNOWN_NODE": "unknown-node",
+    "GB_ENO_HANDLER": "no-handler",
+    "GB_EHANDLER": "handler-failed",
+    "GB_EDIED": "member-died",
+    "GB_ECONNREFUSED": "connection-refused",
+    "GB_ETLS": "tls",
+}
+PARSERS = {"string": lambda word: bytes.fromhex(word).decode(), "bytes": bytes.fromhex, "float64": float, "bool": "true".__eq__}
+TLS_FIELDS = {"TLS.ClusterKeyFile": "cluster_key_file", "TLS.CAFile": "ca_file", "TLS.CertFile": "cert_file", "TLS.KeyFile": "key_file"}
+# Large enough for every value of a first sync.
+BUFFER = 100_000
+
+output_lock = threading.Lock()
+released = threading.Event()
+
+
+def say(*words):
+    with output_lock, open(sys.stdout.fileno(), "w", encoding="utf-8", closefd=False) as output:
+        print(*words, file=output)
+
+
+def to_word(value):
+    if isinstance(value, str | bytes):
+        return (value.encode() if isinstance(value, str) else value).hex()
+    return str(value).lower()
+
+
+def error_word(error):
+    return ERROR_WORDS.get(error.name, error.name)
+
+
+def spawn(function, *arguments):
+    def run():
+        try:
+            with contextlib.suppress(goferbroke.ClosedError):  # That is how a stream ends.
+                function(*arguments)
+        except Exception:
+            traceback.print_exc()
+            os._exit(1)
+
+    threading.Thread(target=run, daemon=True).start()
+
+
+class LogLines(logging.Handler):
+    def emit(self, record):
+        say("* log", record.levelname.lower(), record.getMessage())
+
+
+def member_words(member):
+    return member.name, member.status.name.lower(), member.generation, member.port, *(f"{k}={v}" for k, v in member.tags.items())
+
+
+def report(items):
+    for item in items:
+        match item:
+            case goferbroke.Lagged():
+                say("* lagged")
+            case goferbroke.MemberEvent():
+                say("* member", item.change.name.lower(), *member_words(item.member))
+            case goferbroke.UserEvent():
+                say("* user", item.sender, item.topic, item.payload.hex())
+            case _:
+                text = item.value if isinstance(item.value, str) else ""
+                say("* deleted" if item.value is None else "* change", item.member, item.group, item.key, to_word(text))
+
+
+def handle(node, request):
+    if request.payload == b"fail":
+        raise RuntimeError("out of stock")
+    if request.payload != b"hold":
+        return f"{request.sender} {request.topic} {'query' if request.is_query else 'request'} ".encode() + request.payload
+    say("* held")
+    while not released.is_set():
+        if request.cancelled.wait(0.01):
+            say("* cancelled")
+            return None
+    node.set("handler", "state", "released")
+    return "released"
+
+
+def outcomes(result):
+    answers = [(name, "ok", payload.hex()) for name, payload in result.answers.items()]
+    return answers + [(name, error_word(error), "") for name, error in result.errors.items()]
+
+
+def call(node, words, timeout):
+    """Runs the commands whose last word is a timeout, and returns their items."""
+    match words:
+        case ["synced"]:
+            node.wait_synced(timeout)
+        case ["request", member, topic, payload]:
+            return [[node.request(member, topic, bytes.fromhex(payload), timeout=timeout).hex()]]
+        case ["query", topic, payload, key, value]:
+            return outcomes(node.query(topic, bytes.fromhex(payload), tags={key: value} if key else None, timeout=timeout))
+        case ["event", topic, payload, key, value]:
+            return outcomes(node.send_event(topic, bytes.fromhex(payload), tags={key: value} if key else None, timeout=timeout))
+        case ["receipt", group, key]:
+            try:
+                return outcomes(node.wait_receipt(group, key, timeout=timeout))
+            except goferbroke.IncompleteError as error:
+                return outcomes(error.report)
+        case _:
+            raise ValueError(f"unknown command {words}")
+    return []
+
+
+def perform(node, words):
+    """Returns the items of the answer."""
+    match words:
+        case ["set", group, key, kind, value, ttl]:
+            node.set(group, key, PARSERS.get(kind, int)(value), type=goferbroke.ValueType[kind.upper()], ttl=int(ttl) / 1000 or None)
+        case ["set-ordered", group, key, value]:
+            node.set(group, key, bytes.fromhex(value).decode(), ordered=True)
+        case ["get", member, group, key]:
+            entry = node.entry(group, key, member=member)
+            return [[entry.type.name.lower(), to_word(entry.value)]]
+        case ["delete", group, key]:
+            node.delete(group, key)
+        case ["watch", pattern]:
+            group = None if pattern == "*" else pattern
+            changes = node.watch(group, buffer=BUFFER)
+            report(node.entries(group))
+            spawn(report, changes)
+        case ["flush"]:
+            node.flush()
+        case ["members"]:
+            return map(member_words, node.members())
+        case ["tag", key, value]:
+            node.set_tag(key, value)
+        case ["untag", key]:
+            node.delete_tag(key)
+        case ["forget", name]:
+            node.forget(name)
+        case ["join", addresses]:
+            return [[node.join(*addresses.split(","), timeout=30)]]
+        case ["leave"]:
+            is_delivered = node.leave()
+            node.close()
+            return [[to_word(is_delivered)]]
+        case ["serve", topic]:
+            node.serve(topic, lambda request: handle(node, request))
+        case ["release"]:
+            released.set()
+        case ["problems"]:
+            return [
+                (found.code, found.severity, int(found.since.timestamp() * 1000), to_word(found.summary), to_word(found.advice))
+                for found in node.problems()
+            ]
+        case ["statistics"]:
+            counts = node.statistics()
+            return [[counts.members_alive, counts.bytes_sent, counts.deltas_applied]]
+        case ["metrics"]:
+            return [["text", to_word(node.metrics())]]
+        case _:
+            return call(node, words[:-1], int(words[-1]) / 1000)
+    return []
+
+
+def answer(node, number, *words):
+    try:
+        for item in perform(node, words):
+            say(number, "item", *item)
+        say(number, "ok")
+    except goferbroke.Error as error:
+        say(number, "error", error_word(error), to_word(error.message))
+
+
+def start(settings):
+    tls = {field: settings.pop(key) for key, field in TLS_FIELDS.items() if key in settings}
+    return goferbroke.Node(
+        settings.pop("Name"),
+        cluster=settings.pop("ClusterName", None),
+        seeds=settings.pop("Seeds", ()),
+        tags=dict(tag.split("=") for tag in settings.pop("Tags", "").split(",") if tag),
+        data_directory=settings.pop("DataDirectory", None),
+        tls=goferbroke.TLS(**tls) if tls else None,
+        settings=settings,
+    )
+
+
+def main():
+    logging.getLogger("goferbroke").addHandler(LogLines())
+    logging.getLogger("goferbroke").setLevel(logging.INFO)
+    node = start(dict(argument.split("=", 1) for argument in sys.argv[1:]))
+    spawn(report, node.member_events())
+    spawn(report, node.user_events())
+    say("* ready", node.port)
+    for line in sys.stdin:
+        spawn(answer, node, *line.rstrip("\n").split(" "))
+    with contextlib.suppress(goferbroke.StorageError):  # A full disk is part of a scenario.
+        node.close(leave=False)
+
+
+if __name__ == "__main__":
+    main()
