@@ -79,7 +79,7 @@ class RollingRestartTests(RollingCase):
             counts = collections.Counter((item["node"], item["key"]) for _, item in watch.items() if item.get("group") == "stored")
             self.assertEqual([key for key, count in counts.items() if count > 1][:5], [], f"{node.name} repeated unchanged values")
         for program in self.programs:
-            self.assertIsNone(program.find(r"^\* (deleted|lagged|member forgotten|member \S+ \S+ dead)"), program.text[-2000:])
+            self.assertIsNone(program.find(r"^\* (deleted|lagged|member forgotten|member \S+ \S+ dead).*"))
 
     def test_watchers_see_no_deletion_and_no_death_and_the_settings_stay(self):
         for name in NAMES:

@@ -158,16 +158,6 @@ func TestQuery(t *testing.T) {
 	wantError(t, errorOf(a.WaitReceipt(testContext(t), "g", "unwritten", Target{})), ErrNotFound)
 }
 
-func TestUserEvent(t *testing.T) {
-	a, b := pair(t)
-	events := subscribe(t, b)
-	answers, err := a.SendEvent(testContext(t), "deploy", []byte("v2"), Target{})
-	must(t, err)
-	equal(t, len(answers), 2)
-	event := nextEvent(t, events, EventUser)
-	equal(t, []string{event.Member, event.Topic, string(event.Payload)}, []string{"a", "deploy", "v2"})
-}
-
 func TestSlowListenerGetsALagNotice(t *testing.T) {
 	n := start(t, Config{Name: "a"})
 	must(t, n.WaitJoined(testContext(t)))

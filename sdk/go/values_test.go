@@ -204,6 +204,17 @@ func TestSnapshotHidesOlderChanges(t *testing.T) {
 	equal(t, s.covers(Change{ChangeSet, delta(5)}), false)
 }
 
+func TestSnapshotHidesChangesOfAnEarlierGeneration(t *testing.T) {
+	delta := func(generation, version uint64) Delta {
+		return Delta{Member: "a", Generation: generation, Key: "k", Version: version}
+	}
+	s := snapshot{}
+	s.add(delta(2, 5))
+	equal(t, s.covers(Change{ChangeSet, delta(1, 8)}), true)
+	equal(t, s.covers(Change{ChangeDeleted, delta(1, 8)}), true)
+	equal(t, s.covers(Change{ChangeSet, delta(3, 1)}), false)
+}
+
 func TestReadingANumberDoesNotAllocate(t *testing.T) {
 	n := start(t, Config{Name: "a"})
 	key := NewKey[int]("g", "k")
