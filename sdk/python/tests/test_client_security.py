@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+import asyncio
 import base64
 import contextlib
 import json
@@ -12,7 +13,7 @@ import unittest
 
 import goferbroke as gb
 from client_support import ClientTest
-from goferbroke.client import Client, NoNodeError, _wire
+from goferbroke.client import AsyncClient, Client, NoNodeError, _wire
 from support import PATIENCE
 
 HAS_PSK = getattr(ssl, "HAS_PSK", False)
@@ -91,6 +92,22 @@ class Security(ClientTest):
             self.client(node.port, tls=self.tls("writer", **locked, key_password_file=self.write("password", "secret\r\n"))).ping()
             self.assertRaisesRegex(gb.SecurityError, "encrypted", Client, node.port, tls=self.tls("writer", **locked))
         self.assertFalse(self.accepts("ca/writer.crt", "ca/writer.key", self.tls()))
+
+    def test_a_burst_of_calls_stays_below_the_nodes_limit_on_handshakes(self):
+        self.make_ca()
+        node = self.start("a", *"--tls-ca ca/ca.crt --tls-cert ca/a.crt --tls-key ca/a.key".split())
+
+        async def main():
+            barrier = asyncio.Barrier(100)
+
+            async def meet(_):
+                await barrier.wait()
+
+            async with AsyncClient(node.port, tls=self.tls("writer"), timeout=PATIENCE, max_connections=100) as client:
+                await client.serve("meet", meet, concurrency=100)
+                return await asyncio.gather(*(client.request("a", "meet", timeout=PATIENCE) for _ in range(100)))
+
+        self.assertEqual(asyncio.run(main()), [b""] * 100)
 
     def test_a_chain_is_checked_up_to_the_highest_ca_and_must_be_a_nodes(self):
         self.write("empty.cnf", "")

@@ -95,7 +95,7 @@ class Connection:
             raise no_node(f"{self.name} did not answer the handshake in time") from None
         except DisconnectedError as error:
             # In TLS 1.3, a client learns only at its first read that its certificate was refused.
-            if isinstance(error.__cause__, ssl.SSLError):
+            if isinstance(error.__cause__, ssl.SSLError) and not isinstance(error.__cause__, ssl.SSLEOFError):
                 raise failure("GB_ETLS", f"{error.message}; check the client's certificate") from error.__cause__
             raise no_node(f"{self.name} did not accept the client: {error.message}") from error.__cause__
 
@@ -109,6 +109,8 @@ class Connection:
                 except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as wish:
                     to_write = isinstance(wish, ssl.SSLWantWriteError)
                 await waiter.ready([secured], deadline, to_write=to_write)
+        except (ssl.SSLEOFError, ConnectionError) as error:
+            raise no_node(f"{self.name} ended the TLS handshake; check that the node has TLS on and is below its client limit") from error
         except OSError as error:
             raise failure("GB_ETLS", f"the TLS handshake with {self.name} failed: {error}") from error
         raise self._timeout()

@@ -13,7 +13,7 @@ from collections import deque
 from .._errors import Error
 from ._connection import Connection
 from ._dialing import Dialer
-from ._errors import failure
+from ._errors import failure, no_node
 from ._waiters import Turns, Waiter
 
 
@@ -28,6 +28,8 @@ class Pool:
         # Calls have their own limit, so that those that wait for other members cannot hold up reads and writes.
         message = f"all {size} connections were in use until the timeout, and nothing was sent; raise max_connections"
         self.plain_turns, self.call_turns = Turns(size, message), Turns(size, message)
+        # A node drops connections when too many from one address are in their handshake.
+        self._dial_turns = Turns(4, "")
         # A node accepts 256 clients, so a burst must not leave many connections behind. The oldest is dropped, which closes it.
         self._idle: deque[Connection] = deque(maxlen=(size + 1) // 2)
         self._all: set[weakref.ref[Connection]] = set()
@@ -35,7 +37,13 @@ class Pool:
     async def dial(self, deadline: float) -> Connection:
         if self.is_closed:
             raise closed_error()
-        connection = await self._dialer.dial(self._waiter, deadline)
+        with self._dial_turns.ticket() as ticket:
+            try:
+                if ticket is not None:
+                    await self._waiter.result(ticket, deadline)
+            except TimeoutError:
+                raise no_node("the node did not answer earlier handshakes in time") from None
+            connection = await self._dialer.dial(self._waiter, deadline)
         self._all.add(weakref.ref(connection, self._all.discard))
         if self.is_closed:
             connection.close()
