@@ -11,13 +11,12 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from .._errors import Error, NotFoundError
-from .._events import log
 from .._types import Request
 from .._values import Payload, payload_bytes
 from .._waiting import Outcome
 from . import _messages, _wire
 from ._connection import Connection
-from ._errors import disconnected, malformed
+from ._errors import disconnected, log, malformed
 from ._pool import Pool
 from ._waiters import Waiter
 

@@ -10,10 +10,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from .._errors import Error
-from .._events import log
 from .._types import TLS, Path
 from ._credentials import CERTIFICATE, PRIVATE_KEY, CredentialFile
-from ._errors import failure
+from ._errors import failure, log
 from ._wire import TOKEN_MAX
 
 _ALPN = ["goferbroke/1"]
