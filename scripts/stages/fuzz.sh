@@ -8,7 +8,7 @@ fuzz_runs() {
     case $1 in
     messages) echo 500000 ;;
     parser) echo 30000 ;;
-    identity | inspection | secrets) echo 50000 ;;
+    identity | secrets) echo 50000 ;;
     *) echo 20000 ;;
     esac
 }

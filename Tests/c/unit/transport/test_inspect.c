@@ -105,6 +105,20 @@ GB_TEST(inspect, a_node_reports_without_its_host)
     pair_close(&p);
 }
 
+GB_TEST(inspect, a_report_has_the_network_type_and_the_problems)
+{
+    pair p;
+    pair_open(&p, t, kit_options("a"), kit_options("b"));
+    const gb_bridge_host host = {.own_network_type = GB_BRIDGE_NETWORK_PUBLIC};
+    expect_ok(gb_bridge_describe_host(p.b, host));
+    kit_expect_event(&p.k, p.b, GB_EVENT_PROBLEM);
+    expect_ok(ask(&p, "b", "{}"));
+    expect_part(&p, "\"joined\":true");
+    expect_part(&p, "\"network\":{\"type\":\"PUBLIC\"");
+    expect_part(&p, "{\"code\":\"advertised_address_loopback\",\"severity\":\"");
+    pair_close(&p);
+}
+
 GB_TEST(inspect, a_check_compares_views_and_dials)
 {
     pair p;
