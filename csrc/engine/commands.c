@@ -212,6 +212,26 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
 }
 
+void gb_engine_drain(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    if (!e->drain.is_draining) {
+        e->drain.is_draining = true;
+        e->drain.deadline = e->now + e->settings.leave_timeout_us;
+    }
+}
+
+void gb_engine_skip_handlers(gb_engine *e)
+{
+    e->drain.has_no_handlers = true;
+}
+
+bool gb_engine_is_drained(const gb_engine *e)
+{
+    return e->drain.is_draining && !e->is_leaving && !e->is_stopped &&
+           e->now >= gb_drain_ends_at(e);
+}
+
 void gb_engine_leave(gb_engine *e, gb_time_us now)
 {
     gb_engine_drain(e, now);
