@@ -194,16 +194,10 @@ static void write_address(gb_json_writer *w, const char *key, const gb_own_addre
     gb_json_close(w, '}');
 }
 
-static const char *network_type(const gb_node *node)
-{
-    static const char *const types[] = {"LOCAL", "LOCAL", "PRIVATE", "PUBLIC", "DYNAMIC"};
-    double position = 0;
-    (void)gb_engine_config_number(node->engine, "Cluster.ClusterNetworkType", &position);
-    return NAME_OF(types, (size_t)position);
-}
-
 static void write_network(const gb_node *node, gb_json_writer *w)
 {
+    static const char *const types[] = {"UNDEFINED", "LOCAL", "PRIVATE", "PUBLIC", "DYNAMIC"};
+    uint32_t type = gb_node_network_type(node);
     /* Only the loop writes it, so the loop can read it without `stats_mutex`. */
     const gb_network_status *status = &node->network_status;
     gb_json_open(w, "addresses", '[');
@@ -216,7 +210,7 @@ static void write_network(const gb_node *node, gb_json_writer *w)
     gb_json_close(w, ']');
 
     gb_json_open(w, "network", '{');
-    gb_json_put_text(w, "type", network_type(node));
+    gb_json_put_text(w, "type", NAME_OF(types, type));
     write_address(w, "bound", &status->bound);
     bool is_public = false;
     gb_json_open(w, "advertised", '[');
@@ -285,7 +279,7 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     gb_json_put_uint(w, "generation", gb_node_generation(node));
     gb_json_put_time(w, "started", node->inspection.started_ms);
     gb_json_put_uint(w, "uptime_ms", (now - node->inspection.started_at) / 1000);
-    gb_json_put_bool(w, "joined", node->inspection.is_joined);
+    gb_json_put_bool(w, "joined", node->checks.has_joined);
     gb_json_put_text(w, "version", gb_version_string());
     write_statistics(node, w);
     write_problems(node, w);

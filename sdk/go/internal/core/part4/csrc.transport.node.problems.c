@@ -91,12 +91,16 @@ static uint32_t cluster_type(const gb_node *node)
                : file_type;
 }
 
+uint32_t gb_node_network_type(const gb_node *node)
+{
+    uint32_t own_type = node->checks.host.own_network_type;
+    return own_type != GB_BRIDGE_NETWORK_UNDEFINED ? own_type : cluster_type(node);
+}
+
 static void check_own_addresses(gb_node *node)
 {
-    uint32_t type = cluster_type(node);
-    uint32_t own_type = node->checks.host.own_network_type;
-    gb_check_own_addresses(&node->problems, &node->network_status,
-                           own_type != GB_BRIDGE_NETWORK_UNDEFINED ? own_type : type, type);
+    gb_check_own_addresses(&node->problems, &node->network_status, gb_node_network_type(node),
+                           cluster_type(node));
     node->checks.are_addresses_due = false;
 }
 

@@ -43,9 +43,6 @@ static bool is_host_stalled(const gb_node *node, gb_time_us now)
 
 bool gb_node_inspect(gb_node *node, const gb_event *event)
 {
-    if (event->kind == GB_EVENT_JOINED) {
-        node->inspection.is_joined = true;
-    }
     bool is_reserved = gb_event_is_reserved(event);
     if (!is_reserved && event->kind != GB_EVENT_TRACE) {
         return false;

@@ -184,7 +184,6 @@ typedef struct gb_node_inspection {
     gb_inspector inspector;
     gb_time_us started_at;
     int64_t started_ms; /* since 1970 */
-    bool is_joined;
     bool has_host_detector;
 } gb_node_inspection;
 
@@ -436,6 +435,8 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload);
 /* Runs the checks that are due, and stages GB_EVENT_PROBLEM. */
 void gb_node_run_checks(gb_node *node, gb_time_us now);
 gb_time_us gb_node_checks_deadline(const gb_node *node);
+/* The GB_BRIDGE_NETWORK_… in force for this node. */
+uint32_t gb_node_network_type(const gb_node *node);
 
 /* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
 void gb_node_advance_sync(gb_node *node);
