@@ -19,6 +19,7 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/status.h"
+#include "engine/messaging/drain.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/trace.h"
