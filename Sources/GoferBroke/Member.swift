@@ -62,8 +62,6 @@ public struct Member: Sendable, Hashable {
     public var link: LinkKind?
     /// The labels that the member gave itself, such as `role=api`. A member that died or left keeps its last tags.
     public var tags: [String: String] = [:]
-    /// Also known for a member behind NAT, whose ``reachability`` does not tell.
-    var advertisesPublicAddress = false
     /// Set only in member events: the member has restarted, and its address and tags have not arrived yet. Such an event is for the
     /// failure detector alone.
     package var isProvisional = false

@@ -166,53 +166,6 @@ import Testing
         await node.shutdown()
     }
 
-    @Test func expiryBecomesAProblemInTheLastFifth() async throws {
-        // This node is stopped, so that its own checks do not interfere.
-        let node = try self.node { _ in }
-        await node.shutdown()
-        func day(_ number: Double) -> Date { Date(timeIntervalSince1970: number * 86_400) }
-        var status = SecurityStatus()
-        func codes(at number: Double) -> [Problem.Code] {
-            node.checkSecurity(status, at: .now, date: day(number))
-            return node.problems.map(\.code)
-        }
-        status.certificate = .init(subject: "", issuer: "", validity: day(0)...day(10), caValidity: day(0)...day(100))
-        #expect([7.9, 8.1, 10.1].map(codes) == [[], [.certificateExpiring], [.certificateExpired]])
-        status.certificate?.validity = day(79)...day(99)
-        #expect([79, 81].map(codes) == [[], [.certificateExpiring]])
-        #expect(node.problems.first?.summary.contains("CA certificate expires at 1970-04-11") == true)
-    }
-
-    @Test func aRevocationListIsAProblemOnlyWhenItsUpdateIsOverdue() async throws {
-        let node = try self.node { _ in }
-        await node.shutdown()
-        func hour(_ number: Double) -> Date { Date(timeIntervalSince1970: number * 3_600) }
-        var status = SecurityStatus()
-        func codes(at number: Double) -> [Problem.Code] {
-            node.checkSecurity(status, at: .now, date: hour(number))
-            return node.problems.map(\.code)
-        }
-        status.certificate = .init(subject: "", issuer: "", validity: hour(0)...hour(2_000), caValidity: hour(0)...hour(1_000))
-        (status.revocations.thisUpdate, status.revocations.nextUpdate) = (hour(0), hour(24))
-        #expect([23.9, 24.9, 25.1].map(codes) == [[], [], [.revocationListOutdated]])
-        // A list of `gofer cert` ends with its CA.
-        status.revocations.nextUpdate = hour(1_000)
-        #expect([26, 1_002].map(codes) == [[], [.certificateExpired]])
-    }
-
-    @Test func exposedPortsAreProblemsOnlyOutsideLoopback() {
-        var status = SecurityStatus()
-        func codes(isLoopback: Bool = false, hasClientPort: Bool = true) -> [Problem.Code] {
-            status.exposures(isLoopback: isLoopback, hasClientPort: hasClientPort)
-        }
-        #expect(codes() == [.gossipNotEncrypted, .clientPortOpen])
-        #expect(codes(isLoopback: true) == [] && codes(hasClientPort: false) == [.gossipNotEncrypted])
-        (status.mode, status.clientAccess) = (.prefer, .plainToken)
-        #expect(codes() == [.gossipNotEncrypted, .clientTokenNotEncrypted])
-        (status.mode, status.clientAccess) = (.require, .tls)
-        #expect(codes() == [])
-    }
-
     @Test func clientsGetTheRoleOfTheirCredentials() async throws {
         let authority = try TestAuthority()
         let (writer, reader) = (randomKey(), randomKey())

@@ -8,40 +8,57 @@ internal import GoferBrokeConfiguration
 struct NetworkOptions: Sendable {
     var isTraversalOn = true
     var isRelayOn = true
-    /// The type that this node's own addresses must fit; nil accepts any.
-    var strictOwnType: ClusterNetworkType?
-    /// The type that the addresses of members must fit; nil accepts any.
-    var strictMemberType: ClusterNetworkType?
+    /// The node's `NetworkType`; `undefined` stands for the cluster's.
+    var ownType = ClusterNetworkType.undefined
+    /// The type in the cluster configuration file.
+    var clusterType = ClusterNetworkType.undefined
+    /// Whether addresses that do not fit are refused.
+    var isStrict = false
 
     init() {}
 
     init(node: NodeConfiguration, cluster: ClusterConfiguration) {
         self.isTraversalOn = node.isNATTraversalOn
         self.isRelayOn = node.isRelayOn
-        if cluster.isNetworkTypeStrict {
-            self.strictOwnType = node.effectiveNetworkType(in: cluster)
-            self.strictMemberType = cluster.effectiveNetworkType
-        }
+        self.ownType = node.networkType
+        self.clusterType = cluster.effectiveNetworkType
+        self.isStrict = cluster.isNetworkTypeStrict
     }
 
     var c: gb_network_options {
         var options = gb_network_options()
         options.size = MemoryLayout<gb_network_options>.stride
         options.flags = (self.isTraversalOn ? 0 : GB_NETWORK_NO_TRAVERSAL) | (self.isRelayOn ? 0 : GB_NETWORK_NO_RELAY)
-        switch self.strictMemberType {
-        case .local?: options.strict_scope = UInt32(GB_SCOPE_LOCAL)
-        case .private?: options.strict_scope = UInt32(GB_SCOPE_PRIVATE)
-        case .public?: options.strict_scope = UInt32(GB_SCOPE_PUBLIC)
-        case .dynamic?, .undefined?, nil: break
+        switch self.isStrict ? self.clusterType : .undefined {
+        case .local: options.strict_scope = UInt32(GB_SCOPE_LOCAL)
+        case .private: options.strict_scope = UInt32(GB_SCOPE_PRIVATE)
+        case .public: options.strict_scope = UInt32(GB_SCOPE_PUBLIC)
+        case .dynamic, .undefined: break
         }
         return options
     }
 
     /// Why a node that has just been opened must not run; nil if it may. Only the open node knows its resolved addresses.
     func refusal(of node: OpaquePointer) -> String? {
-        guard let type = self.strictOwnType, var status = NetworkStatus(reading: node) else { return nil }
-        status.type = type
-        return status.mismatch.map { "\($0), and Cluster.StrictNetworkType is set; \(ProblemKind.networkTypeMismatch.advice)" }
+        guard self.isStrict else { return nil }
+        let type = self.ownType == .undefined ? self.clusterType : self.ownType
+        var text = [CChar](repeating: 0, count: 512)
+        guard gb_bridge_network_mismatch(node, type.c, &text, 512) else { return nil }
+        let mismatch = String(decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+        let advice = ProblemKind.all.first { $0.code == .networkTypeMismatch }?.advice ?? ""
+        return "\(mismatch), and Cluster.StrictNetworkType is set; \(advice)"
+    }
+}
+
+extension ClusterNetworkType {
+    var c: UInt32 {
+        switch self {
+        case .undefined: UInt32(GB_BRIDGE_NETWORK_UNDEFINED)
+        case .local: UInt32(GB_BRIDGE_NETWORK_LOCAL)
+        case .private: UInt32(GB_BRIDGE_NETWORK_PRIVATE)
+        case .public: UInt32(GB_BRIDGE_NETWORK_PUBLIC)
+        case .dynamic: UInt32(GB_BRIDGE_NETWORK_DYNAMIC)
+        }
     }
 }
 
@@ -84,11 +101,6 @@ extension NetworkStatus.Address {
 }
 
 extension AddressClass {
-    /// The class of a numeric address. A name is `unknown`, because it is not resolved.
-    init(host: String) {
-        self.init(code: Int(gb_address_class(host)))
-    }
-
     fileprivate init(code: Int) {
         switch code {
         case GB_ADDRESS_LOOPBACK: self = .loopback
@@ -105,8 +117,7 @@ extension AddressClass {
 extension Member {
     /// Sets the reachability and the link from the core's `GB_MEMBER_…` flags.
     mutating func readNetwork(flags: UInt32) {
-        self.advertisesPublicAddress = flags & GB_MEMBER_IS_PUBLIC != 0
-        self.reachability = flags & GB_MEMBER_IS_BEHIND_NAT != 0 ? .behindNAT : self.advertisesPublicAddress ? .public : .private
+        self.reachability = flags & GB_MEMBER_IS_BEHIND_NAT != 0 ? .behindNAT : flags & GB_MEMBER_IS_PUBLIC != 0 ? .public : .private
         guard !self.isSelf, flags & GB_MEMBER_IS_LINKED != 0 else { return }
         self.link = flags & GB_MEMBER_IS_RELAYED != 0 ? .relayed : flags & GB_MEMBER_IS_PUNCHED != 0 ? .punched : .direct
     }

@@ -41,8 +41,7 @@ package enum NodeEvent: Sendable {
     case refused(RefusedConnection)
     /// New credentials are in force, or the error says why they are not.
     case securityReloaded(GoferBrokeError?)
-    /// Links to the member opened and then stopped carrying data, `count` times in a row.
-    case linkStalled(member: String, count: Int)
+    case problem(ProblemChange)
     case call(CallEvent)
     case traced(TraceArrival)
     case dialled(member: String, DialResult)
@@ -153,8 +152,8 @@ extension NodeEvent {
         case GB_EVENT_SECURITY:
             let error = GoferBrokeError(code: event.code, operation: "reload the credentials", reason: event.text.text)
             self = .securityReloaded(event.code == GB_OK.rawValue ? nil : error)
-        case GB_EVENT_LINK_STALLED:
-            self = .linkStalled(member: name, count: Int(clamping: event.count))
+        case GB_EVENT_PROBLEM:
+            self = .problem(ProblemChange(event))
         case GB_EVENT_TRACE:
             self = .traced(TraceArrival(event))
         case GB_EVENT_DIAL_RESULT:

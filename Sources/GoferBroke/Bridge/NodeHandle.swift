@@ -28,11 +28,21 @@ struct NodeOptions: Sendable {
     var engine = EngineSettings()
     var security = SecurityOptions()
     var network = NetworkOptions()
+    /// Whether the only seed is the one that a local cluster has when none is given.
+    var hasDefaultSeed = false
     var tags: [String: String] = [:]
     /// The shared keys that the cluster configuration file sets.
     var sharedEntries: [(key: String, text: String)] = []
     /// The options from the fallback keys, if `security` replaces them because their files cannot be used.
     var unusableSecurity: (options: SecurityOptions, reason: String)?
+
+    fileprivate var host: gb_bridge_host {
+        gb_bridge_host(
+            own_network_type: self.network.ownType.c,
+            file_network_type: self.network.clusterType.c,
+            has_default_seed: self.hasDefaultSeed
+        )
+    }
 }
 
 /// What may change while a node runs; zero means the core's default.
@@ -133,6 +143,8 @@ final class NodeHandle: @unchecked Sendable {
         var isFinished = false
         var isLeaveDelivered = false
         var hook: LoopHook?
+        /// As they were when the node began to close.
+        var lastProblems: [Problem] = []
         /// Of closing: what could not be kept.
         var failure: GoferBrokeError?
         var completions: [@Sendable (GoferBrokeError?) -> Void] = []
@@ -195,6 +207,7 @@ final class NodeHandle: @unchecked Sendable {
             throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
         }
         do {
+            try GoferBrokeError.check(gb_bridge_describe_host(node, options.host), operation)
             try withConfigurationEntries(options.sharedEntries, operation) {
                 gb_bridge_use_config_file(node, $0, UInt32(clamping: $0.count))
             }
@@ -215,7 +228,9 @@ final class NodeHandle: @unchecked Sendable {
     // MARK: The pump
 
     /// Begins to hand events to the sink, which is held weakly. Called once, before anything else.
-    func activate(_ sink: any NodeEventSink) {
+    ///
+    /// `lateProblem` gets the changes of problems that the sink has not got when the node closes.
+    func activate(_ sink: any NodeEventSink, lateProblem: @escaping @Sendable (ProblemChange) -> Void = { _ in }) {
         self.events.add(
             self.node,
             handle: { [weak sink] in
@@ -225,7 +240,10 @@ final class NodeHandle: @unchecked Sendable {
             },
             end: {
                 // It waits for the loop, and other nodes' events must not.
-                Self.closer.async { self.finish() }
+                Self.closer.async {
+                    self.drainProblems(into: lateProblem)
+                    self.finish()
+                }
             }
         )
     }
@@ -264,6 +282,22 @@ final class NodeHandle: @unchecked Sendable {
         return true
     }
 
+    /// The pump has stopped, so this is the only reader. The bound is more than the core's queue can hold.
+    private func drainProblems(into receive: (ProblemChange) -> Void) {
+        guard gb_bridge_publish_problems(self.node) else { return }
+        for _ in 0..<1_000_000 {
+            var event: UnsafePointer<gb_event>?
+            guard gb_node_event_next(self.node, &event) == GB_OK, let event else { return }
+            if Int(event.pointee.kind) == GB_EVENT_PROBLEM { receive(ProblemChange(event.pointee)) }
+            gb_event_release(self.node, event)
+        }
+    }
+
+    /// The current problems, or the last ones of a closed node.
+    var problems: [Problem] {
+        self.withCore(Problem.all).flatMap { $0 } ?? self.state.withLock { $0.lastProblems }
+    }
+
     // MARK: Closing
 
     /// Whether the core has finished a leave without `GB_LEFT_UNDELIVERED`.
@@ -288,6 +322,9 @@ final class NodeHandle: @unchecked Sendable {
         if isFinished {
             completion?(failure)
             return
+        }
+        if let problems = self.withCore(Problem.all) ?? nil {
+            self.state.withLock { $0.lastProblems = problems }
         }
         let before = self.uses.bitwiseOr(Self.closing, ordering: .acquiringAndReleasing).oldValue
         if before & ~Self.closing == 0 {

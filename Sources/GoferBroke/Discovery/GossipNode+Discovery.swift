@@ -36,7 +36,7 @@ extension GossipNode {
         }
         for discovery in removed {
             discovery.task?.cancel()
-            self.resolveProblem(.discoveryFailed, subject: discovery.source.description)
+            self.handle.setProblem(.discoveryFailed, subject: discovery.source.description, detail: nil)
         }
         self.state.withLock { $0.tasks.removeAll(where: \.isCancelled) }
         guard isStarted else { return }
@@ -126,14 +126,14 @@ extension GossipNode {
                 state.discoveries[index].failure = nil
             case .failure(let failure):
                 state.discoveries[index].failure = failure
-                if state.discoveries.allSatisfy(\.addresses.isEmpty) { state.lastSeedFailure = "\(source.label): \(failure.reason)" }
             }
             return (before, state.discoveries[index])
         }
         guard let (before, after) = change else { return }
-        if after.failure != before.failure {
-            let detail = after.failure.map { "\(source.label): \($0.reason)" }
-            self.updateProblem(.discoveryFailed, subject: source.description, detail: detail, at: .now)
+        let detail = after.failure.map { "\(source.label): \($0.reason)" }
+        self.handle.setProblem(.discoveryFailed, subject: source.description, detail: detail)
+        if let detail, self.state.withLock({ $0.discoveries.allSatisfy(\.addresses.isEmpty) }) {
+            self.handle.noteJoining(failure: detail)
         }
         if after.addresses != before.addresses {
             self.logger.info("discovered seeds", metadata: ["source": "\(source.label)", "count": "\(after.addresses.count)"])

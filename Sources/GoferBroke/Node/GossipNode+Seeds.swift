@@ -102,7 +102,6 @@ extension GossipNode {
     func onSeedFailed(_ seed: Endpoint, _ error: GoferBrokeError, mayFound: Bool) {
         let reason = error.reason + (self.isDefaultSeed(seed) ? "; this address is the default when no seed is given" : "")
         let (isNew, isJoined, founds) = self.state.withLock { state in
-            state.lastSeedFailure = "\(seed): \(reason)"
             // A seed provider can return new addresses without end.
             if state.seedsComplainedAbout.count >= 4 * NodeConfiguration.seedCountMax {
                 state.seedsComplainedAbout = [:]

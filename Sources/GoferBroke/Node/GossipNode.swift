@@ -52,8 +52,6 @@ public final class GossipNode: Service {
         var discoveries: [Discovery] = []
         /// Seeds whose failure was logged, with the code: it is said once, not each second.
         var seedsComplainedAbout: [Endpoint: GoferBrokeError.Code] = [:]
-        /// The seed that failed last, and its error.
-        var lastSeedFailure: String?
         var joinSpan: JoinSpan?
         /// When to read the members again, after events were lost.
         var catchUpAt: ContinuousClock.Instant?
@@ -89,14 +87,12 @@ public final class GossipNode: Service {
     /// Writes to the application's logger and to the readers of ``logEntries(level:)``.
     package let logger: Logger
     let logTap = LogTap()
-    let problemList = Mutex(ProblemList())
     let typeMismatches = Mutex(TypeMismatches())
     let securityState: Mutex<SecurityState>
-    let networkState: Mutex<NetworkState>
+    /// The status to report after the node has stopped.
+    let lastNetwork: Mutex<NetworkStatus>
     /// Held during a change of the security options, so that `securityState` describes the options that the core has.
     let changingSecurity = Mutex(())
-    /// Whether only this machine can reach the node's ports.
-    let listensOnLoopback: Bool
     let handle: NodeHandle
     let callBackend: NodeCallBackend
     let hub = Hub()
@@ -149,8 +145,7 @@ public final class GossipNode: Service {
         let security = handle.security() ?? SecurityStatus()
         self.securityState = Mutex(SecurityState(unusable: options.unusableSecurity, last: security))
         let bound = NetworkStatus.Address(endpoint: options.listen, resolved: nil, addressClass: .unknown)
-        self.networkState = Mutex(NetworkState(last: handle.network() ?? NetworkStatus(bound: bound, advertised: [])))
-        self.listensOnLoopback = ListenAddress.isLoopback(options.listen.host)
+        self.lastNetwork = Mutex(handle.network() ?? NetworkStatus(bound: bound, advertised: []))
         var logger = logger
         logger[metadataKey: "node"] = "\(handle.name)"
         logger[metadataKey: "cluster"] = "\(handle.cluster)"
@@ -167,7 +162,8 @@ public final class GossipNode: Service {
         self.clientDoor = ClientDoor()
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
-        handle.activate(self)
+        handle.setProblem(.tlsFilesUnusable, detail: options.unusableSecurity?.reason)
+        handle.activate(self) { [logger = self.logger] in $0.log(to: logger) }
         if options.clientSocketPath != nil || handle.clientPort != nil {
             handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.inForce))
         }
@@ -247,6 +243,7 @@ public final class GossipNode: Service {
         }
         if let end { throw Self.error(of: end, operation: "start the node") }
         guard isFirst else { return }
+        self.handle.noteJoining()
         let span = JoinSpan(node: self.name, cluster: self.cluster)
         self.state.withLock { $0.joinSpan = span }
         // Without seeds a node begins a cluster at once, and one that is a seed when none answers; where a provider may know some, its first
@@ -259,9 +256,6 @@ public final class GossipNode: Service {
             try self.joinIfSeeded()
         }
         self.startDiscovery()
-        if self.nodeConfiguration.minimumMembers > 1 {
-            self.keep(Task { [node = WeakNode(self)] in await Self.watchMinimumMembers(of: node) })
-        }
         if let seedProvider {
             self.keep(Task { [node = WeakNode(self)] in await Self.joinInTime(node) })
             self.keep(Task { [node = WeakNode(self)] in await Self.refreshSeeds(of: node, from: seedProvider) })

@@ -36,8 +36,7 @@ private struct ProcessRuntime: NodeRuntime {
     }
 
     func report(_ code: Problem.Code, message: String, detail: String, advice: String, quietTime: Duration) {
-        let kind = ProblemKind(code: code, severity: .warning, message: message, advice: advice, quietTime: quietTime)
-        self.node.node?.observeReportedProblem(kind, detail: detail)
+        self.node.node?.handle.report(code, message: message, detail: detail, advice: advice, quietTime: quietTime)
     }
 
     func random() -> UInt64 {

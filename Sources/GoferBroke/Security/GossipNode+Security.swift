@@ -74,15 +74,22 @@ extension GossipNode {
                 }
                 try options?.validate(operation: operation)
             } catch {
-                self.securityState.withLock { $0.refusal = error }
+                self.note(refusal: error)
                 throw error
             }
             // A node that has TLS keeps it when its files become unusable.
             let reason = self.security.mode == .off ? options?.dropUnusableFallbackFiles(cluster: self.cluster, name: self.name) : nil
-            self.securityState.withLock { $0.refusal = nil }
+            self.note(refusal: nil)
             try self.handle.setSecurity(options, operation: operation)
             self.securityState.withLock { $0.unusable = given.flatMap { given in reason.map { (given, $0) } } }
+            self.handle.setProblem(.tlsFilesUnusable, detail: reason)
         }
+    }
+
+    /// The core reports the refusals of its own checks.
+    private func note(refusal: GoferBrokeError?) {
+        self.securityState.withLock { $0.refusal = refusal }
+        self.handle.setProblem(.tlsReloadFailed, subject: "settings", detail: refusal?.reason)
     }
 
     // MARK: Events
@@ -103,7 +110,6 @@ extension GossipNode {
         } else {
             self.logger.notice("reloaded TLS credentials", metadata: status.logMetadata)
         }
-        self.checkSecurity(status, at: .now)
     }
 }
 

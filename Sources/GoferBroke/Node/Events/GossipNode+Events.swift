@@ -43,7 +43,6 @@ extension GossipNode: NodeEventSink {
         case .generation(let generation):
             self.logger.notice("continuing with a higher generation", metadata: ["generation": "\(generation)"])
         case .lagged(let count):
-            self.networkState.withLock { $0.membersCheckedFor = nil }
             if count > 0 {
                 self.messenger?.noteDropped(count)
                 self.logger.warning("internal events were dropped; reloading members and values", metadata: ["count": "\(count)"])
@@ -62,12 +61,10 @@ extension GossipNode: NodeEventSink {
         case .client(let input): self.clientDoor.handle(input)
         case .refused(let refused): self.log(refused)
         case .securityReloaded(let error): self.onSecurityReload(error)
-        case .linkStalled(let member, let count):
-            self.observeProblem(.linkStalls, subject: member, detail: "member \(member), stalls in a row: \(count)")
-        case .member: self.networkState.withLock { $0.membersCheckedFor = nil }
+        case .problem(let change): change.log(to: self.logger)
         case .traced(let arrival): self.inspector.note(arrival)
         case .dialled(let member, let outcome): self.inspector.note(outcome, ofDialTo: member)
-        case .delta, .fact, .call, .configuration: break
+        case .member, .delta, .fact, .call, .configuration: break
         }
     }
 
@@ -84,7 +81,6 @@ extension GossipNode: NodeEventSink {
             return (state.joinSpan, state.isFoundingCluster)
         }
         span?.end(nil)
-        self.resolveProblem(.noSeedAnswers)
         if hasFounded {
             try? self.handOnSeeds()
         }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The work that a real node does once a second: metrics, problems and system facts.
+// The work that a real node does once a second: metrics and system facts.
 
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
@@ -11,12 +11,7 @@ extension GossipNode {
         let statistics = self.handle.statistics()
         self.metrics.record(statistics, phi: self.detector.linkedPhis())
         self.tellWork()
-        self.checkProblems(load: statistics.load, at: .now)
-        let security = self.security
-        self.metrics.record(security)
-        self.checkSecurity(security, at: .now)
-        self.checkNetwork(self.network, at: .now)
-        self.checkMemberNetworks()
+        self.metrics.record(self.security)
         self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
     }
 
