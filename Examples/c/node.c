@@ -329,6 +329,17 @@ static void finish(program *p, const char *word, gb_slice text, int exit_code)
     p->is_over = true;
 }
 
+static void log_problem(const gb_event *event)
+{
+    if ((event->flags & GB_PROBLEM_HAS_ENDED) != 0) {
+        fprintf(stderr, "problem ended: %.*s\n", (int)event->name.len, event->name.base);
+        return;
+    }
+    fprintf(stderr, "problem %.*s: %.*s (%.*s); %.*s\n", (int)event->name.len, event->name.base,
+            (int)event->text.len, event->text.base, (int)event->payload.len, event->payload.base,
+            (int)event->context.len, event->context.base);
+}
+
 static void handle_event(program *p, const gb_event *event)
 {
     switch (event->kind) {
@@ -354,6 +365,9 @@ static void handle_event(program *p, const gb_event *event)
         break;
     case GB_EVENT_LAGGED:
         printf("lagged %" PRIu64 "\n", event->count);
+        break;
+    case GB_EVENT_PROBLEM:
+        log_problem(event);
         break;
     case GB_EVENT_LEFT:
         finish(p, "left", gb_slice_make(NULL, 0), 0);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <time.h>
 
 #define SECOND UINT64_C(1000000)
 #define HOUR INT64_C(3600)
@@ -433,3 +434,53 @@ GB_TEST(problems, failing_writes_are_a_problem_by_the_time_that_a_sync_fails)
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
+
+#ifndef GB_WITHOUT_TLS
+#include "pki.h"
+
+static _Atomic int64_t clock_jump;
+
+static gb_moment jumping_clock(void)
+{
+    return (gb_moment){gb_now(), ((int64_t)time(NULL) + atomic_load(&clock_jump)) * 1000};
+}
+
+static gb_err use_jumping_clock(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    (void)now;
+    node->problems.clock = jumping_clock;
+    return GB_OK;
+}
+
+GB_TEST(problems, expiry_follows_a_jump_of_the_wall_clock_and_a_reload)
+{
+    kit k;
+    kit_open(&k, t);
+    const pki_certificate *ca =
+        pki_make(t, (pki_request){.name = "ca", .is_ca = true, .ends_in_s = 100 * DAY});
+    gb_security_options security =
+        pki_options(ca, pki_make(t, (pki_request){.issuer = ca, .name = "a"}));
+    gb_node_options options = kit_options("a");
+    options.security = &security;
+    gb_node *node = kit_node(&k, &options);
+    expect_ok(gb_node_join(node));
+    expect_codes(t, node, "");
+    expect_ok(gb_command_run(node, use_jumping_clock, NULL));
+    atomic_store(&clock_jump, 2 * DAY);
+    expect_event(&k, node, "certificate_expired", 0);
+    atomic_store(&clock_jump, 0);
+    expect_event(&k, node, "certificate_expired", GB_PROBLEM_HAS_ENDED);
+
+    security.key = pki_source("no key");
+    expect_err(gb_node_set_security(node, &security, NULL), GB_ETLS);
+    expect_event(&k, node, "tls_reload_failed", 0);
+    security =
+        pki_options(ca, pki_make(t, (pki_request){.issuer = ca, .name = "a", .ends_in_s = 300}));
+    expect_ok(gb_node_set_security(node, &security, NULL));
+    expect_event(&k, node, "tls_reload_failed", GB_PROBLEM_HAS_ENDED);
+    expect_event(&k, node, "certificate_expiring", 0);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+#endif
