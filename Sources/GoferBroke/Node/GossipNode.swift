@@ -162,15 +162,7 @@ public final class GossipNode: Service {
         self.clientDoor = ClientDoor()
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
-        handle.setProblem(.tlsFilesUnusable, detail: options.unusableSecurity?.reason)
-        handle.activate(self) { [logger = self.logger] in $0.log(to: logger) }
-        if options.clientSocketPath != nil || handle.clientPort != nil {
-            handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.inForce))
-        }
-        self.serveInspections()
-        for handler in configuration.handlers {
-            self.add(handler)
-        }
+        // Before any event is handled, so that the problems of the start follow this line.
         if !configuration.node.isStartupMessageOff {
             let address = Endpoint(host: options.listen.host, port: handle.port)
             let metadata: Logger.Metadata = ["address": "\(address)", "generation": "\(handle.generation)"]
@@ -181,6 +173,15 @@ public final class GossipNode: Service {
                     metadata: ["advice": "set usesStandardClientSocket to open one, or set ClientSocket to off to hide this line"]
                 )
             }
+        }
+        handle.setProblem(.tlsFilesUnusable, detail: options.unusableSecurity?.reason)
+        handle.activate(self) { [logger = self.logger] in $0.log(to: logger) }
+        if options.clientSocketPath != nil || handle.clientPort != nil {
+            handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.inForce))
+        }
+        self.serveInspections()
+        for handler in configuration.handlers {
+            self.add(handler)
         }
     }
 

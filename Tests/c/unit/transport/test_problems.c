@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which facts are problems, in virtual time, and how a real node finds and reports them. */
 #include "kit.h"
+#include "pki.h"
 
 #include "transport/node/node.h"
 
@@ -435,9 +436,6 @@ GB_TEST(problems, failing_writes_are_a_problem_by_the_time_that_a_sync_fails)
     kit_close(&k);
 }
 
-#ifndef GB_WITHOUT_TLS
-#include "pki.h"
-
 static _Atomic int64_t clock_jump;
 
 static gb_moment jumping_clock(void)
@@ -483,4 +481,3 @@ GB_TEST(problems, expiry_follows_a_jump_of_the_wall_clock_and_a_reload)
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
-#endif
