@@ -112,7 +112,6 @@ let package = Package(
             dependencies: [
                 "GoferBroke",
                 "GoferBrokeConfiguration",
-                "GoferBrokeMembership",
                 .product(name: "Instrumentation", package: "swift-distributed-tracing"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

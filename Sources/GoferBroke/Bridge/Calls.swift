@@ -5,7 +5,7 @@ internal import CGoferBroke
 
 /// A call to start. messaging.h says which kind uses which field.
 package struct Call: Sendable {
-    package enum Kind: Sendable, Hashable, CaseIterable {
+    package enum Kind: Sendable, Hashable {
         case request, query, event, receipt, sync
     }
 

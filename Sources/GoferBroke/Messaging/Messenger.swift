@@ -25,14 +25,8 @@ public final class Messenger: Sendable {
         let queue: Mailbox<UserEventBuffer>
     }
 
-    private struct Open: Sendable {
-        let queue: Mailbox<OutcomeBuffer>
-        let kind: Call.Kind
-        let begun: ContinuousClock.Instant
-    }
-
     private struct State: Sendable {
-        var open: [UInt64: Open] = [:]
+        var open: [UInt64: Mailbox<OutcomeBuffer>] = [:]
         var served: [String: Served] = [:]
         /// A cancelled handler stays here until it returns, so that handlers that ignore cancellation cannot pile up.
         var running: [UInt64: Running] = [:]
@@ -40,7 +34,6 @@ public final class Messenger: Sendable {
         var subscribers: [Subscriber] = []
         var lastID: UInt64 = 0
         var isStopped = false
-        var statistics = MessengerCounts()
     }
 
     private static let messageSizeMax = 1_024
@@ -56,13 +49,8 @@ public final class Messenger: Sendable {
         self.backend = backend
     }
 
-    var statistics: MessengerCounts {
-        self.state.withLock { state in
-            var statistics = state.statistics
-            (statistics.open, statistics.running) = (state.open.count, state.running.count)
-            return statistics
-        }
-    }
+    /// Handlers that have not returned. The core does not know of those that outlast their call.
+    var runningCount: Int { self.state.withLock { $0.running.count } }
 
     // MARK: From the backend
 
@@ -79,15 +67,10 @@ public final class Messenger: Sendable {
                 subscriber.queue.update { $0.append(call) }
             }
         case .answer(let outcome):
-            let queue = self.state.withLock { $0.open[outcome.id]?.queue }
+            let queue = self.state.withLock { $0.open[outcome.id] }
             queue?.update { $0.append(.answer(member: outcome.member, outcome.result)) }
         case .done(let outcome, _):
-            let queue = self.state.withLock { state -> Mailbox<OutcomeBuffer>? in
-                guard let open = state.open.removeValue(forKey: outcome.id) else { return nil }
-                if case .failure = outcome.result { state.statistics.failed[open.kind, default: 0] += 1 }
-                if open.kind == .request { state.statistics.requestDurations.record(open.begun.duration(to: .now)) }
-                return open.queue
-            }
+            let queue = self.state.withLock { $0.open.removeValue(forKey: outcome.id) }
             queue?.update { $0.append(.end(outcome.result)) }
             queue?.finish()
         }
@@ -103,13 +86,13 @@ public final class Messenger: Sendable {
     /// Fails open and later calls with `closed`, cancels and releases the handlers, and ends the sequences of user events.
     package func stop() {
         let last = self.state.withLock { state -> State in
-            defer { state = State(isStopped: true, statistics: state.statistics) }
+            defer { state = State(isStopped: true) }
             return state
         }
         // In a fixed order, so that a simulation can be repeated.
         for id in last.open.keys.sorted() {
-            last.open[id]?.queue.update { $0.append(.end(.failure(.closed("")))) }
-            last.open[id]?.queue.finish()
+            last.open[id]?.update { $0.append(.end(.failure(.closed("")))) }
+            last.open[id]?.finish()
         }
         for id in last.running.keys.sorted() {
             last.running[id]?.task?.cancel()
@@ -131,8 +114,7 @@ public final class Messenger: Sendable {
             try self.backend.start(call) { id in
                 let isOpen = self.state.withLock { state -> Bool in
                     guard !state.isStopped else { return false }
-                    state.open[id] = Open(queue: queue, kind: call.kind, begun: .now)
-                    state.statistics.started[call.kind, default: 0] += 1
+                    state.open[id] = queue
                     return true
                 }
                 openID = isOpen ? id : nil
@@ -147,7 +129,7 @@ public final class Messenger: Sendable {
 
     /// Does nothing if the call has ended.
     func cancel(_ id: UInt64) {
-        guard let queue = self.state.withLock({ $0.open.removeValue(forKey: id)?.queue }) else { return }
+        guard let queue = self.state.withLock({ $0.open.removeValue(forKey: id) }) else { return }
         queue.finish()
         self.backend.cancel(id)
     }
@@ -194,7 +176,6 @@ public final class Messenger: Sendable {
         let (served, hasRoom) = self.state.withLock { state -> (Served?, Bool) in
             guard let served = state.served[call.sender.topic] ?? state.served[Call.anyTopic] else { return (nil, false) }
             guard state.running.count < Call.countMax, state.runningByteCount + call.payload.count <= Call.byteCountMax else {
-                state.statistics.refused += 1
                 return (served, false)
             }
             state.running[call.id] = Running(byteCount: call.payload.count)
@@ -208,7 +189,6 @@ public final class Messenger: Sendable {
             let isWanted = self.state.withLock { state -> Bool in
                 guard let running = state.running.removeValue(forKey: call.id) else { return false }
                 state.runningByteCount -= running.byteCount
-                if case .value = reply { state.statistics.handled += 1 } else { state.statistics.handlerFailures += 1 }
                 return true
             }
             // After `stop`, the caller should learn that this node is gone, not that its handler was cancelled.

@@ -137,6 +137,14 @@ final class DetectorBox: Sendable {
         }
     }
 
+    /// The reports of the members that this node has a link to.
+    func linkedReports() -> [MemberReport] {
+        self.state.withLock { state in
+            let now = state.now()
+            return state.linked.compactMap { state.detector.member($0.text, at: now) }
+        }
+    }
+
     /// What the detector did so far, and how well this node is.
     func work() -> (statistics: DetectorStatistics, localHealth: Int) {
         self.state.withLock { ($0.detector.statistics, $0.detector.localHealth) }

@@ -2,7 +2,6 @@
 // What health checks, exporters and the HTTP server read from a node.
 
 internal import GoferBrokeConfiguration
-package import GoferBrokeMembership
 
 extension GossipNode {
     /// Whether the event loop and the thread that handles its events are making progress.
@@ -20,16 +19,13 @@ extension GossipNode {
 
     package var isJoined: Bool { self.state.withLock { $0.isJoined } }
 
-    /// The local health is 0 (well) to 8.
-    package var detectorWork: (statistics: DetectorStatistics, localHealth: Int) { self.detector.work() }
+    package static var metricsContentType: String { NodeHandle.metricsContentType }
 
-    package var callCounts: MessengerCounts { self.messenger?.statistics ?? MessengerCounts() }
-
-    /// Of the exchanges that this node began.
-    package var exchangeDurations: DurationHistogram { self.metrics.exchangeDurations.withLock { $0 } }
-
-    /// The codes of the problems that the node itself can report.
-    package static var problemCodes: [(code: Problem.Code, severity: Problem.Severity)] { ProblemKind.all.map { ($0.code, $0.severity) } }
+    /// The node's and the process's metrics in Prometheus' text format. It blocks for up to a second if the event loop or the disk hangs.
+    package func metricsText() throws(GoferBrokeError) -> [UInt8] {
+        let running = self.messenger?.runningCount ?? 0
+        return try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
+    }
 
     /// Whether `host` stands only for loopback addresses. It resolves a name, so it may block.
     package static func isLoopback(_ host: String) -> Bool { ListenAddress.isLoopback(host) }

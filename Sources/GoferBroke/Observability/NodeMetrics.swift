@@ -14,9 +14,6 @@ final class NodeMetrics: Sendable {
         var phi: [NodeName: Gauge] = [:]
     }
 
-    /// Kept whether or not the application has a metrics backend.
-    let exchangeDurations = Mutex(DurationHistogram())
-
     private let prefix: String
     private let node: String
     private let state = Mutex(State())
@@ -141,7 +138,6 @@ final class NodeMetrics: Sendable {
     }
 
     func exchanged(_ duration: Duration) {
-        self.exchangeDurations.withLock { $0.record(duration) }
         self.exchangeTime.record(duration: duration)
     }
 

@@ -1,42 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
-// The body of /metrics.
+// Serves /metrics with the text that the core writes.
 
+internal import Dispatch
 internal import GoferBroke
-internal import GoferBrokeConfiguration
 internal import NIOHTTP1
 
 /// Reads a node's metrics when they are scraped. It does nothing between scrapes.
 ///
-/// docs/MONITORING.md lists every metric, and a test compares that list with a scrape.
-struct MetricsExporter: Sendable {
-    /// Prometheus 3 refuses a scrape without it.
-    private static let contentType = "text/plain; version=0.0.4; charset=utf-8"
+/// A read can block for a second, so it runs outside the cooperative thread pool. Scrapes that overlap share one read, so a hung disk or
+/// event loop holds one thread here.
+final class MetricsExporter: Sendable {
+    private let read: @Sendable () -> HTTPResponse
+    private let queue = DispatchQueue(label: "goferbroke.metrics")
+    private let waiters = Mutex<[CheckedContinuation<HTTPResponse, Never>]>([])
 
-    private let node: GossipNode
-    private let disk: DiskReader?
-
-    init(node: GossipNode) {
-        let directory = node.nodeConfiguration.dataDirectory
-        self.node = node
-        self.disk = directory.isEmpty ? nil : DiskReader { DiskUsage(directory: directory) }
+    init(read: @escaping @Sendable () -> HTTPResponse) {
+        self.read = read
     }
 
-    /// Does not wait for the node's event loop, and waits at most a second for the disk.
+    convenience init(node: GossipNode) {
+        self.init {
+            do {
+                return HTTPResponse(contentType: GossipNode.metricsContentType, body: try node.metricsText())
+            } catch {
+                return HTTPResponse(.serviceUnavailable, line: "\(error)")
+            }
+        }
+    }
+
+    var waiterCount: Int { self.waiters.withLock { $0.count } }
+
     func response() async -> HTTPResponse {
-        let usage = await self.disk?.usage()
-        let (statistics, problems) = (self.node.statistics, self.node.problems)
-        var text = MetricsText()
-        text.addHealth(of: self.node)
-        text.addProblems(problems)
-        text.addMembers(statistics)
-        text.addGossip(statistics, exchangeDurations: self.node.exchangeDurations)
-        text.addFlowControl(statistics)
-        text.addLinks(statistics, peers: self.node.linkReports, network: self.node.network)
-        text.addDetector(of: self.node)
-        text.addSecurity(self.node.security)
-        text.addCalls(self.node.callCounts)
-        if self.disk != nil { text.addStorage(usage, problems: problems) }
-        text.addProcess()
-        return HTTPResponse(contentType: Self.contentType, body: text.bytes)
+        await withCheckedContinuation { continuation in
+            let isFirst = self.waiters.withLock { waiters in
+                waiters.append(continuation)
+                return waiters.count == 1
+            }
+            if isFirst { self.queue.async { self.finish(with: self.read()) } }
+        }
+    }
+
+    private func finish(with response: HTTPResponse) {
+        let waiters = self.waiters.withLock { waiters in
+            defer { waiters = [] }
+            return waiters
+        }
+        for waiter in waiters {
+            waiter.resume(returning: response)
+        }
     }
 }

@@ -18,6 +18,7 @@ extension GossipNode {
     private func tellWork() {
         let (statistics, localHealth) = self.detector.work()
         self.metrics.record(statistics, localHealth: localHealth)
+        self.handle.reportHealth(statistics, localHealth: localHealth, links: self.detector.linkedReports())
         let paused = self.state.withLock { state in
             defer { state.ownPauseTime = statistics.ownPauseTime }
             return statistics.ownPauseTime - state.ownPauseTime
