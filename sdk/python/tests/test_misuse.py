@@ -24,8 +24,6 @@ def operations(node):
         node.wait_joined,
         node.wait_synced,
         node.flush,
-        node.problems,
-        node.statistics,
         node.metrics,
     ]
 
@@ -35,7 +33,7 @@ class Misuse(NodeTest):
         a = self.node("a")
         a.close()
         a.close()
-        for operation in [*operations(a), a.leave, lambda: a.serve("t", print)]:
+        for operation in [*operations(a), a.leave, a.problems, a.statistics, lambda: a.serve("t", print)]:
             self.assertRaisesRegex(gb.ClosedError, "GB_ECLOSED", operation)
 
     def test_wrong_arguments_are_named(self):
