@@ -2,6 +2,7 @@
 """gofer doctor, reachability and trace on real nodes. RELEASED_GOFER names a `gofer` of release 0.1 for the mixed cluster."""
 
 import itertools
+import json
 import os
 import secrets
 import signal
@@ -9,7 +10,7 @@ import subprocess
 import threading
 import unittest
 
-from client import Client
+from client import Client, StreamClient
 from support import Case, alive, interrupt, wait_until
 from tls_support import DAY, Authority, SharedKey, TLSCase, client_port, hang_up, problems, replace, request, wait_for_exchange
 from topology import PORT, TopologyCase, members, public_address, statuses
@@ -82,6 +83,27 @@ class HealthyTests(TLSCase):
     def test_a_cluster_with_tls_is_quiet(self):
         first = self.place.found("n1", *self.member_flags("n1"))
         self.assert_quiet([first, *(self.place.join(name, first, arguments=self.member_flags(name)) for name in ("n2", "n3"))])
+
+    def test_a_report_has_the_fields_and_values_of_info(self):
+        """The C library writes the report, and Swift the answer to `info`."""
+
+        def comparable(value, key=""):
+            if isinstance(value, dict):
+                return {name: comparable(item, name) for name, item in value.items()}
+            if isinstance(value, list):
+                return [comparable(item) for item in value]
+            # Counters move between the two answers, and each side notes the start by itself.
+            is_moving = key in ("started", "hash") or (type(value) in (int, float) and key != "generation")
+            return "moving" if is_moving else value
+
+        expiring = self.member_flags("n1", validity=(-36_000, 3_600))
+        secure = self.place.found("n1", *expiring)
+        wait_until(lambda: "certificate_expiring" in problems(secure), "n1 has a problem")
+        for name, node in (("n1", secure), ("n2", self.place.found("n2"))):
+            report = json.loads(request(node, "request", node=name, name="gofer.inspect", payload="{}")["payload"])["report"]
+            self.assertEqual(comparable(report["info"]), comparable(request(node, "info")))
+            with StreamClient(node.socket) as server:
+                self.assertEqual(server.answer(server.send({"verb": "serve", "name": "gofer.inspect"}))["error"]["code"], "busy")
 
     def test_a_read_only_client_may_survey_but_not_trace(self):
         token = secrets.token_hex(16)

@@ -43,8 +43,6 @@ package enum NodeEvent: Sendable {
     case securityReloaded(GoferBrokeError?)
     case problem(ProblemChange)
     case call(CallEvent)
-    case traced(TraceArrival)
-    case dialled(member: String, DialResult)
     /// The cluster configuration has changed, and must be read again. Or there was a conflict or an invalid entry, which is the value.
     case configuration(ConfigurationEvent?)
 }
@@ -154,13 +152,6 @@ extension NodeEvent {
             self = .securityReloaded(event.code == GB_OK.rawValue ? nil : error)
         case GB_EVENT_PROBLEM:
             self = .problem(ProblemChange(event))
-        case GB_EVENT_TRACE:
-            self = .traced(TraceArrival(event))
-        case GB_EVENT_DIAL_RESULT:
-            self = .dialled(
-                member: name,
-                DialResult(outcome: ProbeOutcome(event), refusal: event.code == GB_ETLS.rawValue ? RefusedConnection(event) : nil)
-            )
         case GB_EVENT_CALL...GB_EVENT_CALL_DONE:
             guard let call = CallEvent(event, name: name) else { return nil }
             self = .call(call)

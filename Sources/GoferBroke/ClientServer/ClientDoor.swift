@@ -223,7 +223,7 @@ package final class ClientDoor: Sendable {
         return try ClientJSON.encode(try await ClientDoor.prepareCall(message, on: backend)())
     }
 
-    func info(of backend: any ClientBackend) -> InfoAnswer {
+    private func info(of backend: any ClientBackend) -> InfoAnswer {
         backend.clientInfo(started: self.started, uptime: self.begin.duration(to: .now))
     }
 

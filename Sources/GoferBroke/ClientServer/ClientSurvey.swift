@@ -20,8 +20,7 @@ extension ClientMessaging {
         let live = try self.node().members.filter { $0.status < .dead }
         let inspection = Inspection(expected: live.map { .init(name: $0.name, version: first[NodeName($0.name)]?.version) })
         let filter = MemberFilter(names: Set(first.keys.map(\.text)))
-        // A member may dial twice.
-        let patience = min(timeout + GossipNode.inspectionPatience * 2 + .seconds(1), Call.timeoutMax)
+        let patience = min(timeout + Inspection.checkTimeMax, Call.timeoutMax)
         let isChecked = try await self.gather(inspection, from: filter, timeout: patience, send: send) { name, found in
             var report = found.report
             // The first round is quicker, so it bounds the skew more tightly.

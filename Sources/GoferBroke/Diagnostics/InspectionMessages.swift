@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The payloads that nodes exchange for surveys and traces. They are JSON, and a reader ignores fields that it does not know.
 
-/// The input of the request and query that every Swift node serves. Without a field it asks for a report.
+/// The input of the request and query that the C library answers on every member. Without a field it asks for a report.
 struct Inspection: Codable, Sendable {
     struct Expected: Codable, Sendable {
         var name: String
@@ -10,13 +10,13 @@ struct Inspection: Codable, Sendable {
     }
 
     static let key = RequestKey<[UInt8], [UInt8]>("gofer.inspect")
+    /// The longest time that a member spends on a check, in which it may dial twice.
+    static let checkTimeMax = Duration.seconds(5)
 
     /// Asks for a report with a check against the asking node's live members.
     var expected: [Expected]?
     /// Asks for a ``TraceHop`` for this mark.
     var trace: String?
-    /// Asks for the ``TraceTime`` of this mark.
-    var time: String?
 }
 
 /// The answer to an ``Inspection`` that asks for a report.
@@ -26,7 +26,9 @@ struct InspectionReport: Codable, Sendable {
     var version: StateVersion?
 }
 
-struct TraceTime: Codable, Sendable {
-    /// Microseconds since the mark arrived; nil if it has not.
-    var age: Int64?
+/// How much of one member's values and configuration entries a node has.
+struct StateVersion: Codable, Sendable {
+    var generation: UInt64
+    var user: UInt64
+    var config: UInt64
 }

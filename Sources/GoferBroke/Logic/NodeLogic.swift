@@ -64,7 +64,7 @@ package struct NodeLogic: Sendable {
         case .load(let load): self.commands.append(.emit(.load(load)))
         case .limit(let error, let participant): self.commands.append(.emit(.limitReached(error, participant: participant)))
         // These concern only the driver's process, metrics and sockets.
-        case .stopped, .left, .exchange, .client, .refused, .securityReloaded, .problem, .call, .traced, .dialled: break
+        case .stopped, .left, .exchange, .client, .refused, .securityReloaded, .problem, .call: break
         }
         return self.commands
     }

@@ -17,7 +17,7 @@ extension ClusterNode {
     /// not an `Input`, the caller gets `handlerFailed` with the first 1,024 bytes of the description.
     ///
     /// - Throws: ``GoferBrokeError``: `invalidName`, `busy` if the name has a handler, `queueFull` beyond 256 names, `closed`.
-    ///   A ``GossipNode`` serves one name itself: `gofer.inspect`.
+    ///   A ``GossipNode`` answers `gofer.inspect` itself, so that name is `busy`.
     @discardableResult
     public func serve<Input: DeltaValue, Output: DeltaValue>(
         _ key: RequestKey<Input, Output>,

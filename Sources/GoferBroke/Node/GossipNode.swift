@@ -98,7 +98,6 @@ public final class GossipNode: Service {
     let hub = Hub()
     let spawned = SpawnedTasks()
     let leaveHooks = LeaveHooks()
-    let inspector = Inspector()
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
@@ -179,7 +178,6 @@ public final class GossipNode: Service {
         if options.clientSocketPath != nil || handle.clientPort != nil {
             handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.inForce))
         }
-        self.serveInspections()
         for handler in configuration.handlers {
             self.add(handler)
         }

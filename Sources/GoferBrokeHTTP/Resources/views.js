@@ -23,7 +23,7 @@ function renderHealth(found) {
   const explanation = [
     `${count(members.length, "member")}: ${census.join(", ")}.`,
     cluster.surveyed ? `Members were asked for their problems at ${clock(cluster.surveyed)}.` : "Asking the members for their problems…",
-    silent ? `${count(silent, "member")} cannot report problems (release 0.1 or the C library).` : "",
+    silent ? `${count(silent, "member")} cannot report problems (older release).` : "",
   ].join(" ");
   const failing = ["dead", "suspect"].filter(number).map((status) => `${count(number(status), "member")} ${status}`);
   const others = found.length - failing.length;

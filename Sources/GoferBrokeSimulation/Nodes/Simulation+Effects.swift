@@ -94,7 +94,7 @@ extension Simulation {
             self.tell { "\(place.name) left" }
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
-        case .problem, .call, .traced, .dialled, .configuration: break
+        case .problem, .call, .configuration: break
         }
     }
 

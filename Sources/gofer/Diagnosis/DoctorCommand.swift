@@ -15,7 +15,7 @@ struct DoctorCommand: ParsableCommand {
             that fail in one or both directions. Each node opens a test connection to at most 20 others. \
             Nothing is changed, so a read-only client may run it.
 
-            Members of release 0.1 and members written in C, Go or Python cannot report. They are listed as not checked.
+            Members whose release is too old to report are listed as not checked.
 
             The check has two rounds, and --timeout applies to each. The exit status is 1 if a finding is critical, and 0 if there \
             are only warnings.

@@ -16,8 +16,8 @@ struct ReachabilityCommand: ParsableCommand {
             In a large cluster each node links to only a few others, so a missing link is not a fault. gofer doctor tests whether \
             nodes can connect. A member reports at most 64 links.
 
-            The exit status is 1 if a member did not answer. Members of release 0.1 and members written in C, Go or Python cannot \
-            report; they are listed, and do not fail the command.
+            The exit status is 1 if a member did not answer. Members whose release is too old to report are listed, and \
+            do not fail the command.
 
             Examples:
 

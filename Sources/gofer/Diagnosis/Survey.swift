@@ -9,7 +9,7 @@ struct Survey {
     var hops: [TraceHop] = []
     /// Members that should have answered and did not.
     var failures: [NoReplyAnswer] = []
-    /// Members whose software cannot answer: release 0.1, and nodes in C, Go or Python. That is not a fault.
+    /// Members whose software cannot answer: release 0.1, and C, Go or Python nodes of release 0.2. That is not a fault.
     var unsupported: [NoReplyAnswer] = []
 
     /// Connects and reads the whole stream. `command` is named in the error if the node is too old.

@@ -15,7 +15,7 @@ struct TraceCommand: ParsableCommand {
             "pulled" had to ask for the update, which is slower than a push.
 
             The exit status is 1 if the update did not reach a member within about 2 seconds, or a member did not answer. Members \
-            of release 0.1 and members written in C, Go or Python cannot report; they are listed, and do not fail the command.
+            whose release is too old to report are listed, and do not fail the command.
 
             The command writes an internal value, so a read-only client cannot run it.
 

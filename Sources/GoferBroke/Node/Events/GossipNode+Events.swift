@@ -62,8 +62,6 @@ extension GossipNode: NodeEventSink {
         case .refused(let refused): self.log(refused)
         case .securityReloaded(let error): self.onSecurityReload(error)
         case .problem(let change): change.log(to: self.logger)
-        case .traced(let arrival): self.inspector.note(arrival)
-        case .dialled(let member, let outcome): self.inspector.note(outcome, ofDialTo: member)
         case .member, .delta, .fact, .call, .configuration: break
         }
     }
