@@ -347,6 +347,18 @@ GB_TEST(start, a_watcher_that_could_not_list_some_values_is_told_to_read_again_a
     kit_close(&k);
 }
 
+GB_TEST(start, a_host_that_watches_no_values_is_not_told_to_read_again)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = start(&k, "a", 0);
+    a->has_unlisted_values = true;
+    gb_node_watch(a, 0);
+    expect_true(!a->has_unlisted_values);
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
 GB_TEST(start, a_null_node_is_an_error)
 {
     int64_t number;
