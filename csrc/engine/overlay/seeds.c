@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* seeds.c: dialling seeds to join, and redialling seeds and dead members to heal partitions. */
+/* seeds.c: dialling seeds to join. */
 #include "engine/overlay/seeds.h"
 
 #include "engine/core/addresses.h"
@@ -10,17 +10,13 @@
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/overlay/dial.h"
+#include "engine/overlay/revive.h"
 #include "engine/overlay/sweep.h"
 #include "platform/alloc.h"
 #include "platform/limits.h"
 #include "platform/list.h"
 #include "platform/rng.h"
 
-/* A seed that is a name, or an address that its node does not tell, is dialled so seldom while the
- * member lives that answered there. */
-#define ENGINE_SEED_REVISIT (120 * ENGINE_S)
-/* Who died is dialled more often for so long: it may have been started again. */
-#define ENGINE_FRESH_DEATH (60 * ENGINE_S)
 /* Who joins within that time of those that found each other begins the cluster with them. */
 #define ENGINE_FOUNDING_TIME ENGINE_S
 /* The pause before the next address of a name, after one that did not let us in. */
@@ -32,8 +28,6 @@
 #define ENGINE_SELF_TEXT                                                                           \
     "the address is not this node's, but leads back to it; the first node of a cluster needs "     \
     "IsSeed"
-/* In a tenth of ReconnectInterval, all members together dial missing seeds at most this often. */
-#define ENGINE_SEARCH_DIALS 5u
 
 static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 {
@@ -47,25 +41,6 @@ static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
 void join_deinit(gb_engine *e)
 {
     seeds_free(e, e->join.seeds, e->join.seed_count);
-}
-
-/* A seed may be missing now. */
-void gb_seeds_search_soon(gb_engine *e)
-{
-    if (!e->join.is_joined || e->join.seed_count == 0) {
-        return;
-    }
-    uint64_t members = e->rings.alive_count + 1;
-    uint64_t interval = e->settings.reconnect_interval_us / 10;
-    if (members > ENGINE_SEARCH_DIALS) {
-        interval = interval * members / ENGINE_SEARCH_DIALS;
-    }
-    /* A dial that is planned stays, unless the cluster has shrunk. Otherwise each of many
-     * departures would be another chance of an early dial. */
-    if (e->join.search_at > e->now + interval + interval / 2) {
-        e->join.search_at = e->now + 1 + interval / 2 + gb_rng_below(&e->rng, interval + 1);
-        e->next_due = earlier(e->next_due, e->join.search_at);
-    }
 }
 
 gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port)
@@ -119,7 +94,7 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
     e->join.seeds = copy;
     e->join.seed_count = count;
     e->join.has_new_seeds = true;
-    gb_seeds_search_soon(e);
+    gb_revive_search_soon(e);
     return GB_OK;
 }
 
@@ -271,7 +246,7 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     if (seed->is_self && (seed->is_own || e->rings.alive_count > 0)) {
         seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
     }
-    gb_seeds_search_soon(e);
+    gb_revive_search_soon(e);
     report_failure(e, seed, code, text);
 }
 
@@ -284,7 +259,7 @@ static void report_answer(gb_engine *e, uint32_t index, gb_slice name)
     effect_notify(e, &event);
 }
 
-static void join_seed_answered(gb_engine *e, uint32_t index, gb_slice name)
+void gb_seeds_answered(gb_engine *e, uint32_t index, gb_slice name)
 {
     sweep_end(e, &e->join.seeds[index]);
     report_answer(e, index, name);
@@ -309,7 +284,7 @@ void join_seed_met_self(gb_engine *e, gb_link *link)
     /* From then on it is tried now and then, and the pauses grow from the shortest. */
     seed->failures = is_self && !seed->is_self ? 0 : seed->failures;
     seed->is_self = is_self;
-    join_seed_answered(e, index, engine_name(e));
+    gb_seeds_answered(e, index, engine_name(e));
 }
 
 void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer)
@@ -334,7 +309,7 @@ void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer)
     sweep_widen(e, seed);
 }
 
-static void dial_seed(gb_engine *e, uint32_t index)
+void gb_seeds_dial(gb_engine *e, uint32_t index)
 {
     gb_seed *seed = &e->join.seeds[index];
     seed->is_new = seed->is_new && seed->sweep == NULL;
@@ -376,7 +351,7 @@ static void joined(gb_engine *e)
     bool is_founding = event.flags != 0 && event.count > 1;
     e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
     e->rings.dial_check_at = e->now;
-    gb_seeds_search_soon(e);
+    gb_revive_search_soon(e);
 }
 
 void join_check(gb_engine *e)
@@ -407,187 +382,13 @@ void join_check(gb_engine *e)
     }
 }
 
-/* ---- Dead members and seeds
- * ------------------------------------------------------------------------------ */
-
-static bool lives_at(const gb_engine *e, const gb_peer *peer, const gb_seed *seed)
-{
-    if (peer == NULL || !peer_is_live(peer)) {
-        return false;
-    }
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    for (uint8_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A live member that we know lives at this address: its seed needs no dial. */
-static bool is_known_address(const gb_engine *e, gb_seed *seed)
-{
-    if (lives_at(e, peer_at(e, seed->slot), seed)) {
-        return true;
-    }
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        if (lives_at(e, e->members.peers[slot], seed)) {
-            seed->slot = slot;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Did it lead to a member that lives on, and that we reach without it? Another one may answer there
- * the next time. */
-static bool is_met(const gb_engine *e, const gb_seed *seed)
-{
-    const gb_peer *peer = peer_at(e, seed->slot);
-    return peer != NULL && peer->generation == seed->met_generation && peer_is_live(peer) &&
-           (peer->link != NULL || (peer->address_count > 0 && peer->dial_failures == 0)) &&
-           e->now < seed->dial_at + ENGINE_SEED_REVISIT;
-}
-
-/* Whether a member may start at this seed at any time, and know of no other. A remembered address
- * is left to the dials of departed members. */
-static bool is_missing(const gb_engine *e, gb_seed *seed)
-{
-    if (seed->is_hint || seed->is_stored || seed->is_unwilling) {
-        return false;
-    }
-    if (seed->is_self) {
-        return !seed->is_own && e->rings.alive_count == 0; /* the name may get more addresses */
-    }
-    const gb_peer *met = peer_at(e, seed->slot);
-    bool lives_on = met != NULL && met->generation == seed->met_generation && peer_is_live(met);
-    return !lives_on && !is_known_address(e, seed);
-}
-
-/* Dials the seed that was tried longest ago, of the missing ones or of the others that need a dial.
- * Each has its turn, so that the one that leads to the other members is not left to luck. Returns
- * whether any seed is of that kind. */
-static bool revive_seed(gb_engine *e, bool wants_missing)
-{
-    bool is_any = false;
-    uint32_t next = e->join.seed_count;
-    uint32_t at = e->join.seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->join.seed_count);
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        uint32_t index = (at + i) % e->join.seed_count;
-        gb_seed *seed = &e->join.seeds[index];
-        bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier || is_missing(e, seed) != wants_missing) {
-            continue; /* before all members are looked through for its address */
-        }
-        is_any = true;
-        if (seed->is_self ? e->now >= seed->dial_at
-                          : !is_met(e, seed) && !is_known_address(e, seed)) {
-            next = index;
-        }
-    }
-    if (next < e->join.seed_count) {
-        dial_seed(e, next);
-    }
-    return is_any;
-}
-
-/* A process that was started again may know nobody, and be a cluster of its own until it is found.
- * So a small cluster looks each second after a departure. All members of a large one together never
- * dial more often than ten members then do. */
-static uint64_t revive_interval(const gb_engine *e)
-{
-    uint64_t interval = e->settings.reconnect_interval_us;
-    uint64_t often = interval / 10 * (1 + e->rings.alive_count / 10);
-    return e->now < e->join.revive_often_until || often > interval ? often : interval;
-}
-
-void join_somebody_departed(gb_engine *e)
-{
-    e->join.revive_often_until = e->now + ENGINE_FRESH_DEATH;
-    e->join.revive_at = earlier(e->join.revive_at, e->now + revive_interval(e));
-    gb_seeds_search_soon(e);
-}
-
-/* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
- * have half of the dials to themselves, since many may have left for good. */
-static void revive(gb_engine *e)
-{
-    gb_peer *found[2] = {NULL, NULL}; /* dead, left */
-    uint32_t seen[2] = {0, 0};
-    for (uint32_t slot = 0; e->members.departed_count > 0 && slot < e->members.peer_count; slot++) {
-        gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
-            peer->address_count == 0) {
-            continue;
-        }
-        uint32_t lots = e->now - peer->departed_at < ENGINE_FRESH_DEATH ? 8 : 1;
-        uint32_t kind = peer->status == GB_STATUS_DEAD ? 0 : 1;
-        seen[kind] += lots;
-        if (gb_rng_below(&e->rng, seen[kind]) < lots) {
-            found[kind] = peer;
-        }
-    }
-    bool is_turn_of_left = found[0] == NULL || gb_rng_below(&e->rng, 2) != 0;
-    gb_peer *departed = found[is_turn_of_left && found[1] != NULL ? 1 : 0];
-    if (departed != NULL) {
-        (void)ring_dial(e, departed, PURPOSE_REVIVE);
-    }
-    (void)revive_seed(e, false);
-    /* A seed also goes missing without a departure, when its member restarts at another address. */
-    for (uint32_t i = 0; i < e->join.seed_count && e->join.search_at == GB_NO_TIME; i++) {
-        if (is_missing(e, &e->join.seeds[i])) {
-            gb_seeds_search_soon(e);
-        }
-    }
-}
-
-/* A seed that is given to a member leads to another part of the cluster, as a rule: it is tried at
- * once, and from then on with the others. */
-static gb_time_us dial_new_seeds(gb_engine *e)
-{
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        gb_seed *seed = &e->join.seeds[i];
-        if (!seed->is_new) {
-            continue;
-        }
-        bool is_needless = seed->is_self || seed->link != 0 || is_known_address(e, seed);
-        if (!is_needless && e->table.dial_count >= GB_SEED_DIALS_MAX) {
-            return e->now + ENGINE_DIAL_BACKOFF_MIN; /* neighbours and probes are dialled too */
-        }
-        seed->is_new = false;
-        if (!is_needless) {
-            dial_seed(e, i);
-        } else if (seed->link == 0) {
-            gb_slice name = seed->is_self ? engine_name(e) : peer_name(e, peer_at(e, seed->slot));
-            join_seed_answered(e, i, name);
-        }
-    }
-    e->join.has_new_seeds = false;
-    return GB_NO_TIME;
-}
-
 gb_time_us join_due(gb_engine *e)
 {
     if (!e->join.is_joining || e->is_leaving) {
         return GB_NO_TIME;
     }
     if (e->join.is_joined) {
-        if (e->now >= e->join.revive_at) {
-            uint64_t interval = revive_interval(e);
-            e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
-            revive(e);
-        }
-        if (e->now >= e->join.search_at) {
-            e->join.search_at = GB_NO_TIME;
-            if (revive_seed(e, true)) {
-                gb_seeds_search_soon(e);
-            }
-        }
-        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
-        return e->join.has_new_seeds ? earlier(at, dial_new_seeds(e)) : at;
+        return gb_revive_due(e);
     }
     gb_time_us next = GB_NO_TIME;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
@@ -596,7 +397,7 @@ gb_time_us join_due(gb_engine *e)
             continue;
         }
         if (seed->dial_at <= e->now) {
-            dial_seed(e, i);
+            gb_seeds_dial(e, i);
         }
         if (seed->link == 0 && seed->dial_at < next) {
             next = seed->dial_at;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* seeds.h: dialling seeds to join, and redialling seeds and dead members to heal partitions. */
+/* seeds.h: dialling seeds to join. */
 #ifndef GB_ENGINE_OVERLAY_SEEDS_H
 #define GB_ENGINE_OVERLAY_SEEDS_H
 
@@ -10,10 +10,9 @@
 
 /* NULL if no seed has this address. */
 gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port);
-/* Plans a dial, because a seed may be missing now. */
-void gb_seeds_search_soon(gb_engine *e);
-/* A member is dead now, or has left. */
-void join_somebody_departed(gb_engine *e);
+void gb_seeds_dial(gb_engine *e, uint32_t index);
+/* Reports the member that a seed leads to. */
+void gb_seeds_answered(gb_engine *e, uint32_t index, gb_slice name);
 gb_time_us join_due(gb_engine *e);
 /* Do all seeds belong to other clusters? */
 bool join_is_refused_everywhere(const gb_engine *e);
