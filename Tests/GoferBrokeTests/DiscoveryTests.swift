@@ -28,13 +28,13 @@ import Testing
     }
 
     @Test func aListHasCommentsCommasAndAnyLineEnds() throws {
-        let addresses = try SeedSource.addresses(in: Array("\u{feff}# seeds\r\na, b:1\t[::1]:2 # c\ra\n".utf8))
+        let addresses = try SeedList.addresses(in: Array("\u{feff}# seeds\r\na, b:1\t[::1]:2 # c\ra\n".utf8))
         #expect(addresses.map(\.description) == ["a:8081", "b:1", "[::1]:2"])
     }
 
     @Test(arguments: ["", "# none", "a b:0", "exec=true", "file=/x", "a\0", String(repeating: "a ", count: 40_000)])
     func aBadListFailsAsAWhole(text: String) {
-        #expect(throws: DiscoveryFailure.self) { try SeedSource.addresses(in: Array(text.utf8)) }
+        #expect(throws: DiscoveryFailure.self) { try SeedList.addresses(in: Array(text.utf8)) }
     }
 
     @Test func aNodeWaitsForItsFileAndKeepsTheLastGoodList() async throws {
@@ -120,7 +120,7 @@ import Testing
         ("a\0b\0", "UTF-16"),
     ])
     func aListInAnotherFormatIsExplained(text: String, cause: String) {
-        let failure = #expect(throws: DiscoveryFailure.self) { try SeedSource.addresses(in: Array(text.utf8)) }
+        let failure = #expect(throws: DiscoveryFailure.self) { try SeedList.addresses(in: Array(text.utf8)) }
         #expect(failure?.reason.contains(cause) == true, "\(String(describing: failure))")
     }
 

@@ -122,7 +122,7 @@ extension GossipNode {
             state.discoveries[index].wasTried = true
             switch result {
             case .success(let addresses):
-                state.discoveries[index].addresses = Array(addresses.prefix(NodeConfiguration.seedCountMax))
+                state.discoveries[index].addresses = addresses
                 state.discoveries[index].failure = nil
             case .failure(let failure):
                 state.discoveries[index].failure = failure

@@ -1,12 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a seed command without a shell, with bounds on its time and output.
 
-internal import GoferBrokeConfiguration
-
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
 #else
     internal import Foundation
+#endif
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
 #endif
 
 /// Runs a seed command in a process group of its own.
@@ -54,17 +60,33 @@ enum SeedCommand {
         while true {
             let hasExited = child.hasExited
             do throws(DiscoveryFailure) {
-                try SeedSource.readAvailable(from: output, into: &printed)
-                try SeedSource.readAvailable(from: errors, into: &complaint)
+                try self.readAvailable(from: output, into: &printed)
+                try self.readAvailable(from: errors, into: &complaint)
             } catch {
                 return .failure(error)
             }
-            guard max(printed.count, complaint.count) <= SeedSource.sizeMax else {
-                return .failure(DiscoveryFailure("the command printed more than \(SeedSource.sizeMax) bytes"))
+            guard max(printed.count, complaint.count) <= SeedList.sizeMax else {
+                return .failure(DiscoveryFailure("the command printed more than \(SeedList.sizeMax) bytes"))
             }
             if hasExited { return .success((printed, complaint)) }
             guard ContinuousClock.now < deadline, (try? await Task.sleep(for: self.pollInterval)) != nil else {
                 return .failure(DiscoveryFailure("the command did not finish within \(timeout)"))
+            }
+        }
+    }
+
+    /// Appends what can be read without waiting. It stops once `bytes` has more than a list may have.
+    private static func readAvailable(from file: Int32, into bytes: inout [UInt8]) throws(DiscoveryFailure) {
+        var chunk = [UInt8](repeating: 0, count: 4_096)
+        while bytes.count <= SeedList.sizeMax {
+            let count = read(file, &chunk, 4_096)
+            let code = errno
+            if count > 0 {
+                bytes += chunk.prefix(count)
+            } else if count == 0 || code == EAGAIN {
+                return
+            } else if code != EINTR {
+                throw DiscoveryFailure("cannot read the list: \(String(cString: strerror(code)))")
             }
         }
     }
