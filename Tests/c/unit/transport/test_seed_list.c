@@ -37,6 +37,7 @@ GB_TEST(seed_list, has_comments_commas_quotes_and_any_line_ends)
 {
     expect_list(t, TEXT("\xef\xbb\xbf# seeds\r\na, b:1\t[::1]:2 # c\ra\n"), "a 8081;b 1;::1 2;");
     expect_list(t, TEXT("\"x:1\", 'y'\xc2\xa0tcp://z:2/#w"), "x 1;y 8081;z 2;");
+    expect_list(t, TEXT("[10.0.0.1]:1 [a]:2 10.0.0.01"), "10.0.0.1 1;a 2;10.0.0.01 8081;");
     expect_list(t, TEXT("x:1\xef\xbb\xbfy:2\f\n\n"), "x 1;y 2;");
 }
 
@@ -54,6 +55,8 @@ GB_TEST(seed_list, fails_as_a_whole_and_names_the_cause)
     expect_refusal(t, TEXT("\xe2\x80\xa2 x:1"), "expected HOST");
     expect_refusal(t, TEXT("[a:1, b:2]"), "without brackets");
     expect_refusal(t, TEXT("[\"a\",\"b\"]"), "jq -r");
+    expect_refusal(t, TEXT("10.0.0.256"), "expected HOST");
+    expect_refusal(t, TEXT("[]:1"), "expected HOST");
     expect_refusal(t, TEXT("- a"), "YAML");
     expect_refusal(t, TEXT("a\0b\0"), "iconv -f UTF-16LE");
     expect_refusal(t, TEXT("\xff\xfex\0"), "iconv -f UTF-16 ");
