@@ -27,7 +27,9 @@ typedef struct gb_condition {
 static gb_slice bounded(const char *text)
 {
     gb_slice slice = gb_slice_from_str(text);
-    slice.len = gb_utf8_cut(slice, GB_PROBLEM_TEXT_MAX);
+    if (slice.len > GB_PROBLEM_TEXT_MAX) {
+        slice.len = gb_utf8_cut(slice, GB_PROBLEM_TEXT_MAX);
+    }
     return slice;
 }
 

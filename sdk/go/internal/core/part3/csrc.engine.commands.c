@@ -21,6 +21,7 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/status.h"
+#include "engine/messaging/drain.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/trace.h"
@@ -212,6 +213,26 @@ void gb_engine_configure(gb_engine *e, gb_time_us now, const gb_engine_settings 
     gb_engine_apply_settings(e, e->config != NULL ? &e->config->merged : settings);
     e->tick_us = e->settings.detector_tick_us;
     e->tick_at = earlier(e->tick_at, engine_next_tick(e, e->now));
+}
+
+void gb_engine_drain(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    if (!e->drain.is_draining) {
+        e->drain.is_draining = true;
+        e->drain.deadline = e->now + e->settings.leave_timeout_us;
+    }
+}
+
+void gb_engine_skip_handlers(gb_engine *e)
+{
+    e->drain.has_no_handlers = true;
+}
+
+bool gb_engine_is_drained(const gb_engine *e)
+{
+    return e->drain.is_draining && !e->is_leaving && !e->is_stopped &&
+           e->now >= gb_drain_ends_at(e);
 }
 
 void gb_engine_leave(gb_engine *e, gb_time_us now)

@@ -30,6 +30,25 @@ static size_t after_last(gb_slice text, uint8_t byte)
     return at;
 }
 
+/* Unlike inet_pton, it allows leading zeros. */
+static bool is_ipv4(gb_slice host)
+{
+    uint32_t value = 0;
+    size_t digits = 0;
+    for (size_t at = 0; at < host.len; at++) {
+        uint8_t byte = host.base[at];
+        if (byte == '.' ? digits == 0 : !gb_form_is_digit(byte)) {
+            return false;
+        }
+        value = byte == '.' ? 0 : value * 10 + (uint32_t)(byte - '0');
+        digits = byte == '.' ? 0 : digits + 1;
+        if (value > UINT8_MAX) {
+            return false;
+        }
+    }
+    return digits > 0 && gb_form_count(host, '.') == 3;
+}
+
 /* Whether a host is certainly one, and not a port alone or a mistyped HOST:PORT. */
 static bool is_plain_host(gb_slice host)
 {
@@ -53,7 +72,7 @@ static bool is_plain_host(gb_slice host)
             return false;
         }
     }
-    return has_letter ? text[0] != '-' : is_numeric && gb_form_count(host, '.') == 3;
+    return has_letter ? text[0] != '-' : is_ipv4(gb_slice_from_str(text));
 }
 
 bool gb_endpoint_read(gb_slice text, bool is_seed, char *host_out, uint16_t *port_out)
@@ -66,6 +85,10 @@ bool gb_endpoint_read(gb_slice text, bool is_seed, char *host_out, uint16_t *por
     bool has_port =
         port_at >= 2 && (gb_form_count(text, ':') == 1 || text.base[port_at - 2] == ']');
     gb_slice host = has_port ? gb_form_part(text, 0, port_at - 1) : text;
+    /* Scripts often put every host in brackets, not only IPv6 addresses. */
+    if (has_port && gb_form_is_in_brackets(host) && gb_form_count(host, ':') == 0) {
+        host = gb_form_part(host, 1, host.len - 1);
+    }
     uint64_t port = GB_PORT_DEFAULT;
     if (!gb_host_read(&host) || (!is_seed && host.base[0] == '_')) {
         return false;

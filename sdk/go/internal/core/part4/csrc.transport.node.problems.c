@@ -20,7 +20,7 @@ static void check_dates(gb_node *node, bool are_credentials_new)
 {
     gb_problem_checks *checks = &node->checks;
     const gb_security *security = node->net.security;
-    gb_moment at = gb_moment_now();
+    gb_moment at = node->problems.clock();
     int64_t second = at.wall_ms / 1000;
     if (are_credentials_new || second < checks->dates_from || second >= checks->dates_until) {
         checks->dates_from = second;

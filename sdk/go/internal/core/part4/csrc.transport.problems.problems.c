@@ -12,7 +12,7 @@
 /* Nothing reports that the host has made room in the event queue. */
 #define RETRY_PAUSE_US UINT64_C(1000000)
 
-gb_moment gb_moment_now(void)
+static gb_moment read_clocks(void)
 {
     struct timespec wall;
     (void)clock_gettime(CLOCK_REALTIME, &wall);
@@ -21,8 +21,8 @@ gb_moment gb_moment_now(void)
 
 void gb_problems_init(gb_problems *problems, const gb_allocator *allocator)
 {
-    *problems = (gb_problems){
-        .list = {.allocator = allocator}, .clock = gb_moment_now, .due_at = UINT64_MAX};
+    *problems =
+        (gb_problems){.list = {.allocator = allocator}, .clock = read_clocks, .due_at = UINT64_MAX};
     (void)pthread_mutex_init(&problems->mutex, NULL);
 }
 

@@ -8,7 +8,7 @@
 #include "engine/core/context.h"
 #include "engine/core/peer.h"
 #include "engine/overlay/rings.h"
-#include "engine/overlay/seeds.h"
+#include "engine/overlay/revive.h"
 
 void plan_forgetting(gb_engine *e, const gb_peer *peer)
 {

@@ -4,7 +4,6 @@
 /* drain.c: decides when a node that is asked to leave has finished its calls. */
 #include "engine/messaging/drain.h"
 
-#include "engine/driver.h"
 #include "engine/messaging/state.h"
 
 /* A caller of release 0.2 gives up when it hears of the leave, which may take a faster path than
@@ -37,24 +36,4 @@ gb_time_us gb_drain_ends_at(const gb_engine *e)
     /* A large answer may still wait for its link's window. */
     gb_time_us wait = has_queued_messages(e) ? e->settings.leave_timeout_us : ANSWER_HEAD_START;
     return earlier(m->answered_at + wait, e->drain.deadline);
-}
-
-void gb_engine_drain(gb_engine *e, gb_time_us now)
-{
-    engine_at(e, now);
-    if (!e->drain.is_draining) {
-        e->drain.is_draining = true;
-        e->drain.deadline = e->now + e->settings.leave_timeout_us;
-    }
-}
-
-void gb_engine_skip_handlers(gb_engine *e)
-{
-    e->drain.has_no_handlers = true;
-}
-
-bool gb_engine_is_drained(const gb_engine *e)
-{
-    return e->drain.is_draining && !e->is_leaving && !e->is_stopped &&
-           e->now >= gb_drain_ends_at(e);
 }

@@ -258,6 +258,7 @@ void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
 void gb_node_watch(gb_node *node, uint64_t bits)
 {
     gb_engine_watch(node->engine, bits);
+    atomic_store(&node->is_watching, bits != 0);
     /* The caller lists the members next, to read the values that it got no events for. Those can
      * belong to a member that is not in the published list yet. Hosts of gb_node_open rely on this
      * function not blocking, so only a node from gb_node_start waits. */

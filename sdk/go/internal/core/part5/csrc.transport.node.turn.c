@@ -101,7 +101,9 @@ static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now
     } else if (command->kind == GB_COMMAND_RUN) {
         result = awaited->work(node, awaited->argument, now);
     } else if (command->kind == GB_COMMAND_REFRESH_MEMBERS) {
-        node->has_unlisted_values = node->has_unlisted_values || has_unlisted_values(node);
+        /* A host that watches no values cannot miss any. */
+        node->has_unlisted_values =
+            node->is_watching && (node->has_unlisted_values || has_unlisted_values(node));
         result = replace_members(node);
     } else {
         result = gb_engine_serve(node->engine, awaited->key, command->kind == GB_COMMAND_SERVE);

@@ -7,6 +7,7 @@
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
 #include "engine/driver.h"
+#include "engine/overlay/revive.h"
 #include "engine/overlay/seeds.h"
 #include "platform/alloc.h"
 #include "platform/list.h"
@@ -95,7 +96,7 @@ static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed)
         .dial_at = e->now,
     };
     e->join.has_new_seeds = true;
-    gb_seeds_search_soon(e);
+    gb_revive_search_soon(e);
     return GB_OK;
 }
 

@@ -145,9 +145,10 @@ GB_EXTERN gb_err gb_node_join_stored(gb_node *node);
  * can be cancelled, and ends with one GB_EVENT_CALL_DONE. That has GB_OK and the `count` of
  * addresses at which a member answered, once all have had their outcome or `timeout_us` (1 …
  * GB_CALL_TIMEOUT_MAX_US) is over. If none answered, it has the last failure's code, and its text
- * as `payload`. A seed that failed stays in the list. `info` may be NULL.
- * Errors, after which no event follows: GB_EINVAL (an address, more than 64 seeds), and as
- * gb_node_call. */
+ * as `payload`. An address counts once the member there is a live member here. A seed that failed
+ * stays in the list, except for the node's own address and a client port. `info` may be NULL.
+ * Errors, after which no event follows: GB_EINVAL (no or a wrong address, more than 64 seeds),
+ * GB_EBUSY (the loop's thread), and as gb_node_call. */
 GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeout_us,
                                       uint64_t *id, gb_err_info *info);
 /* Drains, and then leaves. New requests and queries are refused with GB_ENO_HANDLER, which is safe

@@ -196,7 +196,7 @@ struct gb_engine {
         size_t kept_at;
     } own;
 
-    /* overlay/seeds.c */
+    /* overlay/seeds.c, revive.c */
     struct {
         bool is_joining;
         bool awaits_seeds; /* it dials only stored addresses, and must not start a cluster */

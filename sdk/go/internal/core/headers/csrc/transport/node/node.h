@@ -322,7 +322,8 @@ struct gb_node {
     bool is_members_dirty;
     /* gb_node_watch found values whose owner is not a member yet. Atomic, so tests can set it. */
     _Atomic bool has_unlisted_values;
-    gb_time_us members_at; /* last picture */
+    _Atomic bool is_watching; /* the last gb_node_watch named a group */
+    gb_time_us members_at;    /* last picture */
     bool is_stats_dirty;
     gb_time_us stats_at;
     gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */

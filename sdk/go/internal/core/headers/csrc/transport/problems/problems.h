@@ -59,6 +59,4 @@ void gb_problems_publish(gb_problems *problems, gb_time_us now, gb_event_queue *
 gb_err gb_problems_visit(gb_problems *problems,
                          bool (*visit)(void *user, const gb_problem *problem), void *user);
 
-gb_moment gb_moment_now(void);
-
 #endif
