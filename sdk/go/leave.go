@@ -32,7 +32,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	if hasEndedWithHandler(ctx) {
 		ctx = context.Background()
 	}
-	if err := n.checkWait(ctx, op); err != nil {
+	// The handler that started this goroutine may return at any moment.
+	if err := n.checkWait(ctx, op); err != nil && (n.Err() != nil || !hasEndedWithHandler(ctx)) {
 		return err
 	}
 	if !n.enter() {

@@ -27,7 +27,8 @@ static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* of all that follows
 static pthread_cond_t may_fork = PTHREAD_COND_INITIALIZER;
 static unsigned postponed_count;
 static unsigned owned_count;
-static int farewell[2]; /* during a fork: a pipe that the child closes last, or -1 */
+static int farewell[2];  /* during a fork: a pipe that the child closes last, or -1 */
+static int cancel_state; /* during a fork: that of the forking thread before it */
 static uint64_t owned[DESCRIPTORS_MAX / 64];
 
 /* ---- The set -------------------------------------------------------------------------------- */
@@ -58,6 +59,10 @@ static void mark(int fd, bool should_own)
 
 static void before_fork(void)
 {
+    /* fork is no cancellation point, and a thread that ended in these handlers would keep the
+     * mutex. */
+    int state = 0;
+    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
     struct timespec deadline;
     (void)clock_gettime(CLOCK_REALTIME, &deadline);
     deadline.tv_sec += POSTPONE_SECONDS_MAX;
@@ -65,6 +70,7 @@ static void before_fork(void)
     for (int status = 0; status == 0 && postponed_count > 0;) {
         status = pthread_cond_timedwait(&may_fork, &mutex, &deadline);
     }
+    cancel_state = state;
     if (owned_count == 0 || gb_os_pipe(farewell) != 0) {
         farewell[0] = -1;
     }
@@ -74,6 +80,7 @@ static void before_fork(void)
 static void after_fork_in_parent(void)
 {
     int code = errno;
+    int state = cancel_state;
     struct pollfd end = {.fd = farewell[0], .events = POLLIN};
     if (end.fd >= 0) {
         (void)close(farewell[1]);
@@ -85,6 +92,7 @@ static void after_fork_in_parent(void)
         }
         (void)gb_fd_close(end.fd);
     }
+    (void)pthread_setcancelstate(state, &state);
     errno = code;
 }
 
@@ -104,6 +112,7 @@ static void after_fork_in_child(void)
     postponed_count = 0;
     may_fork = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     (void)pthread_mutex_unlock(&mutex);
+    (void)pthread_setcancelstate(cancel_state, &cancel_state);
 }
 
 static void install_handlers(void)

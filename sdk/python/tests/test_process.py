@@ -154,7 +154,7 @@ class Exits(ProcessTest):
     """
     ASYNC = """
         async def main():
-            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sys.exit)
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel)
             started = asyncio.Event()
             async def work(request):
                 say("working")
@@ -169,7 +169,9 @@ class Exits(ProcessTest):
             say("serving")
             await started.wait()
             {}
-        asyncio.run(main())
+        import contextlib
+        with contextlib.suppress(asyncio.CancelledError):
+            asyncio.run(main())
     """
 
     def test_the_end_of_the_program_drains(self):
@@ -182,7 +184,8 @@ class Exits(ProcessTest):
         self.check_drains(self.ASYNC.format(""))
 
     def test_the_sigterm_recipe_for_asyncio_drains(self):
-        self.check_drains(self.ASYNC.format("async with node: await asyncio.Future()"), signal.SIGTERM)
+        with_subtask = self.ASYNC.replace('"work", work)', '"work", lambda request: asyncio.create_task(work(request)))')
+        self.check_drains(with_subtask.format("async with node: await asyncio.Future()"), signal.SIGTERM)
 
     def test_async_close_drains(self):
         self.check_drains(self.ASYNC.format("await node.close()"))

@@ -136,6 +136,36 @@ GB_TEST(process, a_forked_child_may_call_exit)
     expect_child_exits(t);
 }
 
+static void *fork_while_cancelled(void *child)
+{
+    (void)pthread_cancel(pthread_self());
+    *(pid_t *)child = fork();
+    if (*(pid_t *)child == 0) {
+        _exit(0);
+    }
+    int state = 0;
+    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
+    return NULL;
+}
+
+GB_TEST(process, a_cancelled_thread_may_fork)
+{
+    if (!is_fresh_process(t)) {
+        return;
+    }
+    (void)alarm(60);
+    kit k;
+    kit_open(&k, t);
+    pid_t child = -1;
+    pthread_t thread;
+    expect_int(pthread_create(&thread, NULL, fork_while_cancelled, &child), 0);
+    expect_int(pthread_join(thread, NULL), 0);
+    expect_true(child > 0);
+    expect_success(t, child);
+    join_two_nodes(&k);
+    kit_close(&k);
+}
+
 enum { DESCRIPTORS_SEEN = 256 };
 
 static int count_descriptors(void)

@@ -211,8 +211,8 @@ static gb_err read_all(int fd, uint8_t *bytes, size_t *size, gb_err_info *info)
 gb_err gb_seed_list_read(const gb_allocator *allocator, const char *path, gb_endpoint_list *out,
                          gb_err_info *info)
 {
-    /* Opening a named pipe would block without O_NONBLOCK. */
-    int fd = gb_fd_open(AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    /* Opening a named pipe would block without O_NONBLOCK. A slow mount must not delay a fork. */
+    int fd = gb_fd_own(open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
     if (fd < 0) {
         return fail(info, "cannot open the file");
     }
