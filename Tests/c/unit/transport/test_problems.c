@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which facts are problems, in virtual time, and how a real node finds and reports them. */
 #include "kit.h"
+#ifndef GB_WITHOUT_TLS
 #include "pki.h"
+#endif
 
 #include "transport/node/node.h"
 
@@ -436,6 +438,8 @@ GB_TEST(problems, failing_writes_are_a_problem_by_the_time_that_a_sync_fails)
     kit_close(&k);
 }
 
+#ifndef GB_WITHOUT_TLS
+
 static _Atomic int64_t clock_jump;
 
 static gb_moment jumping_clock(void)
@@ -481,3 +485,5 @@ GB_TEST(problems, expiry_follows_a_jump_of_the_wall_clock_and_a_reload)
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
+
+#endif

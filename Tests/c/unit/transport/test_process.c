@@ -140,11 +140,11 @@ static void *fork_while_cancelled(void *child)
 {
     (void)pthread_cancel(pthread_self());
     *(pid_t *)child = fork();
+    int state = 0;
+    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
     if (*(pid_t *)child == 0) {
         _exit(0);
     }
-    int state = 0;
-    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
     return NULL;
 }
 
