@@ -388,7 +388,9 @@ gb_time_us join_due(gb_engine *e)
         return GB_NO_TIME;
     }
     if (e->join.is_joined) {
-        return gb_revive_due(e);
+        /* Every flush comes here, and nearly always nothing is due. */
+        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
+        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
     }
     gb_time_us next = GB_NO_TIME;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
