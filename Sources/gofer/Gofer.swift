@@ -44,7 +44,7 @@ struct Gofer: AsyncParsableCommand {
               3   a newer process with the same name took over; do not restart this one
               64  invalid command line
               69  no node answers
-              75  the node's credentials are not there or not valid yet; start it again later
+              75  the node's credentials are missing or not yet valid; retry later
               78  invalid configuration
             """,
         version: CoreVersion.text,

@@ -10,7 +10,7 @@ struct CertStatusCommand: ParsableCommand {
         commandName: "status",
         abstract: "Lists the TLS mode and the credentials of every member.",
         discussion: """
-            OWN identifies the shared key that a member dials with, or the CA that issued its certificate. TRUSTED lists the keys \
+            OWN identifies the shared key that a member dials with, or its lowest CA that is in its CA file. TRUSTED lists the keys \
             or CAs that it accepts. During a rotation, switch to a new key or CA only when every member trusts it.
 
             EXPIRES is the earliest of three dates, and says which: the end of the member's certificate, the end of a CA in its \
