@@ -31,6 +31,17 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change);
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
 gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
 
+/* Sets and deletes tags in one step: after an error other than GB_ENOMEM, none has changed. No key
+ * may appear twice, and the values of `deletes` are ignored. It waits for the loop. Errors: as
+ * gb_node_set_tag and gb_node_delete_tag. */
+gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
+                             const gb_tag *deletes, size_t delete_count);
+
+#define GB_BRIDGE_CLUSTER_ID_SIZE 17
+/* Writes the id of an unnamed cluster as 16 hexadecimal digits. It is as recent as the statistics.
+ * False in a named cluster, and until the node has met a member. */
+bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
+
 /* Describes the problem code with this index, without `detail` and `since_ms`. Its texts are
  * static. False beyond the last code. */
 bool gb_bridge_problem_kind(size_t index, gb_problem *out);

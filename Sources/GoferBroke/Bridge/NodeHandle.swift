@@ -606,6 +606,13 @@ final class NodeHandle: @unchecked Sendable {
         return result ?? []
     }
 
+    /// Nil in a named cluster, and until the node has met a member.
+    var clusterID: String? {
+        var digits = [CChar](repeating: 0, count: Int(GB_BRIDGE_CLUSTER_ID_SIZE))
+        guard self.withCore({ gb_bridge_cluster_id($0, &digits) }) == true else { return nil }
+        return String(validating: digits.dropLast(), as: UTF8.self)
+    }
+
     func statistics() -> NodeStatistics {
         let result = try? self.withNode("read the statistics") { node throws(GoferBrokeError) -> NodeStatistics in
             var stats = gb_engine_stats()

@@ -31,13 +31,15 @@ extension NodeEvent {
 }
 
 extension GoferBrokeError {
+    fileprivate static let tooManyTags =
+        "a node can have at most \(GB_TAGS_MAX) tags, and \(GB_TAG_KEYS_MAX) tag keys including recently deleted ones"
+
     /// Checks a tag, calls `set` with it, and explains the core's refusal.
     fileprivate static func settingTag(_ key: String, _ value: String, _ set: (gb_slice, gb_slice) -> gb_err) throws(GoferBrokeError) {
         let operation = "set the tag \(String(key.prefix(64)).debugDescription)"
         let err = try withSlice(key.slice) { key throws(GoferBrokeError) in try withSlice(value.slice) { set(key, $0) } }
         guard err != GB_OK else { return }
-        let tooMany = "a node can have at most \(GB_TAGS_MAX) tags, and \(GB_TAG_KEYS_MAX) tag keys including recently deleted ones"
-        let reason = err == GB_EKEYS ? tooMany : TagList.reasonToRefuse(key: key, value: value)
+        let reason = err == GB_EKEYS ? self.tooManyTags : TagList.reasonToRefuse(key: key, value: value)
         throw GoferBrokeError(err, operation: operation, reason: reason ?? "")
     }
 
@@ -78,6 +80,16 @@ extension NodeHandle {
     /// Waits for the loop.
     func deleteTag(_ key: String) throws(GoferBrokeError) {
         try GoferBrokeError.deletingTag(key) { key in self.withCore { gb_node_delete_tag($0, key) } ?? GB_ECLOSED }
+    }
+
+    /// Makes all of the changes or none. A key must not be in both arguments. Waits for the loop.
+    func changeTags(set tags: [String: String], delete keys: Set<String>) throws(GoferBrokeError) {
+        let pool = CStringPool()
+        let (sets, deletes) = (pool.tags(tags), pool.tags(Dictionary(uniqueKeysWithValues: keys.map { ($0, "") })))
+        let err = withExtendedLifetime(pool) { self.withCore { gb_bridge_change_tags($0, sets, tags.count, deletes, keys.count) } }
+        guard err != GB_OK else { return }
+        let reason = err == GB_EKEYS ? GoferBrokeError.tooManyTags : err == GB_ENOTFOUND ? "this node has no such tag" : ""
+        throw GoferBrokeError(err ?? GB_ECLOSED, operation: "no tag was changed", reason: reason)
     }
 
     func setOrdered(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8], timeToLive: UInt64) throws(GoferBrokeError) {

@@ -296,6 +296,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var security: SecurityInfoAnswer?
     /// The node's addresses and reachability. Nodes of release 0.1 do not send them.
     package var network: NetworkAnswer?
+    /// The random id of an unnamed cluster, once the node has met a member. Nodes of releases 0.1 and 0.2 do not send it.
+    package var clusterID: String?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -351,6 +353,7 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
 
     private enum CodingKeys: String, CodingKey {
         case cluster, node, generation, addresses, started
+        case clusterID = "cluster_id"
         case uptimeMilliseconds = "uptime_ms"
         case isJoined = "joined"
         case version, members, links, clients, map, load, traffic, problems, security, network

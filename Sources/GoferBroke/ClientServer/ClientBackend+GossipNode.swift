@@ -99,6 +99,7 @@ extension GossipNode: ClientBackend {
         answer.problems = self.problems.map { ProblemAnswer($0) }
         answer.security = SecurityInfoAnswer(self.security)
         answer.network = NetworkAnswer(network)
+        answer.clusterID = self.handle.clusterID
         return answer
     }
 

@@ -29,10 +29,9 @@ package struct ClientMessaging: Sendable {
         return TagsAnswer(node: node.name, tags: node.member(named: node.name)?.tags ?? [:])
     }
 
-    /// Checks all tags before it sets the first.
+    /// The core checks the tags again, but its errors do not name the tag.
     func setTags(_ tags: [String: String]) async throws(ClientFailure) -> TagsAnswer {
-        let sorted = tags.sorted { $0.key < $1.key }
-        for (key, value) in sorted {
+        for (key, value) in tags.sorted(by: { $0.key < $1.key }) {
             guard let reason = TagList.reasonToRefuse(key: key, value: value) else { continue }
             throw ClientFailure(.badRequest, "no tag was changed: \(reason)")
         }
@@ -41,24 +40,21 @@ package struct ClientMessaging: Sendable {
             let cause = "the node would have \(count) tags, and the limit is \(TagList.countMax)"
             throw ClientFailure(ClientFailure.Code(.tooManyKeys), "no tag was changed: \(cause); delete some first")
         }
-        let node = try self.node()
-        do throws(GoferBrokeError) {
-            for (key, value) in sorted { try await node.setTag(key, to: value) }
-        } catch {
-            throw ClientFailure(error)
-        }
-        return try self.tags()
+        return try await self.changeTags(set: tags, delete: [])
     }
 
-    /// Checks all keys before it deletes the first.
     func deleteTags(_ keys: [String]) async throws(ClientFailure) -> TagsAnswer {
         let before = try self.tags()
         if let key = keys.first(where: { before.tags[$0] == nil }) {
             throw ClientFailure(.notFound, "no tag was changed: \(before.node.clientQuoted) has no tag \(key.clientQuoted)")
         }
+        return try await self.changeTags(set: [:], delete: Set(keys))
+    }
+
+    private func changeTags(set tags: [String: String], delete keys: Set<String>) async throws(ClientFailure) -> TagsAnswer {
         let node = try self.node()
         do throws(GoferBrokeError) {
-            for key in Set(keys).sorted() { try await node.deleteTag(key) }
+            try await node.whenNotFull("change tags") { () throws(GoferBrokeError) in try node.handle.changeTags(set: tags, delete: keys) }
         } catch {
             throw ClientFailure(error)
         }

@@ -26,16 +26,9 @@ extension GossipNode {
 
     /// Applies a change of the configured tags. Tags that were set at run time under other keys stay.
     package func changeTags(from old: [String: String], to new: [String: String]) throws(GoferBrokeError) {
-        for key in old.keys where new[key] == nil {
-            do {
-                try self.handle.deleteTag(key)
-            } catch {
-                guard error.code == .notFound else { throw error }
-            }
-        }
-        for (key, value) in new where old[key] != value {
-            try self.handle.setTag(key, to: value)
-        }
+        let present = self.member(named: self.name)?.tags ?? [:]
+        let removed = old.keys.filter { new[$0] == nil && present[$0] != nil }
+        try self.handle.changeTags(set: new.filter { old[$0.key] != $0.value }, delete: Set(removed))
     }
 
     /// As ``ClusterNode/setOrdered(_:to:expiresAfter:)``, for bytes of a wire type.

@@ -58,6 +58,7 @@ enum InfoText {
             ("dials", "\(traffic.dials), \(traffic.dialsFailed) failed"),
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
+        if let id = self.clusterID(info) { facts.insert(("cluster id", id), at: 2) }
         facts += info.network.map(self.networkFacts) ?? []
         facts += info.security.map(self.facts) ?? []
         if let problems = info.problems { facts.append(("problems", problems.isEmpty ? "none" : "\(problems.count)")) }
@@ -67,6 +68,12 @@ enum InfoText {
             return terminal.styled(name.padded(to: width), .heading) + "  " + value.shown().elided(to: room) + "\n"
         }
         return lines.joined() + (info.problems ?? []).map { self.text($0, for: terminal) }.joined()
+    }
+
+    /// Nil for a node of a release that does not send the id.
+    private static func clusterID(_ info: InfoAnswer) -> String? {
+        guard info.cluster == "default" else { return "none; the name identifies this cluster" }
+        return info.clusterID ?? (info.links == 0 ? "none until this node meets another" : nil)
     }
 
     /// Empty for a node that only this machine uses.

@@ -5,6 +5,7 @@
 #include <goferbroke/messaging.h>
 
 #include "engine/core/context.h"
+#include "engine/driver.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -119,7 +120,24 @@ GB_TEST(tags, limits_are_enforced)
         expect_ok(gb_engine_delete_tag(e, w->now, S(key)));
     }
     expect_err(gb_engine_set_tag(e, w->now, S("one more"), S("v")), GB_EKEYS);
+
+    /* A refused change leaves out the parts of it that would have fitted. */
+    const uint64_t version = gb_map_version(e->self, GB_LANE_MEMBERSHIP);
+    const gb_tag beyond_keys[] = {{numbered(key, 1), S("new")}, {S("one more"), S("v")}};
+    const gb_tag invalid[] = {beyond_keys[0], {S("k"), S("\xe2\x80\xa8")}};
+    expect_err(gb_engine_change_tags(e, w->now, &(gb_tag_changes){beyond_keys, 2, NULL, 0}),
+               GB_EKEYS);
+    expect_err(gb_engine_change_tags(e, w->now, &(gb_tag_changes){invalid, 2, NULL, 0}), GB_EINVAL);
+    expect_err(gb_engine_change_tags(e, w->now, &(gb_tag_changes){NULL, 0, invalid, 2}),
+               GB_ENOTFOUND);
+    expect_uint(gb_map_version(e->self, GB_LANE_MEMBERSHIP), version);
+
     expect_ok(gb_engine_set_tag(e, w->now, longest_key, S("back")));
+    /* The node has all its tags, so only the deletion makes room. */
+    char other[16];
+    const gb_tag added = {numbered(other, GB_TAGS_MAX), S("v")};
+    expect_err(gb_engine_change_tags(e, w->now, &(gb_tag_changes){&added, 1, NULL, 0}), GB_EKEYS);
+    expect_ok(gb_engine_change_tags(e, w->now, &(gb_tag_changes){&added, 1, invalid, 1}));
     world_flush(w, 0);
     world_check(w);
     world_close(w);
