@@ -168,6 +168,32 @@ class BatchTests(Case):
             self.assertRegex(error, cause)
         self.assertIn("set 0 values", summary)
 
+    def test_a_listing_of_several_owners_replaces_no_value(self):
+        node = self.place.found("a")
+
+        def listing(*values):
+            items = ({"node": owner, "group": "g", "key": key, "type": "string", "value": value} for owner, key, value in values)
+            return "".join(json.dumps(item) + "\n" for item in items)
+
+        def refusal(*lines):
+            answer = node.ask("set", "--batch", data=listing(*lines).encode())
+            self.assertEqual(answer.code, 1, answer)
+            return answer.error
+
+        def values():
+            return {item["key"]: item["value"] for item in map(json.loads, node.ask("list", "g", "--json").output.splitlines())}
+
+        self.assert_exit(node.ask("set", "g", "url", "A"), 0)
+        filler = [("b", f"b{number}", "x" * 100) for number in range(1000)]
+        for lines in ([("a", "url", "A"), ("b", "url", "B")], [("b", "url", "B"), *filler, ("c", "url", "C")]):
+            self.assertIn('the value of "b" would replace that of "a"', refusal(*lines))
+            self.assertEqual(values()["url"], "A")
+        self.assertIn("line 2", refusal(("b", "new", "B"), ("c", "new", "C")))
+        self.assertEqual(values()["new"], "B")
+        self.assert_exit(node.ask("set", "--batch", data=listing(("b", "url", "A"), ("c", "url", "A"), ("c", "other", "C")).encode()), 0)
+        self.assert_exit(node.ask("set", "--batch", data=listing(("b", "url", "B"), ("b", "url", "newer")).encode()), 0)
+        self.assertEqual(values()["url"], "newer")
+
     def test_the_output_of_list_can_be_set_on_another_node(self):
         source, target = self.place.found("n1"), self.place.found("n2")
         lines = [

@@ -8,54 +8,108 @@ struct SetBatch {
     private let session: NodeSession
     private let isJSON: Bool
     /// The requests that have not been sent yet, with their line numbers.
-    private var window: [(line: Int, payload: [UInt8])] = []
+    private var window: [(number: Int, line: BatchLine)] = []
     private var windowSize = 0
     private var setCount = 0
     private var failedCount = 0
 
+    private var owners: BatchOwners
+    private var hasListedOwnValues = false
+    /// The values that lines have replaced while the batch seemed to have one owner.
+    private var replacedCount = 0
+
     private static let windowSizeMax = 1 << 20
+    /// How long the batch waits for the end of a listing, to see if it has a second owner. The input may never end.
+    private static let lookAheadTime = Duration.seconds(2)
 
     init(session: NodeSession, isJSON: Bool) {
         self.session = session
         self.isJSON = isJSON
+        self.owners = BatchOwners(node: session.node)
     }
 
     /// Returns at the end of the input. It throws if any line has failed.
     mutating func run(_ input: LineReader) throws(CommandFailure) {
         // Lines are sent as soon as they are read, so that the input may be a pipe that stays open.
         while let lines = try input.nextLines() {
-            for line in lines { try self.add(line) }
+            for index in lines.indices { try self.add(lines[index], before: lines[(index + 1)...], input) }
             try self.send()
         }
         let done = "set \(self.setCount) \(self.setCount == 1 ? "value" : "values") on \(self.session.node.shown())"
+        if self.owners.hasSeveral, self.replacedCount > 0 {
+            let replaced = "\(self.replacedCount) of them replaced the node's own values before a second owner appeared in the input"
+            throw CommandFailure(.failed, .failed, "\(done); \(replaced)")
+        }
         guard self.failedCount == 0 else {
             throw CommandFailure(.failed, .failed, "\(done); \(self.failedCount) \(self.failedCount == 1 ? "line" : "lines") failed")
         }
         if !self.isJSON { try Console.write(line: done) }
     }
 
-    private mutating func add(_ line: LineReader.Line) throws(CommandFailure) {
+    private mutating func add(_ raw: LineReader.Line, before rest: ArraySlice<LineReader.Line>, _ input: LineReader) throws(CommandFailure)
+    {
+        let line: BatchLine
         do throws(ClientFailure) {
-            guard let bytes = line.bytes else { throw ClientFailure(.valueSize, "the line is longer than \(LineReader.lineSizeMax) bytes") }
-            guard let payload = try BatchLine.request(for: bytes) else { return }
-            self.window.append((line.number, payload))
-            self.windowSize += payload.count
+            guard let bytes = raw.bytes else { throw ClientFailure(.valueSize, "the line is longer than \(LineReader.lineSizeMax) bytes") }
+            guard let parsed = try BatchLine(bytes) else { return }
+            line = parsed
         } catch {
-            // Failures are reported in the order of their lines.
-            try self.send()
-            self.report(error, line: line.number)
+            return try self.refuse(error, line: raw.number)
         }
+        self.owners.see(line)
+        if !self.hasListedOwnValues, self.owners.isForeign(line) { try self.listOwnValues() }
+        if let owner = self.owners.ownerReplaced(by: line) {
+            if self.replacedCount == 0, !self.owners.hasSeveral {
+                for ahead in try rest + input.lookAhead(for: Self.lookAheadTime) where !self.owners.hasSeveral {
+                    if let bytes = ahead.bytes, let next = try? BatchLine(bytes) { self.owners.see(next) }
+                }
+            }
+            guard !self.owners.hasSeveral else { return try self.refuse(Self.conflict(line, with: owner), line: raw.number) }
+            self.replacedCount += 1
+        }
+        if self.hasListedOwnValues { self.owners.hold(line) }
+        self.window.append((raw.number, line))
+        self.windowSize += line.request.count
         if self.window.count == ClientDoor.requestCountMax || self.windowSize >= Self.windowSizeMax { try self.send() }
+    }
+
+    private mutating func listOwnValues() throws(CommandFailure) {
+        try self.send()
+        self.hasListedOwnValues = true
+        var message = ClientRequestMessage(.list)
+        message.node = self.session.node
+        let session = self.session
+        do {
+            try session.readAll(message) { payload in
+                if let line = try? BatchLine(payload) { self.owners.hold(line) }
+            }
+        } catch {
+            // A node of release 0.1 cannot list. Its values are protected from their own lines on.
+            guard error.failure.code == .unknownVerb else { throw error }
+        }
+    }
+
+    private static func conflict(_ line: BatchLine, with owner: DeltaLabel) -> ClientFailure {
+        let (node, group, key) = (line.label("node") ?? "", line.label("group") ?? "", line.label("key") ?? "")
+        let what = "key \(key.description.quoted) in group \(group.description.quoted)"
+        let cause = "the value of \(node.description.quoted) would replace that of \(owner.description.quoted) for \(what)"
+        return ClientFailure(.badRequest, "\(cause); copy one owner's values at a time, with gofer list --owner NAME")
+    }
+
+    /// Failures are reported in the order of their lines.
+    private mutating func refuse(_ failure: ClientFailure, line: Int) throws(CommandFailure) {
+        try self.send()
+        self.report(failure, line: line)
     }
 
     private mutating func send() throws(CommandFailure) {
         guard let first = self.window.first else { return }
         let answers: [[UInt8]]
         do {
-            answers = try self.session.askAll(self.window.map(\.payload))
+            answers = try self.session.askAll(self.window.map(\.line.request))
         } catch {
             var failure = error
-            failure.failure.message += "; line \(first.line) and those after it may not be set"
+            failure.failure.message += "; line \(first.number) and those after it may not be set"
             failure.failure.message += ", and a node that crashed has also lost the earlier values that were not on disk yet"
             throw failure
         }
@@ -64,7 +118,8 @@ struct SetBatch {
             if let failure = NodeSession.refusal(in: answer) {
                 // Every line would fail in the same way.
                 if failure.code == .forbidden { throw CommandFailure(failure) }
-                self.report(failure, line: request.line)
+                self.report(failure, line: request.number)
+                self.owners.forget(request.line)
                 continue
             }
             self.setCount += 1

@@ -14,22 +14,35 @@ struct BatchLine {
     private let bytes: [UInt8]
     private var index = 0
 
-    /// The `set` request for a line, or nil if the line is blank. The node checks the values.
-    static func request(for bytes: [UInt8]) throws(ClientFailure) -> [UInt8]? {
-        var line = BatchLine(bytes: try ClientJSON.utf8(bytes, named: "the line"))
-        guard line.peek() != nil else { return nil }
-        let given = try line.object()
-        var request = Array(#"{"verb":"set""#.utf8)
-        for (name, text) in given {
-            guard let text = try self.checked(text, of: name) else { continue }
-            request += ",\"\(name)\":".utf8
-            request += text
+    /// The `set` request. The node checks its values.
+    private(set) var request = Array(#"{"verb":"set""#.utf8)
+    private var given: [(name: String, text: ArraySlice<UInt8>)] = []
+
+    /// Nil if the line is blank.
+    init?(_ bytes: [UInt8]) throws(ClientFailure) {
+        self.bytes = try ClientJSON.utf8(bytes, named: "the line")
+        guard self.peek() != nil else { return nil }
+        self.given = try self.object()
+        for (name, text) in self.given {
+            guard let text = try Self.checked(text, of: name) else { continue }
+            self.request += ",\"\(name)\":".utf8
+            self.request += text
         }
-        return request + [UInt8(ascii: "}")]
+        self.request.append(UInt8(ascii: "}"))
     }
 
-    private init(bytes: [UInt8]) {
-        self.bytes = bytes
+    /// The JSON text of a field; nil if it is missing or null.
+    subscript(name: String) -> ArraySlice<UInt8>? {
+        self.given.first { $0.name == name && !$0.text.elementsEqual("null".utf8) }?.text
+    }
+
+    /// A field that is a string or `{"base64": …}`; nil if it is anything else.
+    func label(_ name: String) -> DeltaLabel? {
+        guard let text = self[name] else { return nil }
+        if text.count >= 2, text.first == UInt8(ascii: "\""), !text.contains(UInt8(ascii: "\\")) {
+            return DeltaLabel(bytes: Array(text.dropFirst().dropLast()))
+        }
+        return (try? ClientJSON.decode([ClientLabel].self, from: Array("[".utf8) + text + "]".utf8))?.first?.label
     }
 
     /// The text to send for a field, or nil to leave it out.

@@ -5,6 +5,14 @@ internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import SystemPackage
 
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
 /// Reads lines as they arrive. The last line needs no line break. UTF-16 and UTF-32 are refused, because their lines end differently.
 final class LineReader {
     struct Line {
@@ -17,11 +25,14 @@ final class LineReader {
     /// A line this long still fits a frame of the client protocol.
     static let lineSizeMax = (8 << 20) - 64
 
+    private static let lookAheadSizeMax = 64 << 20
+
     private let descriptor: FileDescriptor
     private let name: String
     private var chunk = [UInt8](repeating: 0, count: 65_536)
     private var current = Line(number: 1, bytes: [])
     private var hasEnded = false
+    private var ahead: [Line] = []
 
     /// `-` is standard input.
     init(file: String) throws(CommandFailure) {
@@ -39,6 +50,25 @@ final class LineReader {
 
     /// Waits for input, and returns the lines that it completes, which may be none. Returns nil after the end.
     func nextLines() throws(CommandFailure) -> [Line]? {
+        defer { self.ahead = [] }
+        return self.ahead.isEmpty ? try self.read() : self.ahead
+    }
+
+    /// The lines that arrive within `time`, up to 64 MiB of them. ``nextLines()`` returns them again.
+    func lookAhead(for time: Duration) throws(CommandFailure) -> [Line] {
+        let deadline = ContinuousClock.now + time
+        var size = 0
+        while size < Self.lookAheadSizeMax {
+            var wanted = pollfd(fd: self.descriptor.rawValue, events: Int16(POLLIN), revents: 0)
+            let wait = ContinuousClock.now.duration(to: deadline).wholeMilliseconds
+            guard wait > 0, poll(&wanted, 1, Int32(clamping: wait)) > 0, let lines = try self.read() else { break }
+            self.ahead += lines
+            size += lines.reduce(0) { $0 + MemoryLayout<Line>.stride + ($1.bytes?.count ?? 0) }
+        }
+        return self.ahead
+    }
+
+    private func read() throws(CommandFailure) -> [Line]? {
         guard !self.hasEnded else { return nil }
         let count = try Console.read(from: self.descriptor.rawValue, named: self.name, into: &self.chunk)
         self.hasEnded = count == 0
