@@ -62,9 +62,10 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
         self.systemCode = systemCode
     }
 
-    /// One line: operation and reason.
+    /// One line: operation and reason. A very long key, name or path in them is shortened.
     public var description: String {
-        let line = self.operation.isEmpty ? self.reason : "\(self.operation): \(self.reason)"
+        let reason = self.reason.withLongWordsShortened
+        let line = self.operation.isEmpty ? reason : "\(self.operation.shortened(over: String.quotedSizeMax)): \(reason)"
         guard line.unicodeScalars.contains(where: { $0.properties.generalCategory == .control }) else { return line }
         return String(String.UnicodeScalarView(line.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))
     }

@@ -75,7 +75,7 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
     /// Makes a failure.
     package init(_ code: Code, _ message: String) {
         self.code = code
-        self.message = message
+        self.message = message.withLongWordsShortened
     }
 
     /// An error of a node.

@@ -43,24 +43,28 @@ struct DoorFinder<Connection: NodeConnection> {
         // Sockets that are named after other nodes come last, so that a hung node does not delay commands for the rest.
         let unnamed = sockets.filter { !likely.contains($0) && $0.split(separator: "/").last?.count { $0 == "." } == 1 }
         for paths in [likely + unnamed, sockets.filter { !likely.contains($0) && !unnamed.contains($0) }] {
-            let (live, silent) = self.connect(toAll: paths)
+            let (live, silent, frozen) = self.connect(toAll: paths)
             let matches = live.filter { $0.node.utf8.elementsEqual(name.utf8) }
             if matches.count > 1 {
                 let list = matches.map { "\($0.door) (cluster \($0.cluster))" }.joined(separator: ", ")
                 throw .usage("\(matches.count) nodes are named \(name.quoted): \(list); give --node the path of one socket")
             }
             if let match = matches.first { return match }
+            if let path = frozen.first(where: likely.contains) { throw Self.frozen("node \(name.quoted) at \(path)") }
             others += live.map(\.node)
             notes += silent.map { "no answer from \($0)" }
         }
         if !others.isEmpty { notes.insert("running nodes: \(others.sorted().joined(separator: ", "))", at: 0) }
         let details = notes.isEmpty ? "" : " (\(notes.joined(separator: "; ")))"
-        let message = "no node named \(name.quoted) was found on this machine\(details); give a name, a socket path or HOST:PORT"
+        let lacks = UInt16(name) != nil ? "a port needs its host, as in localhost:\(name); " : ""
+        let message = "no node named \(name.quoted) was found on this machine\(details); \(lacks)give a name, a socket path or HOST:PORT"
         throw CommandFailure(.noNode, .noNode, message)
     }
 
-    /// `silent` describes the sockets that have a process behind them that does not answer. Stale sockets are skipped.
-    private func connect(toAll paths: [String]) -> (live: [Connection], silent: [String]) {
+    /// `silent` describes the sockets that have a process behind them that does not answer, and `frozen` has the paths of those that
+    /// timed out. Stale sockets are skipped.
+    private func connect(toAll paths: [String]) -> (live: [Connection], silent: [String], frozen: [String]) {
+        var frozen: [String] = []
         var live: [Connection] = []
         var silent: [String] = []
         for path in paths {
@@ -68,14 +72,16 @@ struct DoorFinder<Connection: NodeConnection> {
                 live.append(try self.connect(path))
             } catch {
                 if error.code != .connectionRefused, error.code != .notFound { silent.append("\(path) (\(error.reason))") }
+                if error.code == .timedOut { frozen.append(path) }
             }
         }
-        return (live, silent)
+        return (live, silent, frozen)
     }
 
     private func onlyOne() throws(CommandFailure) -> Connection {
         var live: [Connection] = []
         var silent: [String] = []
+        var frozen: [String] = []
         var unusable: [String] = []
         for folder in self.folders {
             if let problem = folder.problem() {
@@ -85,6 +91,7 @@ struct DoorFinder<Connection: NodeConnection> {
             let found = self.connect(toAll: folder.sockets())
             live += found.live
             silent += found.silent
+            frozen += found.frozen
         }
         if live.count == 1, silent.isEmpty { return live[0] }
         guard live.isEmpty else {
@@ -93,6 +100,7 @@ struct DoorFinder<Connection: NodeConnection> {
             let count = live.count == 1 ? "one node answers" : "\(live.count) nodes answer"
             throw .usage("\(count): \(list)\(others); choose one with --node NAME or GOFER_NODE")
         }
+        if let path = frozen.first, silent.count == 1 { throw Self.frozen("the node at \(path)") }
         let advice = "start one with gofer node, or give --node a socket path or HOST:PORT"
         // A node may be running behind a silent socket, or in a folder that was not searched.
         guard unusable.isEmpty, silent.isEmpty else {
@@ -102,7 +110,23 @@ struct DoorFinder<Connection: NodeConnection> {
         throw CommandFailure(.noNode, .noNode, "no node runs on this machine for this user; \(advice) (searched \(searched))")
     }
 
+    /// The kernel accepts a connection to a socket for as long as its process exists.
+    private static func frozen(_ node: String) -> CommandFailure {
+        let advice = "its process is stopped, hung or overloaded; resume or restart it, or give a longer --timeout"
+        return CommandFailure(.noNode, .noNode, "\(node) is running but did not answer in time: \(advice)")
+    }
+
     private static func unanswered(_ error: GoferBrokeError, at address: String) -> CommandFailure {
+        let forms = "give --node the node's name, its socket path, or HOST:PORT of its --client-port"
+        if address.contains("://"), error.code != .timedOut {
+            let hint = address.lowercased().hasPrefix("http") ? "gofer does not use the HTTP API" : "leave out the scheme"
+            return CommandFailure(.noNode, .noNode, "\(address.quoted) is a URL; \(hint); \(forms)")
+        }
+        if error.code == .timedOut, address.contains("/") { return self.frozen("the node at \(address)") }
+        if error.code == .protocolViolation {
+            let cause = "another protocol answers there, for example the node's HTTP API, which gofer does not use"
+            return CommandFailure(.noNode, .noNode, "\(address) is not a client port: \(cause); \(forms)")
+        }
         if error.code == .invalidArgument { return .usage(error.description) }
         // Waiting or retrying does not help with these, so they are not reported as a missing node.
         if error.code == .tls || error.code == .unauthorized { return CommandFailure(error) }
