@@ -7,6 +7,7 @@ import pathlib
 import random
 import signal
 
+from http_support import HTTP, fetch
 from support import GOFER, Case, interrupt, wait_until
 
 # A handler written for Serf. Serf groups members into runs as it likes and lists tags in any order, so each record is one sorted line.
@@ -23,6 +24,8 @@ member-*)
     echo "on standard error" >&2 ;;
 esac
 """
+# Shell code that waits until the test creates the file `go`, or has ended.
+WAIT_FOR_GO = "while [ -d $DIR ] && [ ! -e $DIR/go ]; do sleep 0.02; done"
 
 
 def is_running(pid):
@@ -59,6 +62,10 @@ class HandlerCase(Case):
         return answer
 
 
+def problems(node):
+    return {problem["code"] for problem in node.ask("info", "--json").json.get("problems", [])}
+
+
 class SerfTests(HandlerCase):
     TAGS_A = ("--tag", "role=web", "--tag", "data-center.é=eu 1")
     TAGS_B = ("--tag", "role=db", "--tag", "zone=x")
@@ -83,11 +90,12 @@ class SerfTests(HandlerCase):
 
     def test_a_script_gives_the_same_output_under_serf_and_gofer(self):
         script = self.place.file("handler.sh", SERF_SCRIPT)
-        address, rpc = self.agent("a", *self.TAGS_A, f"-event-handler=sh {script} $DIR/serf")
+        lists = "user:,query:,member-leave=echo $SERF_EVENT >>$DIR/"
+        address, rpc = self.agent("a", *self.TAGS_A, f"-event-handler=sh {script} $DIR/serf", f"-event-handler={lists}serf-list")
         self.agent("b", *self.TAGS_B, f"-join={address}")
 
-        a = self.start(f"sh {script} $DIR/gofer", arguments=self.TAGS_A)
-        b = self.place.join("b", a, arguments=self.TAGS_B)
+        a = self.start(f"sh {script} $DIR/gofer", f"{lists}gofer-list", arguments=self.TAGS_A)
+        b = self.place.join("b", a, arguments=self.TAGS_B, host="localhost")
         self.lines("gofer", 2)
         wait_until(lambda: b.status_of("a") == "alive", "b knows a")
         for event in self.EVENTS:
@@ -107,7 +115,13 @@ class SerfTests(HandlerCase):
 
         self.assertEqual(answers, expected)
         self.assertEqual(answers, {"a": "a answers load\non standard error\n"})
-        self.assertEqual(sorted(self.lines("gofer", 6)), sorted(set(self.lines("serf", 6))))
+
+        self.assertEqual(interrupt(a), 0)
+        self.place.run(["serf", "leave", rpc])
+        for name in ("serf", "serf-list"):
+            wait_until(lambda n=name: any("member-leave" in line for line in self.lines(n, 1)), "serf runs the script for its own leave")
+        self.assertEqual(sorted(self.lines("gofer", 7)), sorted(set(self.lines("serf", 7))))
+        self.assertEqual(set(self.lines("gofer-list", 5)), set(self.lines("serf-list", 5)))
 
 
 class EventTests(HandlerCase):
@@ -212,7 +226,9 @@ class LimitTests(HandlerCase):
         self.place.environment.update(
             GOFERBROKE_MAX_HANDLER_QUEUE_LENGTH="1", GOFERBROKE_MAX_HANDLER_QUERIES="2", GOFERBROKE_HANDLER_TIMEOUT="2m"
         )
-        a = self.start("user,query:hang=" + self.HANG, "user=echo $GOFER_USER_EVENT >>$DIR/log", "query:ok=echo fine")
+        self.place.environment["GOFERBROKE_LEAVE_TIMEOUT"] = "500ms"
+        hang = "trap 'echo TERM >>$DIR/signals' TERM; (trap '' TERM; exec sleep 120) & echo $! >>$DIR/pids; wait; wait"
+        a = self.start("user,query:hang=" + hang, "user=echo $GOFER_USER_EVENT >>$DIR/log", "query:ok=echo fine")
         for count in range(1, 5):
             self.assert_exit(a.ask("event", f"e{count}"), 0)
             self.assertEqual(self.lines("log", count)[-1], f"e{count}")
@@ -231,7 +247,86 @@ class LimitTests(HandlerCase):
         pids = self.lines("pids", 3)
         self.assertEqual(len(pids), 3)
         self.assert_ended(pids)
+        self.assertEqual(self.lines("signals", 3), ["TERM"] * 3)
         a.expect(r"handler missed events.*count=3")
+
+    def test_a_burst_sheds_only_user_events_and_losses_and_failures_are_visible(self):
+        self.place.environment["GOFERBROKE_MAX_HANDLER_QUEUE_LENGTH"] = "1"
+        busy = f'if [ $GOFER_EVENT = user ]; then {WAIT_FOR_GO}; else echo "$GOFER_EVENT $(cut -f1)" >>$DIR/log; fi'
+        a = self.start("user,member-failed=" + busy, "user:e0=exit 3", arguments=HTTP)
+        b = self.place.join("b", a)
+        for count in range(4):
+            self.assert_exit(a.ask("event", f"e{count}"), 0)
+        b.kill()
+        waiting = 'goferbroke_script_events_waiting{handler="1"} 2\n'
+        wait_until(lambda: waiting in fetch(a, "/metrics").text, "the death waits beside one user event")
+        self.place.file("go", "")
+        self.assertEqual(self.lines("log", 1), ["member-failed b"])
+        wait_until(lambda: problems(a) == {"handler_events_dropped", "handler_failed"}, lambda: f"both are problems: {problems(a)}")
+        metrics = fetch(a, "/metrics").text
+        self.assertIn('goferbroke_script_events_dropped_total{handler="1",kind="user"} 2\n', metrics)
+        self.assertIn('goferbroke_script_failures_total{handler="2"} 1\n', metrics)
+        self.assertIn("a handler's script failed", a.ask("doctor").output)
+
+    def test_a_script_that_exits_has_finished_and_its_background_process_lives_on(self):
+        a = self.start(f"query=({WAIT_FOR_GO}; echo late; echo alive >>$DIR/log) & echo started")
+        self.assertEqual(self.answer(a, "start").output, "started\n")
+        self.place.file("go", "")
+        self.assertEqual(self.lines("log", 1), ["alive"])
+
+    def test_a_running_script_may_finish_and_use_its_node_at_a_stop(self):
+        script = f'user=echo begin >>$DIR/log; {WAIT_FOR_GO}; "$PROGRAM" members >/dev/null && echo end >>$DIR/log'
+        self.place.environment["GOFERBROKE_LEAVE_TIMEOUT"] = "20s"
+        a = self.start(script, "member-leave=touch $DIR/go")
+        self.assert_exit(a.ask("event", "e"), 0)
+        self.lines("log", 1)
+        self.assertEqual(interrupt(a), 0)
+        self.assertEqual(self.lines("log", 1), ["begin", "end"])
+        self.assertIsNone(a.find("handler failed|problem="), a.text)
+
+
+class RestartTests(HandlerCase):
+    RECORD = (
+        "member-failed,member-leave,member-update,change:g=if [ $GOFER_EVENT = change ]; "
+        'then echo "$GOFER_CHANGE_ACTION $GOFER_CHANGE_KEY"; else cut -f1 | sed "s/^/$GOFER_EVENT /"; fi >>$DIR/'
+    )
+
+    def proxy(self, seed, handler):
+        node = self.place.join("proxy", seed, arguments=("--data-directory", str(self.place.folder / "data"), "--handler", handler))
+        self.addCleanup(lambda: node.is_running and interrupt(node))
+        return node
+
+    def test_a_killed_node_reports_the_changes_of_its_downtime_and_repeats_a_half_run_script(self):
+        n1, n2, n3 = self.place.cluster(3)
+        for key in ("kept", "deleted", "half"):
+            self.assert_exit(n1.ask("set", "g", key, "v"), 0)
+        proxy = self.proxy(n1, f'{self.RECORD}before; [ "$GOFER_CHANGE_ACTION" != delete ] || {WAIT_FOR_GO}')
+        self.lines("before", 3)
+        self.assert_exit(n1.ask("delete", "g", "half"), 0)
+        self.assertEqual(self.lines("before", 4)[-1], "delete half")
+        proxy.kill()
+        self.place.file("go", "")
+        self.assertEqual(interrupt(n2), 0)
+        n3.kill()
+        self.assert_exit(n1.ask("delete", "g", "deleted"), 0)
+        self.assert_exit(n1.ask("tags", "set", "role=db"), 0)
+        wait_until(lambda: n1.status_of("n3") == "dead", "n3 is dead")
+
+        proxy = self.proxy(n1, self.RECORD + "after")
+        expected = {"member-leave n2", "member-failed n3", "member-update n1", "set kept", "delete deleted", "delete half"}
+        # The new process listens on another port.
+        self.assertEqual(set(self.lines("after", 7)), expected | {"member-update proxy"})
+        self.assertEqual(problems(proxy), set())
+
+    def test_a_damaged_or_unwritable_state_file_is_a_problem_and_scripts_still_run(self):
+        (self.place.folder / "data/handlers.tmp").mkdir(parents=True)
+        self.place.file("data/handlers", "nonsense\n")
+        a = self.start("member-join=cut -f1 >>$DIR/log", arguments=("--data-directory", str(self.place.folder / "data")))
+        self.assertEqual(self.lines("log", 1), ["a"])
+        wait_until(lambda: problems(a) == {"handler_state_lost", "handler_state_unwritable"}, lambda: f"both are problems: {problems(a)}")
+        (self.place.folder / "data/handlers.tmp").rmdir()
+        self.assertEqual(interrupt(a), 0)
+        self.assertEqual(self.lines("data/handlers", 2)[0], "goferbroke-handlers 1")
 
 
 class ConfigurationTests(HandlerCase):
@@ -250,7 +345,7 @@ class ConfigurationTests(HandlerCase):
         self.assertEqual(self.handlers(), handlers)
 
     def test_mistakes_are_refused(self):
-        cases = {"member-joined=a": "member-join, ", "A=1 b": "put *=", "user=": "no command", "": "no command", "user:=a": "colon"}
+        cases = {"member-joined=a": "member-join, ", "A=1 b": "put *=", "user=": "no command", "": "no command", "change:=a": "colon"}
         for handler, advice in {**cases, "member-join": "only the filter"}.items():
             self.assert_exit(self.place.gofer("node", "--show-config", "--handler", handler), os.EX_USAGE, "--handler", advice)
         path = self.place.file("node.conf", 'Handlers = [\n  "user=a"\n  "usr=b"\n]')

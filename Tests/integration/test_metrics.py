@@ -121,7 +121,7 @@ class Metrics(MetricsCase):
             self.assert_exit(self.place.gofer("cert", "issue", name), 0)
             return ("--tls-ca", f"{ca}/ca.crt", "--tls-cert", f"{ca}/{name}.crt", "--tls-key", f"{ca}/{name}.key")
 
-        a = self.place.found("a", *HTTP, *tls("a"), "--tls-crl", f"{ca}/ca.crl", "--data-directory", str(data))
+        a = self.place.found("a", *HTTP, *tls("a"), "--tls-crl", f"{ca}/ca.crl", "--data-directory", str(data), "--handler", "user=true")
         self.place.join("b", a, arguments=tls("b"))
         self.place.launch("plain", "--node-port", "0", "--seed", a.address)
         wait_until(lambda: Scrape(a).value("connections_refused_total", reason="plain"), "the plain node is refused")

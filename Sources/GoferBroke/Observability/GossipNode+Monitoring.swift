@@ -19,12 +19,16 @@ extension GossipNode {
 
     package var isJoined: Bool { self.state.withLock { $0.isJoined } }
 
+    /// The `LeaveTimeout` in force.
+    package var leaveTimeout: Duration { self.state.withLock { $0.leaveTimeout } }
+
     package static var metricsContentType: String { NodeHandle.metricsContentType }
 
     /// The node's and the process's metrics in Prometheus' text format. It blocks for up to a second if the event loop or the disk hangs.
     package func metricsText() throws(GoferBrokeError) -> [UInt8] {
         let running = self.messenger?.runningCount ?? 0
-        return try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
+        let own = try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
+        return own + self.metrics.added.text(after: own)
     }
 
     /// Whether `host` stands only for loopback addresses. It resolves a name, so it may block.

@@ -14,6 +14,9 @@ final class NodeMetrics: Sendable {
         var phi: [NodeName: Gauge] = [:]
     }
 
+    /// What code that is built on the node contributes.
+    let added = AddedMetrics()
+
     private let prefix: String
     private let node: String
     private let state = Mutex(State())
@@ -137,6 +140,10 @@ final class NodeMetrics: Sendable {
         self.localHealth.record(localHealth)
     }
 
+    func recordAdded() {
+        if self.isHeard { self.added.record(prefix: self.prefix, dimensions: [("node", self.node)]) }
+    }
+
     func exchanged(_ duration: Duration) {
         self.exchangeTime.record(duration: duration)
     }
@@ -195,6 +202,7 @@ final class NodeMetrics: Sendable {
 
     /// The node has stopped: its gauges mean nothing any more.
     func stop() {
+        self.added.stop()
         let gauges = self.state.withLock { state in
             defer { state.phi = [:] }
             return state.phi

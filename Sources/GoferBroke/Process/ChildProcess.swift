@@ -112,6 +112,11 @@ package struct ChildProcess: Sendable {
         return waitid(P_PID, id_t(self.id), &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_signo != 0
     }
 
+    /// Sends SIGTERM to every process of the group.
+    package func terminateGroup() {
+        kill(-self.id, SIGTERM)
+    }
+
     /// Kills every process of the group. Until the child is reaped, no other group can have its id.
     package func killGroup() {
         kill(-self.id, SIGKILL)

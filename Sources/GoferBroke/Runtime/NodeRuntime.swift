@@ -32,11 +32,24 @@ public protocol NodeRuntime: Sendable {
     ///   - advice: What to do about it.
     ///   - quietTime: How long the problem lasts after this report.
     func report(_ code: Problem.Code, message: String, detail: String, advice: String, quietTime: Duration)
+    /// Adds counters and gauges to the node's `/metrics`, and to swift-metrics, until they are removed or the node stops.
+    ///
+    /// `collect` runs for each scrape, and once a second if the application has a swift-metrics backend. It runs on any thread and must
+    /// not block. Several callers may return the same family with different labels; series with equal labels are added up. A node
+    /// exports at most 256 such families with 1,024 series each, and none that has the name of one of its own metrics.
+    ///
+    /// The default implementation, which a simulated node has, does nothing.
+    @discardableResult
+    func addMetrics(_ collect: @escaping @Sendable () -> [MetricFamily]) -> MetricsRegistration
     /// 64 random bits, which follow from the seed in a simulation. Do not use them for secrets.
     func random() -> UInt64
 }
 
 extension NodeRuntime {
+    /// Does nothing: this runtime exports no metrics.
+    @discardableResult
+    public func addMetrics(_ collect: @escaping @Sendable () -> [MetricFamily]) -> MetricsRegistration { MetricsRegistration() }
+
     /// Runs `body`, and cancels it once `timeout` has passed. `body` must end when it is cancelled.
     ///
     /// - Returns: The result of `body`, or nil if the time passed first.

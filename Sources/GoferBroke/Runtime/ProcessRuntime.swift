@@ -39,6 +39,10 @@ private struct ProcessRuntime: NodeRuntime {
         self.node.node?.handle.report(code, message: message, detail: detail, advice: advice, quietTime: quietTime)
     }
 
+    func addMetrics(_ collect: @escaping @Sendable () -> [MetricFamily]) -> MetricsRegistration {
+        self.node.node?.metrics.added.add(collect) ?? MetricsRegistration()
+    }
+
     func random() -> UInt64 {
         .random(in: .min ... .max)
     }

@@ -4,7 +4,7 @@
 /// A shell command that `gofer node` runs for some events. Its text is `[FILTER=]COMMAND`; docs/HANDLERS.md lists the filters.
 package struct ScriptHandler: Sendable, Hashable {
     /// The member events, under Serf's names.
-    package enum MemberEvent: String, Sendable, CaseIterable {
+    package enum MemberEvent: String, Sendable, CaseIterable, Codable {
         case join = "member-join"
         case leave = "member-leave"
         case failed = "member-failed"
@@ -57,7 +57,9 @@ package struct ScriptHandler: Sendable, Hashable {
         if word == "*" { return MemberEvent.allCases.map { .member($0) } + [.user(nil), .query(nil)] }
         if let event = MemberEvent(rawValue: word.lowercased()) { return [.member(event)] }
         let parts = word.unicodeScalars.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map { String($0).unwrapped }
-        let name = parts.count == 2 && parts[1] != "*" ? parts[1] : nil
+        // Serf reads "user:" and "query:" as every name.
+        let isEveryName = parts.count < 2 || parts[1] == "*" || (parts[1].isEmpty && parts[0].lowercased() != "change")
+        let name = isEveryName ? nil : parts[1]
         guard let filter = ["user": Filter.user(name), "query": .query(name), "change": .change(name)][parts[0].lowercased()] else {
             throw ValueProblem(
                 code: .wrongType,

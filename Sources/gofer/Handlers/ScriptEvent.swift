@@ -15,9 +15,9 @@ struct ScriptEvent: Sendable {
     /// The script's standard input.
     private(set) var input: [UInt8] = []
 
-    init(_ event: ScriptHandler.MemberEvent, member: Member) {
+    init(_ event: ScriptHandler.MemberEvent, members: [MemberRecord]) {
         self.kind = event.rawValue
-        self.input = Array(Self.line(for: member).utf8)
+        self.input = members.flatMap { Self.line(for: $0).utf8 }
     }
 
     init(userEvent name: String, payload: [UInt8], from sender: CallSender) {
@@ -43,17 +43,10 @@ struct ScriptEvent: Sendable {
         self.attach(change.delta.map(Self.payload) ?? [])
     }
 
-    /// Adds the members of a later event of the same kind, and returns whether that was possible.
-    mutating func merge(_ later: ScriptEvent) -> Bool {
-        guard later.kind == self.kind, ScriptHandler.MemberEvent(rawValue: self.kind) != nil else { return false }
-        self.input += later.input
-        return true
-    }
-
-    /// A member in Serf's format: name, host, role and tags, separated by tabs.
-    private static func line(for member: Member) -> String {
+    /// A member in Serf's format: name, address, role and tags, separated by tabs.
+    private static func line(for member: MemberRecord) -> String {
         let tags = member.tags.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
-        return [member.name, member.address?.host ?? "", member.tags["role"] ?? "", tags].map(self.escaped).joined(separator: "\t") + "\n"
+        return [member.name, member.address, member.tags["role"] ?? "", tags].map(self.escaped).joined(separator: "\t") + "\n"
     }
 
     /// The text on one line. A NUL byte would end an environment variable, and a tab or line feed would add a field or a member.

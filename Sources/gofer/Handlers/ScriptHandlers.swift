@@ -9,60 +9,63 @@ internal import Logging
 struct ScriptHandlers: Sendable {
     private struct Handler {
         let filters: Set<ScriptHandler.Filter>
-        /// Member events, user events and changes, which run one at a time and in order.
-        let events: ScriptQueue
-        let queries: ScriptQueue
+        let runner: ScriptRunner
+        let queries: QueryQueue
     }
 
     private let node: GossipNode
-    private let logger: Logger
     private let handlers: [Handler]
 
     init(node: GossipNode, environment: [String: String], logger: Logger) {
-        let scripts = node.nodeConfiguration.scripts
         let inherited = environment
         let environment = ScriptEnvironment(node: node, inherited: inherited)
         self.node = node
-        self.logger = logger
-        self.handlers = scripts.handlers.enumerated().map { index, handler in
-            // The log has a handler's position instead of its command, which can contain credentials.
-            var logger = logger
-            logger[metadataKey: "handler"] = "\(index + 1)"
+        self.handlers = node.nodeConfiguration.scripts.handlers.enumerated().map { index, handler in
+            let runner = ScriptRunner(command: handler.command, position: index + 1, node: node, environment: environment, logger: logger)
             // The shell runs a script with a byte order mark itself, so some faults never make a run fail.
             if let fault = ScriptFile.fault(inShellCommand: handler.command, environment: inherited, needsInterpreterLine: false) {
-                logger.warning("a handler's script cannot start as written", metadata: ["detail": "\(fault)"])
+                runner.logger.warning("a handler's script cannot start as written", metadata: ["detail": "\(fault)"])
             }
-            func queue(width: Int) -> ScriptQueue {
-                ScriptQueue(command: handler.command, width: width, limits: scripts, environment: environment, logger: logger)
-            }
-            return Handler(filters: handler.filters, events: queue(width: 1), queries: queue(width: scripts.concurrentQueriesMax))
+            return Handler(filters: handler.filters, runner: runner, queries: QueryQueue(runner: runner))
         }
     }
 
-    /// Runs the handlers while `body` runs the node, and then kills the scripts that still run.
+    /// Runs the handlers while `body` runs the node. Scripts may finish within `LeaveTimeout` of the start of the leave.
     func run(during body: () async throws -> Void) async throws {
-        let filters = Set(self.handlers.flatMap(\.filters))
+        guard !self.handlers.isEmpty else { return try await body() }
+        let (node, filters, runners) = (self.node, Set(self.handlers.flatMap(\.filters)), self.handlers.map(\.runner))
         for case .query(let name) in filters {
-            try self.node.serve(RequestKey<[UInt8], [UInt8]>(name ?? "*")) { payload, sender in
+            try node.serve(RequestKey<[UInt8], [UInt8]>(name ?? "*")) { payload, sender in
                 try await self.answer(payload, from: sender)
             }
         }
+        let dispatcher = EventDispatcher(node: node, runners: runners)
+        node.runtime?.addMetrics { runners.flatMap(\.metrics) }
+        node.runtime?.beforeLeaving { await dispatcher.leave() }
         let result: Result<Void, any Error> = await withTaskGroup(of: Void.self) { group in
-            if filters.contains(where: { if case .member = $0 { true } else { false } }) {
-                group.addTask { await self.forwardMemberEvents() }
-            }
-            if filters.contains(where: { if case .user = $0 { true } else { false } }) {
-                // Subscribe before the node joins, because user events are not replayed.
-                let events = self.node.userEvents(EventKey<[UInt8]>("*"))
+            group.addTask { await dispatcher.catchUp() }
+            group.addTask { await dispatcher.keepStateStored() }
+            if filters.contains(where: \.isMember) {
                 group.addTask {
-                    for await event in events {
-                        await self.forward(event)
+                    for await event in node.events {
+                        await dispatcher.observe(event)
                     }
                 }
             }
-            for handler in self.handlers {
-                for case .change(let name) in handler.filters {
-                    group.addTask { await self.forwardChanges(of: name, to: handler.events) }
+            if filters.contains(where: \.isUser) {
+                // Subscribe before the node joins, because user events are not replayed.
+                let events = node.userEvents(EventKey<[UInt8]>("*"))
+                group.addTask {
+                    for await event in events {
+                        await dispatcher.observe(event)
+                    }
+                }
+            }
+            for changes in self.changeSequences {
+                group.addTask {
+                    for await change in changes {
+                        await dispatcher.observe(change)
+                    }
                 }
             }
             defer { group.cancelAll() }
@@ -72,41 +75,31 @@ struct ScriptHandlers: Sendable {
                 return .failure(error)
             }
         }
-        for queue in self.handlers.flatMap({ [$0.events, $0.queries] }) {
-            await queue.stop()
+        let deadline = await dispatcher.drain()
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { await dispatcher.stop() }
+            for handler in self.handlers {
+                group.addTask { await handler.queries.stop(at: deadline) }
+            }
         }
         try result.get()
     }
 
-    private func forwardMemberEvents() async {
-        var tracker = MemberTracker()
-        for await event in self.node.events {
-            for (kind, member) in tracker.changes(for: event) {
-                for handler in self.handlers where handler.filters.contains(.member(kind)) {
-                    await handler.events.submit(ScriptEvent(kind, member: member))
-                }
-            }
+    /// Sequences that together have each watched key exactly once.
+    private var changeSequences: [DeltaChanges] {
+        var groups = Set<DeltaLabel?>()
+        for case .change(let name) in self.handlers.flatMap(\.filters) {
+            groups.insert(name.map { DeltaLabel($0) })
         }
-    }
-
-    private func forward(_ event: UserEvent<[UInt8]>) async {
-        if event.lostCount > 0 { self.logger.warning("handlers missed user events", metadata: ["count": "\(event.lostCount)"]) }
-        for handler in self.handlers where !handler.filters.isDisjoint(with: [.user(nil), .user(event.name)]) {
-            await handler.events.submit(ScriptEvent(userEvent: event.name, payload: event.payload, from: event.sender))
-        }
-    }
-
-    /// Takes one change at a time. Meanwhile the sequence keeps the newest value of each key, so none is lost.
-    private func forwardChanges(of group: String?, to queue: ScriptQueue) async {
-        for await change in group.map({ self.node.changes(group: DeltaLabel($0)) }) ?? self.node.changes() {
-            guard await queue.submit(ScriptEvent(change), isPaced: true).outcome != nil else { return }
-        }
+        // The sequence of all changes lacks only the host facts.
+        if groups.contains(nil) { groups.formIntersection([nil, "system"]) }
+        return groups.map { $0.map { self.node.changes(group: $0) } ?? self.node.changes() }
     }
 
     /// Runs every matching handler. The answer is the first output in the order of the handlers, or else the first failure.
     private func answer(_ payload: [UInt8], from sender: CallSender) async throws -> [UInt8] {
         let event = ScriptEvent(query: payload, from: sender)
-        var runs: [(queue: ScriptQueue, ticket: ScriptQueue.Ticket)] = []
+        var runs: [(queue: QueryQueue, ticket: QueryQueue.Ticket)] = []
         for handler in self.handlers where !handler.filters.isDisjoint(with: [.query(nil), .query(sender.topic)]) {
             runs.append((handler.queries, await handler.queries.submit(event)))
         }
@@ -124,7 +117,7 @@ struct ScriptHandlers: Sendable {
                 for (queue, ticket) in runs {
                     await queue.withdraw(ticket)
                 }
-                throw ScriptFailure(description: "the query ended before the script did")
+                throw ScriptFailure(reason: "the query ended before the script did")
             }
         }
         guard let firstFailure else { return [] }

@@ -14,9 +14,23 @@ internal import GoferBrokeConfiguration
 
 /// Why a script gave no answer.
 struct ScriptFailure: Error, CustomStringConvertible {
-    let description: String
+    /// How far the script got.
+    enum Progress {
+        case notStarted
+        /// It was killed, or the shell could not run it.
+        case interrupted
+        case exited
+    }
+
+    /// What happened, without any of the script's output.
+    let reason: String
+    /// The script's last line and what is wrong with its file, to append to the reason.
+    var detail = ""
+    var progress = Progress.exited
     /// Whether the script was not started because too many runs wait.
     var isOverload = false
+
+    var description: String { self.reason + self.detail }
 }
 
 /// One run of a shell command. It is polled, so that it occupies no thread.
@@ -30,6 +44,11 @@ struct ScriptRun {
     }
 
     private static let pollIntervals = Duration.milliseconds(1)...Duration.milliseconds(50)
+    /// The time between SIGTERM and SIGKILL.
+    private static let terminationTime = Duration.seconds(2)
+    /// The most pipes that are kept open for processes that scripts left in the background.
+    private static let leftoverCountMax = 128
+    private static let leftoverCount = Mutex(0)
 
     private let inputPipe: ChildProcess.Pipe
     private let outputPipe: ChildProcess.Pipe
@@ -39,7 +58,7 @@ struct ScriptRun {
     private var output = Output()
     private var isOutputClosed = false
 
-    /// Runs the command until it has exited and its output is closed. A timeout or a cancellation kills its process group.
+    /// Runs the command until its shell has exited. A timeout or a cancellation ends its process group.
     static func output(of command: String, environment: [String: String], input: [UInt8], timeout: Duration, outputSizeMax: Int) async
         -> Result<Output, ScriptFailure>
     {
@@ -47,14 +66,14 @@ struct ScriptRun {
         do {
             run = try ScriptRun(command, environment: environment, input: input)
         } catch {
-            return .failure(ScriptFailure(description: "\(error)"))
+            return .failure(ScriptFailure(reason: "\(error)", progress: .notStarted))
         }
         let deadline = ContinuousClock.now + timeout
         var interval = self.pollIntervals.lowerBound
         var interruption: String?
         while interruption == nil {
             let (hasWritten, hasRead) = (run.writeInput(), run.readOutput(keeping: outputSizeMax))
-            if run.isOutputClosed, run.child.hasExited { break }
+            if run.child.hasExited { break }
             if hasWritten || hasRead { interval = self.pollIntervals.lowerBound }
             if ContinuousClock.now >= deadline {
                 interruption = "did not finish within \(Quantity.text(timeout)) (HandlerTimeout) and was killed"
@@ -63,14 +82,50 @@ struct ScriptRun {
             }
             interval = min(interval * 1.5, self.pollIntervals.upperBound)
         }
-        if interruption != nil { run.child.killGroup() }
+        if interruption != nil { await run.terminate(keeping: outputSizeMax) }
+        // A pipe holds at most 1 MiB. The bound matters if a background process keeps writing.
+        for _ in 0..<17 {
+            guard run.readOutput(keeping: outputSizeMax) else { break }
+        }
+        if interruption == nil, !run.isOutputClosed { run.discardLaterOutput() }
         let exitFailure = run.child.reap()
         guard let failure = interruption ?? exitFailure else { return .success(run.output) }
         // These are the shell's statuses for a syntax error and for a command that it cannot run or find.
         let isShellError = [2, 126, 127].contains { failure == ChildProcess.failure(status: $0) }
         let fault = ScriptFile.fault(inShellCommand: command, environment: environment, needsInterpreterLine: isShellError)
         let detail = ChildProcess.detail(in: run.output.bytes) + (fault.map { "; \($0)" } ?? "")
-        return .failure(ScriptFailure(description: "the script \(failure)" + detail))
+        let hasExited = (1...255).contains { $0 != 126 && $0 != 127 && failure == ChildProcess.failure(status: $0) }
+        return .failure(ScriptFailure(reason: "the script \(failure)", detail: detail, progress: hasExited ? .exited : .interrupted))
+    }
+
+    /// Waits for the whole time, because the shell often dies at once while its children are still cleaning up.
+    private mutating func terminate(keeping outputSizeMax: Int) async {
+        self.child.terminateGroup()
+        let deadline = ContinuousClock.now + Self.terminationTime
+        while ContinuousClock.now < deadline {
+            _ = self.readOutput(keeping: outputSizeMax)
+            // A task of its own, because this one may be cancelled.
+            await Task { try? await Task.sleep(for: Self.pollIntervals.upperBound) }.value
+        }
+        self.child.killGroup()
+    }
+
+    /// Keeps reading the pipe, so that a background process that prints does not die of SIGPIPE.
+    private func discardLaterOutput() {
+        let descriptor = Self.leftoverCount.withLock { [readEnd = self.outputPipe.readEnd] count in
+            let descriptor = count < Self.leftoverCountMax ? fcntl(readEnd, F_DUPFD_CLOEXEC, 0) : -1
+            if descriptor >= 0 { count += 1 }
+            return descriptor
+        }
+        guard descriptor >= 0 else { return }
+        Task {
+            var chunk = [UInt8](repeating: 0, count: 65_536)
+            while case let count = read(descriptor, &chunk, 65_536), count != 0 {
+                try? await Task.sleep(for: .milliseconds(count > 0 ? 5 : 250))
+            }
+            close(descriptor)
+            Self.leftoverCount.withLock { $0 -= 1 }
+        }
     }
 
     private init(_ command: String, environment: [String: String], input: [UInt8]) throws(ChildProcess.Failure) {

@@ -12,6 +12,7 @@ extension GossipNode {
         self.metrics.record(statistics, phi: self.detector.linkedPhis())
         self.tellWork()
         self.metrics.record(self.security)
+        self.metrics.recordAdded()
         self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
     }
 

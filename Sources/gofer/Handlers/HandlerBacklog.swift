@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+// The member events, changes and user events that wait for one handler.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+/// Merges member events per member and changes per key, so that only user events are ever refused.
+struct HandlerBacklog {
+    /// The most bytes of user events, and likewise of queries, that may wait.
+    static let inputSizeMax = 16 << 20
+    /// The most members in the input of one run.
+    private static let batchCountMax = 1_024
+    /// Member events go first, but other events get a turn after this many runs.
+    private static let memberRunsMax = 8
+    /// Above this many waiting keys, a key that came and went unseen is left out, so that short-lived keys cannot fill the memory.
+    static let transientCountMax = 65_536
+    /// The most subjects of interrupted runs that are kept for the next start.
+    private static let interruptedCountMax = 4_096
+
+    let filters: Set<ScriptHandler.Filter>
+    private let lengthMax: Int
+    private var members: [[UInt8]: (number: UInt64, events: [MemberRecord.Event], record: MemberRecord)] = [:]
+    private var lastNumber: UInt64 = 0
+    private var changes: [ValueID: (change: DeltaChange, isNew: Bool)] = [:]
+    private var changeOrder: ArraySlice<ValueID> = []
+    private var userEvents: ArraySlice<ScriptEvent> = []
+    private var userEventSize = 0
+    private var running: Set<HandlerSubject> = []
+    private var interrupted: Set<HandlerSubject> = []
+    private var memberRuns = 0
+    private var isTurnOfChanges = false
+
+    init(filters: Set<ScriptHandler.Filter>, lengthMax: Int) {
+        (self.filters, self.lengthMax) = (filters, lengthMax)
+    }
+
+    /// The members, keys and user events that wait.
+    var count: Int { self.members.count + self.changes.count + self.userEvents.count }
+    var userEventCount: Int { self.userEvents.count }
+
+    func watches(_ id: ValueID) -> Bool {
+        (id.lane == .user && self.filters.contains(.change(nil)))
+            || self.filters.contains { if case .change(let name?) = $0 { name.utf8.elementsEqual(id.group) } else { false } }
+    }
+
+    /// Whether the script has yet to finish a run about the subject.
+    func owes(_ subject: HandlerSubject) -> Bool {
+        if self.running.contains(subject) || self.interrupted.contains(subject) { return true }
+        switch subject {
+        case .member(let id): return self.members[id] != nil
+        case .value(let id): return self.changes[id] != nil
+        }
+    }
+
+    /// An event that the handler does not take still cancels the waiting ones that it contradicts.
+    mutating func add(_ events: [MemberRecord.Event], of record: MemberRecord) {
+        if events.contains(.join) { self.interrupted.remove(.member(record.id)) }
+        let merged = MemberRecord.merge(self.members[record.id]?.events ?? [], events).filter { self.filters.contains(.member($0)) }
+        self.lastNumber += 1
+        self.members[record.id] = merged.isEmpty ? nil : (self.lastNumber, merged, record)
+    }
+
+    /// `isNew` means that no script can have seen the key.
+    mutating func add(_ change: DeltaChange, of id: ValueID, isNew: Bool) {
+        guard self.watches(id) else { return }
+        self.interrupted.remove(.value(id))
+        let waiting = self.changes[id]
+        if change.delta == nil, waiting?.isNew == true, self.changes.count > Self.transientCountMax {
+            self.changes[id] = nil
+            if let index = self.changeOrder.lastIndex(of: id) { self.changeOrder.remove(at: index) }
+            return
+        }
+        if waiting == nil { self.changeOrder.append(id) }
+        self.changes[id] = (change, waiting?.isNew ?? isNew)
+    }
+
+    /// Returns the limit that refuses the event, or nil if it was added.
+    mutating func add(userEvent event: ScriptEvent) -> String? {
+        guard self.userEventSize + event.input.count <= Self.inputSizeMax else { return "\(Self.inputSizeMax) bytes" }
+        guard self.userEvents.count < self.lengthMax else { return "MaxHandlerQueueLength = \(self.lengthMax)" }
+        self.userEvents.append(event)
+        self.userEventSize += event.input.count
+        return nil
+    }
+
+    /// Begins the next run among the given kinds. ``finish(isComplete:)`` must follow before the next call.
+    mutating func take(members: Bool = true, changes: Bool = true, userEvents: Bool = true) -> ScriptEvent? {
+        let (hasChanges, hasUserEvents) = (changes && !self.changes.isEmpty, userEvents && !self.userEvents.isEmpty)
+        if members, self.memberRuns < Self.memberRunsMax || !(hasChanges || hasUserEvents), let event = self.takeMembers() {
+            self.memberRuns += 1
+            return event
+        }
+        self.memberRuns = 0
+        self.isTurnOfChanges.toggle()
+        if hasChanges, self.isTurnOfChanges || !hasUserEvents, let id = self.changeOrder.popFirst() {
+            self.running = [.value(id)]
+            return self.changes.removeValue(forKey: id).map { ScriptEvent($0.change) }
+        }
+        guard hasUserEvents, let event = self.userEvents.popFirst() else { return nil }
+        self.userEventSize -= event.input.count
+        // A slice keeps the elements that it has dropped.
+        if self.userEvents.isEmpty || self.userEvents.startIndex >= 16 { self.userEvents = Array(self.userEvents)[...] }
+        return event
+    }
+
+    /// Ends the current run, and returns its subjects.
+    mutating func finish(isComplete: Bool) -> Set<HandlerSubject> {
+        defer { self.running = [] }
+        if !isComplete, self.interrupted.count < Self.interruptedCountMax { self.interrupted.formUnion(self.running) }
+        return self.running
+    }
+
+    private mutating func takeMembers() -> ScriptEvent? {
+        let waiting = self.members.values.sorted { $0.number < $1.number }
+        guard let kind = waiting.first?.events.first else { return nil }
+        let batch = waiting.prefix(Self.batchCountMax).prefix { $0.events.first == kind }
+        for (number, events, record) in batch {
+            self.members[record.id] = events.count > 1 ? (number, Array(events.dropFirst()), record) : nil
+            self.running.insert(.member(record.id))
+        }
+        return ScriptEvent(kind, members: batch.map(\.record))
+    }
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+// The members and values that script handlers know of, or still have to be told about.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+/// A member as handlers see it.
+struct MemberRecord: Sendable, Equatable, Codable {
+    typealias Event = ScriptHandler.MemberEvent
+
+    var name: String
+    var generation: UInt64
+    /// The event that gave the member its status: `join` while it lives, then `failed` or `leave`, and finally `reap`.
+    var status: Event
+    /// The advertised host and port.
+    var endpoint: String
+    /// The address field of a script's input.
+    var address: String
+    var tags: [String: String]
+    /// The events that some handler has not finished.
+    var unfinished: [Event] = []
+
+    /// The name's bytes, because Swift considers some different names equal.
+    var id: [UInt8] { Array(self.name.utf8) }
+
+    /// The events that remain to be told when `later` follows `earlier`: those that the later ones do not contradict.
+    static func merge(_ earlier: [Event], _ later: [Event]) -> [Event] {
+        later.reduce(earlier) { events, event in
+            switch event {
+            case .join: return [.join] + events.filter { $0 == .update }
+            case .update, .reap: return events.filter { $0 != event } + [event]
+            case .failed, .leave: return events.filter { ($0 == .failed || $0 == .leave) && $0 != event } + [event]
+            }
+        }
+    }
+}
+
+/// One key of one member.
+struct ValueID: Sendable, Hashable, Codable {
+    let owner: [UInt8]
+    let group: [UInt8]
+    let key: [UInt8]
+
+    /// Host facts have a lane of their own.
+    var lane: DeltaLane { self.group.elementsEqual("system".utf8) ? .system : .user }
+
+    var deletion: DeltaChange {
+        DeltaChange(
+            participant: String(decoding: self.owner, as: UTF8.self),
+            generation: 0,
+            lane: self.lane,
+            group: DeltaLabel(bytes: self.group),
+            key: DeltaLabel(bytes: self.key),
+            delta: nil
+        )
+    }
+}
+
+/// What a member event or a change is about.
+enum HandlerSubject: Sendable, Hashable {
+    case member([UInt8])
+    case value(ValueID)
+}
+
+/// What a restarted node needs to bring its handlers up to date.
+///
+/// An entry is added before a script runs for it, and removed only after every handler has finished its removal. All handlers share
+/// it, so it stays correct when the list of handlers changes.
+struct HandlerState: Sendable, Equatable {
+    /// One line of the state file. Exactly one field is set.
+    struct Entry: Sendable, Codable {
+        var member: MemberRecord?
+        var removedMember: [UInt8]?
+        var value: ValueID?
+        var removedValue: ValueID?
+    }
+
+    var members: [[UInt8]: MemberRecord] = [:]
+    var values: Set<ValueID> = []
+
+    var subjects: [HandlerSubject] { self.members.keys.map { .member($0) } + self.values.map { .value($0) } }
+
+    func entry(for subject: HandlerSubject) -> Entry {
+        switch subject {
+        case .member(let id): return self.members[id].map { Entry(member: $0) } ?? Entry(removedMember: id)
+        case .value(let id): return self.values.contains(id) ? Entry(value: id) : Entry(removedValue: id)
+        }
+    }
+
+    /// Returns false for an entry without content.
+    mutating func apply(_ entry: Entry) -> Bool {
+        if let member = entry.member {
+            self.members[member.id] = member
+        } else if let id = entry.removedMember {
+            self.members[id] = nil
+        } else if let id = entry.value {
+            self.values.insert(id)
+        } else if let id = entry.removedValue {
+            self.values.remove(id)
+        } else {
+            return false
+        }
+        return true
+    }
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+// The file `handlers` in the data directory.
+//
+// Its first line is "goferbroke-handlers 1". Each further line is a HandlerState.Entry in JSON, and a later line replaces an earlier
+// one about the same subject. Changes are appended, and the file is replaced when most of its lines are outdated.
+
+internal import Dispatch
+internal import GoferBroke
+internal import SystemPackage
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+/// Reads and writes the state file. Every function blocks.
+struct HandlerStateFile: Sendable {
+    struct Contents {
+        /// Nil if the node has not run in this directory before.
+        var state: HandlerState?
+        /// Why a part of the file, or all of it, could not be read.
+        var fault: String?
+        /// False if the file belongs to a newer release.
+        var isWritable = true
+    }
+
+    private static let prefix = "goferbroke-handlers "
+
+    let directory: String
+
+    var path: String { self.directory + "/handlers" }
+
+    func read() -> Contents {
+        guard access(self.path, F_OK) == 0 else {
+            // The core writes that file once it has met another member.
+            return Contents(state: access(self.directory + "/addresses", F_OK) == 0 ? HandlerState() : nil)
+        }
+        guard let data = FileManager.default.contents(atPath: self.path) else {
+            return Contents(state: HandlerState(), fault: "\(self.path) cannot be read")
+        }
+        // What follows the last line feed is an append that was cut short.
+        let lines = [UInt8](data).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).dropLast()
+        let header = String(decoding: lines.first ?? [], as: UTF8.self)
+        let version = header.hasPrefix(Self.prefix) ? Int(header.dropFirst(Self.prefix.count)) : nil
+        if let version, version > 1 {
+            let fault = "\(self.path) has format version \(version), and this release reads only version 1"
+            return Contents(state: HandlerState(), fault: fault, isWritable: false)
+        }
+        var (state, damagedCount) = (HandlerState(), version == 1 ? 0 : 1)
+        let decoder = JSONDecoder()
+        for line in lines.dropFirst() {
+            let entry = try? decoder.decode(HandlerState.Entry.self, from: Data(line))
+            if !state.apply(entry ?? HandlerState.Entry()) { damagedCount += 1 }
+        }
+        return Contents(state: state, fault: damagedCount > 0 ? "\(self.path) is damaged; skipped lines: \(damagedCount)" : nil)
+    }
+
+    func append(_ entries: [HandlerState.Entry], sync: Bool) throws {
+        try Self.write(Self.lines(entries), to: self.path, options: .append, sync: sync)
+    }
+
+    /// After a crash or a failure, the file has either its old or its new contents.
+    func replace(with state: HandlerState) throws {
+        let temporary = self.path + ".tmp"
+        defer { unlink(temporary) }
+        let bytes = try Array("\(Self.prefix)1\n".utf8) + Self.lines(state.subjects.map(state.entry))
+        try Self.write(bytes, to: temporary, options: [.create, .truncate], sync: true)
+        guard rename(temporary, self.path) == 0 else { throw Errno(rawValue: errno) }
+        let folder = try FileDescriptor.open(self.directory, .readOnly, options: .closeOnExec)
+        try folder.closeAfter { if fsync(folder.rawValue) != 0 { throw Errno(rawValue: errno) } }
+    }
+
+    private static func lines(_ entries: [HandlerState.Entry]) throws -> [UInt8] {
+        let encoder = JSONEncoder()
+        return try entries.flatMap { try [UInt8](encoder.encode($0)) + [UInt8(ascii: "\n")] }
+    }
+
+    private static func write(_ bytes: [UInt8], to path: String, options: FileDescriptor.OpenOptions, sync: Bool) throws {
+        let file = try FileDescriptor.open(path, .writeOnly, options: options.union(.closeOnExec), permissions: .ownerReadWrite)
+        try file.closeAfter {
+            try file.writeAll(bytes)
+            if sync, fsync(file.rawValue) != 0 { throw Errno(rawValue: errno) }
+        }
+    }
+}
+
+/// Writes the state file in order, outside Swift's cooperative thread pool. After a failure it retries with the whole state.
+final class HandlerStateWriter: Sendable {
+    private struct Progress {
+        /// Nil while the file must be replaced: at the start, and after a failed write.
+        var lineCount: Int?
+        var isSynced = true
+        var retryAt = ContinuousClock.now
+    }
+
+    private static let retryInterval = Duration.seconds(5)
+
+    private let file: HandlerStateFile
+    private let runtime: (any NodeRuntime)?
+    private let queue = DispatchQueue(label: "gofer.handlers.state")
+    private let progress = Mutex(Progress())
+
+    init(file: HandlerStateFile, runtime: (any NodeRuntime)?) {
+        (self.file, self.runtime) = (file, runtime)
+    }
+
+    /// Returns when these entries and all earlier ones are written, or the write has failed. `state` includes them.
+    func write(
+        _ entries: [HandlerState.Entry],
+        of state: HandlerState,
+        sync: Bool,
+        isLast: Bool = false,
+        isolation: isolated (any Actor)? = #isolation
+    ) async {
+        await withCheckedContinuation { continuation in
+            self.queue.async {
+                self.writeNow(entries, of: state, sync: sync, isLast: isLast)
+                continuation.resume()
+            }
+        }
+    }
+
+    private func writeNow(_ entries: [HandlerState.Entry], of state: HandlerState, sync: Bool, isLast: Bool) {
+        var progress = self.progress.withLock { $0 }
+        let count = state.members.count + state.values.count
+        do {
+            if let lineCount = progress.lineCount, lineCount <= 2 * count + 1_024 {
+                guard !entries.isEmpty || (sync && !progress.isSynced) else { return }
+                try self.file.append(entries, sync: sync)
+                (progress.lineCount, progress.isSynced) = (lineCount + entries.count, sync)
+            } else if isLast || .now >= progress.retryAt {
+                try self.file.replace(with: state)
+                (progress.lineCount, progress.isSynced) = (count, true)
+            }
+        } catch {
+            (progress.lineCount, progress.retryAt) = (nil, .now + Self.retryInterval)
+            self.runtime?.report(
+                Problem.Code(rawValue: "handler_state_unwritable"),
+                message: "cannot store the handlers' state; they may miss changes after a restart",
+                detail: "\(self.file.path): \(error)",
+                advice: "free space in the data directory, or check its permissions",
+                quietTime: Self.retryInterval * 2
+            )
+        }
+        self.progress.withLock { [progress] in $0 = progress }
+    }
+}
