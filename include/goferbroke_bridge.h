@@ -4,6 +4,7 @@
 #ifndef GB_BRIDGE_H
 #define GB_BRIDGE_H
 
+#include <goferbroke/message.h>
 #include <goferbroke/monitoring.h>
 
 /* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns
@@ -126,6 +127,25 @@ typedef struct gb_bridge_host_state {
 /* As gb_node_metrics, with the host's state, which may be NULL. */
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size);
+
+/* The server's side of one HTTPS connection, without I/O. One thread at a time. */
+struct gb_tls_session;
+
+/* Opens a session with the certificate that the node has now. It asks for no client certificate,
+ * and may outlive the node. Errors: GB_ETLS (the node has no certificate), GB_ENOMEM. */
+gb_err gb_bridge_https_open(gb_node *node, struct gb_tls_session **out);
+void gb_bridge_https_close(struct gb_tls_session *session);
+
+/* Takes bytes from the client. Appends the decrypted data to `plain`, and the handshake's messages
+ * or an alert to `wire`; both are valid after an error too. Errors: GB_EAGAIN (the handshake needs
+ * more bytes), GB_EOF (the client sends no more), GB_ETLS, GB_ENOMEM. */
+gb_err gb_bridge_https_receive(struct gb_tls_session *session, gb_slice bytes, gb_out *plain,
+                               gb_out *wire);
+/* Appends `plain` to `wire` in encrypted form. Errors: GB_EAGAIN (the handshake is not complete),
+ * GB_ETLS, GB_ENOMEM. */
+gb_err gb_bridge_https_send(struct gb_tls_session *session, gb_slice plain, gb_out *wire);
+/* Appends close_notify to `wire`, unless the session has failed or has already sent it. */
+void gb_bridge_https_shutdown(struct gb_tls_session *session, gb_out *wire);
 
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */

@@ -7,7 +7,7 @@ internal import NIOCore
 internal import NIOPosix
 public import ServiceLifecycle
 
-/// Serves a node's metrics, health checks, JSON API and web page over HTTP without TLS. docs/MONITORING.md describes the paths.
+/// Serves a node's metrics, health checks, JSON API and web page over HTTP or HTTPS. docs/MONITORING.md describes the paths.
 ///
 /// In a `ServiceGroup`, list the server before its node. It then stops after the node, and `/readyz` answers 503 while the node leaves.
 /// Without a group, call ``start()`` and ``stop()``. The server has one thread while it runs, and none before or after.
@@ -23,13 +23,16 @@ public final class HTTPServer: Service {
         public var port: UInt16
         /// DNS names that a request without a token may have in its `Host` header, besides `localhost` and ``host``.
         public var allowedHosts: [String]
+        /// Whether the port serves only HTTPS (TLS 1.3). Each connection uses the certificate that the node has at that time.
+        /// Clients are not asked for a certificate.
+        public var usesTLS = false
         /// The most open connections, at least 4. The server never uses more than an eighth of the process's file descriptors.
         public var maxConnections = 256
         /// The most streams and waiting calls, at least 1. They never take more than half of the connections.
         public var maxStreams = 64
         /// The largest request body in bytes for a client with a read-write token. Other clients may send 16 KiB.
         public var maxBodySize = 8 << 20
-        /// How long a client may take to send a request.
+        /// How long a client may take to send a request. For its first request this includes the TLS handshake.
         public var requestTimeout = Duration.seconds(10)
         /// How long a connection stays open between requests.
         public var idleTimeout = Duration.seconds(120)
@@ -77,8 +80,8 @@ public final class HTTPServer: Service {
 
     /// Starts listening, and publishes the address to the cluster for Prometheus' discovery. Does nothing if the server runs.
     ///
-    /// - Throws: `GoferBrokeError`: `addressInUse`, `permissionDenied`, or `invalidArgument` for a limit that is out of range or a host
-    ///   that is not an address of this machine.
+    /// - Throws: `GoferBrokeError`: `addressInUse`, `permissionDenied`, or `invalidArgument` for a limit that is out of range, a host
+    ///   that is not an address of this machine, or TLS on a node without a certificate.
     public func start() async throws(GoferBrokeError) {
         let start = self.state.withLock { state in
             let start = state.start ?? Task { await self.listen() }
@@ -118,6 +121,9 @@ public final class HTTPServer: Service {
             let reason = "maxConnections must be at least 4, maxStreams at least 1, maxBodySize at least 0, and each timeout positive"
             return .failure(self.error(.invalidArgument, reason))
         }
+        guard !options.usesTLS || self.node.security.certificate != nil else {
+            return .failure(self.error(.invalidArgument, "HTTPS needs a certificate, and the node has none"))
+        }
         let host = options.host.lowercased() == "localhost" ? "127.0.0.1" : options.host
         guard let address = try? SocketAddress.makeAddressResolvingHost(host, port: Int(options.port)) else {
             return .failure(self.error(.invalidArgument, "the host name does not resolve"))
@@ -127,7 +133,7 @@ public final class HTTPServer: Service {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
             let listener = try await pool.bootstrap(on: group).bind(to: address).get()
-            PrometheusTargets.publish(listener.localAddress ?? address, on: self.node)
+            PrometheusTargets.publish(listener.localAddress ?? address, usesTLS: options.usesTLS, on: self.node)
             return .success(Running(group: group, listener: listener, pool: pool, syncWatch: Task { await site.health.watchSync() }))
         } catch {
             try? await group.shutdownGracefully()

@@ -152,6 +152,7 @@ struct KeyConsumerTests {
         "node HTTPPort": http,
         "node HTTPHost": httpOnAPort,
         "node HTTPAllowedHosts": httpOnAPort,
+        "node HTTPUseTLS": httpOnAPort,
         "node FileQuota": files,
         "node FileRateLimit": files,
         "node Internal.LogOutput": log,

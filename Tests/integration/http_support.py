@@ -20,7 +20,7 @@ def token_arguments(place):
 
 
 def http_address(node):
-    """HOST:PORT of the node's server."""
+    """HOST:PORT of the node's server, or https://HOST:PORT if it has TLS."""
     return node.expect(r"node started.*\bhttp=(\S+)")[1][1].strip('"')
 
 

@@ -2,6 +2,8 @@
 """The HTTP server of `gofer node`: health checks, the JSON API, access checks and limits."""
 
 import contextlib
+import email.utils
+import http.client
 import json
 import os
 import pathlib
@@ -160,6 +162,91 @@ class Basics(HTTPCase):
         wait_until(lambda: (node.status_of("n2"), node.status_of("n3")) == ("dead", "left"), "n2 is dead and n3 has left")
         del expected["n3"]
         self.assertEqual(targets(), expected)
+        self.place.join("n5", node, arguments=("--http", http_address(dying)))
+        expected["n5"] = expected.pop("n2")
+        wait_until(lambda: targets() == expected, lambda: f"n5 has replaced the dead member at its address: {targets()}")
+
+
+class Protocol(HTTPCase):
+    """RFC 9110 and RFC 9112."""
+
+    def half_closed(self, data):
+        client = self.raw(data)
+        client.shutdown(socket.SHUT_WR)
+        return client
+
+    def answer(self, data):
+        with self.half_closed(data).makefile("rb") as reader:
+            return reader.read()
+
+    @staticmethod
+    def post(verb, version="1.1", **fields):
+        body = json.dumps(fields)
+        head = f"POST /v1/{verb} HTTP/{version}\r\nHost: a\r\nAuthorization: Bearer {WRITER}\r\nContent-Type: application/json\r\n"
+        return f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+
+    def test_half_closed_requests_are_answered(self):
+        self.start()
+        requests = self.post("set", group="g", key="k", value="v") + b"GET /metrics HTTP/1.1\r\n\r\n" + self.post("get", group="g", key="k")
+        self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", self.answer(requests)), [b"200"] * 3)
+        self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", self.answer(requests[:-1])), [b"200", b"200", b"400"])
+        self.assertEqual(self.answer(b""), b"")
+
+    def test_a_half_closed_client_keeps_its_call_or_stream_until_it_has_gone(self):
+        node = self.start()
+        server = self.half_closed(self.post("serve", "1.0", name="job"))
+        with server, server.makefile("rb") as reader:
+            calls = (json.loads(line[6:]) for line in reader if line.startswith(b"data: "))
+            self.assertEqual(next(calls)["event"], "started")
+            request = {"node": "n1", "name": "job", "timeout_ms": 3_600_000}
+            patient = self.half_closed(self.post("request", **request))
+            answered = next(calls)["call"]
+            with self.raw(self.post("request", "1.0", **request)):
+                abandoned = next(calls)["call"]
+            self.assertEqual(next(calls), {"event": "cancelled", "call": abandoned})
+            self.write("answer", call=answered, payload="done")
+            with patient.makefile("rb") as answer:
+                self.assertRegex(answer.read(), rb"(?s)^HTTP/1.1 200 OK\r\n.*done")
+        ask = {"node": "n1", "name": "job", "timeout_ms": 200}
+        wait_until(lambda: "no_handler" in fetch(node, "/v1/request", ask, token=WRITER).text, "the name is free")
+
+    def test_targets_and_the_host_header(self):
+        self.start()
+        for head, status in [
+            ("GET http://localhost:1/v1/list?group=g HTTP/1.1\r\nHost: c.test", 200),
+            ("GET HTTP://[::1] HTTP/1.1\r\nHost: c.test", 200),
+            ("GET http://c.test/v1/tags HTTP/1.1\r\nHost: localhost", 403),
+            ("GET http://localhost/v1/tags HTTP/1.1\r\nHost: c.test\r\nOrigin: http://c.test", 403),
+            ("GET http://localhost:1@c.test/v1/tags HTTP/1.1\r\nHost: localhost", 400),
+            ("GET ftp://localhost/v1/tags HTTP/1.1\r\nHost: localhost", 400),
+            ("GET http:///v1/tags HTTP/1.1\r\nHost: localhost", 400),
+            ("OPTIONS * HTTP/1.1\r\nHost: localhost", 200),
+            ("GET * HTTP/1.1\r\nHost: localhost", 400),
+            (f"GET /v1/tags HTTP/1.1\r\nAuthorization: Bearer {READER}", 400),
+            ("GET /v1/tags HTTP/1.0", 200),
+            ("GET /healthz HTTP/1.1\r\nHost: a\r\nHost: a", 400),
+            ("GET /healthz HTTP/1.1\r\nHost: a b", 400),
+            ("POST /v1/tags HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip, chunked", 501),
+        ]:
+            with self.subTest(head):
+                answer = self.answer(f"{head}\r\n\r\n".encode()).decode()
+                self.assertEqual(int(answer.split()[1]), status, answer)
+                date = re.search(r"\r\nDate: (.*)\r\n", answer)[1]
+                seconds = email.utils.parsedate_to_datetime(date).timestamp()
+                self.assertEqual(date, email.utils.formatdate(seconds, usegmt=True))
+                self.assertAlmostEqual(seconds, time.time(), delta=PATIENCE)
+
+    def test_head_of_a_stream_and_a_pipelined_expectation(self):
+        self.start()
+        head, _, body = self.post("tags").partition(b"\r\n\r\n")
+        client = self.raw(b"HEAD /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n" + head + b"\r\nExpect: 100-continue\r\n\r\n")
+        with client.makefile("rb") as reader:
+            self.assertEqual(reader.readline(), b"HTTP/1.1 200 OK\r\n")
+            headers = http.client.parse_headers(reader)
+            self.assertEqual((headers["Content-Type"], headers["Content-Length"]), ("text/event-stream", None))
+            self.assertEqual(reader.readline() + reader.readline(), b"HTTP/1.1 100 Continue\r\n\r\n")
+            client.sendall(body)
+            self.assertEqual(reader.readline(), b"HTTP/1.1 200 OK\r\n")
 
 
 class Description(HTTPCase):
@@ -374,5 +461,16 @@ class Limits(StallCase):
 
 @unittest.skipUnless(os.environ.get("GB_TEST_LONG") == "1", "set GB_TEST_LONG=1")
 class SlowLimits(StallCase):
+    def test_a_proxy_keeps_an_idle_stream_open(self):
+        node = self.start()
+        path = self.place.folder / "proxy.sock"
+        lines = ["defaults", "mode http", "timeout connect 7s", "timeout client 7s", "timeout server 7s"]
+        lines += ["listen proxy", f"bind {path}", f"server node {http_address(node)}", ""]
+        self.place.run(["haproxy", "-db", "-f", self.place.file("haproxy.cfg", "\n".join(lines))])
+        wait_until(path.exists, "the proxy listens")
+        command = ["curl", "-sN", "--max-time", "16", "--unix-socket", str(path), "http://localhost/v1/watch?group=idle"]
+        timed_out = 28
+        self.assertEqual(subprocess.run(command, capture_output=True, check=False).returncode, timed_out)
+
     def test_100_stalled_clients_for_longer_than_the_write_timeout(self):
         self.stall(scrapes=400, size=500_000)

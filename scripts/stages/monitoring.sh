@@ -14,7 +14,7 @@ need_opentelemetry_proto() {
 
 # These modules mostly wait, so they run in three lanes.
 stage_monitoring() {
-    local index modules process processes=() status=0 lanes=("test_doctor" "test_http test_page" "test_metrics test_otlp")
+    local index modules process processes=() status=0 lanes=("test_doctor test_https" "test_http test_page" "test_metrics test_otlp")
     need_opentelemetry_proto
     for index in "${!lanes[@]}"; do
         read -ra modules <<<"${lanes[index]}"

@@ -76,7 +76,7 @@ public struct ConfigurationKey: Sendable, Hashable {
     /// Parts that begin with an abbreviation, which is put in lower case as a whole.
     private static let abbreviated: [Substring: String] = [
         "TLS": "tls", "CAFile": "caFile", "CRLFile": "crlFile", "NATTraversal": "natTraversal",
-        "HTTPPort": "httpPort", "HTTPHost": "httpHost", "HTTPAllowedHosts": "httpAllowedHosts",
+        "HTTPPort": "httpPort", "HTTPHost": "httpHost", "HTTPAllowedHosts": "httpAllowedHosts", "HTTPUseTLS": "httpUseTLS",
     ]
 
     /// A path with the first letter of each part in lower case and nothing else changed.

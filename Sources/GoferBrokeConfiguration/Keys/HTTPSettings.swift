@@ -8,6 +8,7 @@ extension NodeConfiguration {
         package var host = "localhost"
         /// Names that the `Host` header may have, separated by commas.
         package var allowedHosts = ""
+        package var usesTLS = false
     }
 
     static let httpSettings: [Setting<NodeConfiguration>] = [
@@ -20,5 +21,6 @@ extension NodeConfiguration {
             .restart,
             "Further DNS names under which browsers reach the HTTP server, separated by commas"
         ),
+        .boolean("HTTPUseTLS", \.http.usesTLS, .restart, "Whether the HTTP port serves only HTTPS, with the node's certificate"),
     ]
 }

@@ -15,10 +15,14 @@ enum PrometheusTargets {
 
     /// The host fact: `IP:PORT`, or `:PORT` if the server listens on all addresses.
     private static let key: DeltaLabel = "http_address"
+    /// The host fact that is `https` for a server with TLS, and absent otherwise.
+    private static let schemeKey: DeltaLabel = "http_scheme"
 
-    static func publish(_ address: SocketAddress, on node: GossipNode) {
+    static func publish(_ address: SocketAddress, usesTLS: Bool, on node: GossipNode) {
         guard let endpoint = address.endpoint else { return }
         do {
+            // The scheme goes first, so that no member lists the address without it.
+            if usesTLS || node.fact(self.schemeKey, of: node.name) != nil { try node.setFact(self.schemeKey, to: usesTLS ? "https" : nil) }
             try node.setFact(self.key, to: address.isWildcard ? ":\(endpoint.port)" : endpoint.description)
         } catch {
             node.logger.warning("cannot publish the HTTP address; Prometheus will not discover this node", metadata: ["error": "\(error)"])
@@ -30,14 +34,17 @@ enum PrometheusTargets {
         try? node.setFact(self.key, to: nil)
     }
 
-    /// Dead members stay in the list, so that an alert on `up == 0` can fire.
+    /// Dead members stay in the list, so that an alert on `up == 0` can fire, unless another member has taken their address.
     static func response(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
         // After an error Prometheus keeps its last list. A list with only this node would drop all others and their alerts.
         guard node.isJoined else { return HTTPResponse(ClientFailure(.notJoined, "this node has not joined its cluster yet")) }
         let members = node.members
         let ownHost = members.first(where: \.isSelf)?.address?.host
         var groups: [Group] = []
-        for member in members.sorted(by: { $0.name < $1.name }) where member.status != .left {
+        var listed: Set<String> = []
+        // Of several members with one address, the healthiest has it, and then the one that started last.
+        let ranked = members.sorted { ($0.status, $1.generation, $0.name) < ($1.status, $0.generation, $1.name) }
+        for member in ranked where member.status != .left {
             let gossipHost = member.address?.host
             guard let fact = node.fact(self.key, of: member.name), let target = self.target(fact, gossipHost: gossipHost) else { continue }
             if self.isLoopback(target.host) {
@@ -45,7 +52,9 @@ enum PrometheusTargets {
                 let isHere = member.isSelf || gossipHost.map { $0 == ownHost || self.isLoopback($0) } == true
                 guard request.isLocal, isHere else { continue }
             }
+            guard listed.insert(target.description).inserted else { continue }
             var labels = ["cluster": node.cluster, "node": member.name]
+            if node.fact(self.schemeKey, of: member.name) == "https" { labels["__scheme__"] = "https" }
             for (key, value) in member.tags.sorted(by: { $0.key < $1.key }) {
                 let name = key.unicodeScalars.map { self.isAlphanumeric($0) ? String($0) : "_" }.joined()
                 labels["__meta_gofer_tag_" + name] = value
@@ -53,7 +62,9 @@ enum PrometheusTargets {
             groups.append(Group(targets: [target.description], labels: labels))
         }
         do {
-            return HTTPResponse(json: try ClientJSON.encode(groups))
+            return HTTPResponse(
+                json: try ClientJSON.encode(groups.sorted { $0.labels["node", default: ""] < $1.labels["node", default: ""] })
+            )
         } catch {
             return HTTPResponse(error)
         }

@@ -16,23 +16,29 @@ struct VerbCall {
             let message = "POST needs the header `Content-Type: application/json`"
             return await self.connection.respond(HTTPResponse(.unsupportedMediaType, code: "bad_request", message))
         }
-        do throws(ClientFailure) {
-            let message = try VerbFields.message(self.verb, from: request)
-            if self.verb.isStream, request.head.method == .HEAD {
-                return await self.connection.respond(HTTPResponse(contentType: "text/event-stream", body: []))
+        await RequestSpan.run(request, node: self.node.name) {
+            do throws(ClientFailure) {
+                try await self.call(request)
+                return nil
+            } catch {
+                await self.verb.isStream ? self.connection.endStream(.failure(error)) : self.connection.respond(HTTPResponse(error))
+                return error
             }
-            if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
-                try await self.connection.beginLasting(self.verb)
-            }
-            let json = try await self.node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
-                try await self.connection.sendEvent(try item.payload(), of: self.verb)
-            }
-            guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
-            await self.connection.respond(HTTPResponse(json: json), access: ClientVerb.readOnly.contains(self.verb) ? .read : .write)
-            // In a task of its own, because the leave must go on if the client disconnects.
-            if self.verb == .leave { Task { [node] in await node.leave() } }
-        } catch {
-            await self.verb.isStream ? self.connection.endStream(.failure(error)) : self.connection.respond(HTTPResponse(error))
         }
+    }
+
+    private func call(_ request: HTTPRequest) async throws(ClientFailure) {
+        let message = try VerbFields.message(self.verb, from: request)
+        if self.verb.isStream, request.head.method == .HEAD { return await self.connection.respondWithStreamHead() }
+        if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
+            try await self.connection.beginLasting(self.verb)
+        }
+        let json = try await self.node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
+            try await self.connection.sendEvent(try item.payload(), of: self.verb)
+        }
+        guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
+        await self.connection.respond(HTTPResponse(json: json), access: ClientVerb.readOnly.contains(self.verb) ? .read : .write)
+        // In a task of its own, because the leave must go on if the client disconnects.
+        if self.verb == .leave { Task { [node] in await node.leave() } }
     }
 }

@@ -36,6 +36,7 @@ final class ConnectionPool: @unchecked Sendable {
             .serverChannelOption(.backlog, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
             // The kernel would otherwise buffer megabytes for each client that does not read.
             .childChannelOption(.socketOption(.so_sndbuf), value: 128 << 10)
             .childChannelOption(.recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 512, initial: 2048, maximum: 16 << 10))
@@ -47,7 +48,12 @@ final class ConnectionPool: @unchecked Sendable {
                     limits.maxHeaderFieldCount = 100
                     let decoder = HTTPRequestDecoder(limitConfiguration: limits)
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(HTTPResponseEncoder())
+                    if self.site.options.usesTLS { try pipeline.addHandler(TLSHandler(node: self.site.node)) }
+                    try pipeline.addHandler(EarlyByte())
+                    // The encoder does not know the method, and would end the answer to HEAD with a chunk.
+                    var encoding = HTTPResponseEncoder.Configuration()
+                    encoding.automaticallySetFramingHeaders = false
+                    try pipeline.addHandler(HTTPResponseEncoder(configuration: encoding))
                     try pipeline.addHandler(ByteToMessageHandler(decoder, maximumBufferSize: 4 * Self.headerSizeMax))
                     try pipeline.addHandler(HTTPConnection(channel: channel, pool: self))
                 }

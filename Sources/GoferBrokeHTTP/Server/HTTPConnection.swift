@@ -14,7 +14,12 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         var route: Result<Route, HTTPResponse>
         /// Whether the connection closes after the answer.
         var isLast: Bool
+        /// Whether the client waits for `100 Continue` before it sends the body.
+        var awaitsContinue = false
     }
+
+    /// An idle stream sends a comment this often, so that proxies keep it open.
+    private static let heartbeatSeconds = 5
 
     private let channel: any Channel
     private let pool: ConnectionPool
@@ -28,6 +33,9 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     private var hasSentHead = false
     private var ignoresInput = false
     private var isClosed = false
+    private var isEncrypted = false
+    /// Whether the client has closed its sending side. It may still wait for answers.
+    private var isInputClosed = false
     /// Whether no byte has arrived since the last answer.
     private var isIdle = false
     private var hasParsedInThisRead = false
@@ -105,6 +113,16 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         self.hasParsedInThisRead = false
     }
 
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is TLSHandler.Began { self.isEncrypted = true }
+        guard event as? ChannelEvent == .inputClosed else { return }
+        (self.isInputClosed, self.ignoresInput, self.incoming) = (true, true, nil)
+        guard self.isAnswering else { return self.close() }
+        // The client can go away later too, and sends nothing then.
+        SystemLimits.keepAlive(self.channel)
+        self.probeClient()
+    }
+
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard !(error is IOError) else { return self.close() }
         guard !self.ignoresInput else { return }
@@ -112,12 +130,13 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
             let message = "the request has more than \(ConnectionPool.headerSizeMax) bytes or 100 lines of headers"
             self.refuse(HTTPResponse(.requestHeaderFieldsTooLarge, code: "bad_request", message))
         } else {
-            self.refuse(HTTPResponse(.badRequest, code: "bad_request", "the request is not valid HTTP/1.1; this port has no TLS"))
+            let hint = self.isEncrypted ? "" : self.options.usesTLS ? "; this port serves only HTTPS" : "; this port has no TLS"
+            self.refuse(HTTPResponse(.badRequest, code: "bad_request", "the request is not valid HTTP/1.1" + hint))
         }
     }
 
     private func begin(_ head: HTTPRequestHead) {
-        var request = HTTPRequest(head: head, isLocal: self.channel.remoteAddress?.isLoopback == true)
+        var request = HTTPRequest(head: head, isLocal: self.channel.remoteAddress?.isLoopback == true, isEncrypted: self.isEncrypted)
         let route = Result { () throws(HTTPResponse) in try self.pool.site.admit(&request) }
         // NIO's decoder reads nothing more after a request for an upgrade, such as Java's to HTTP/2.
         let isUpgrade = head.headers.contains(name: "Upgrade") || head.method == .CONNECT
@@ -126,11 +145,18 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         let size = head.headers.first(name: "Content-Length").map { Int($0) ?? .max } ?? 0
         guard size > 0 || head.headers.contains(name: "Transfer-Encoding") else { return }
         if case .failure(let refusal) = route { return self.refuse(refusal) }
-        guard self.acceptsBody(size: size), !self.isAnswering else { return }
+        guard self.acceptsBody(size: size) else { return }
+        let expectations = head.headers[canonicalForm: "Expect"].map { $0.lowercased() }
+        self.incoming?.awaitsContinue = head.version == .http1_1 && expectations.contains("100-continue")
+        guard !self.isAnswering else { return }
         self.close(after: self.options.requestTimeout)
-        if head.version == .http1_1, head.headers.first(name: "Expect")?.lowercased() == "100-continue" {
-            self.channel.writeAndFlush(HTTPServerResponsePart.head(.init(version: .http1_1, status: .continue)), promise: nil)
-        }
+        self.sendContinue()
+    }
+
+    private func sendContinue() {
+        guard self.incoming?.awaitsContinue == true else { return }
+        self.incoming?.awaitsContinue = false
+        self.channel.writeAndFlush(HTTPServerResponsePart.head(.init(version: .http1_1, status: .continue)), promise: nil)
     }
 
     private func acceptsBody(size: Int) -> Bool {
@@ -192,6 +218,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         self.hasSentHead = true
         var head = HTTPResponseHead(version: current.request.head.version == .http1_1 ? .http1_1 : .http1_0, status: status)
         head.headers = headers
+        head.headers.replaceOrAdd(name: "Date", value: HTTPDate.now)
         head.headers.replaceOrAdd(name: "Cache-Control", value: "no-store")
         head.headers.replaceOrAdd(name: "X-Content-Type-Options", value: "nosniff")
         if current.isLast { head.headers.add(name: "Connection", value: "close") }
@@ -230,6 +257,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     private func finish() {
         let isLast = self.current?.isLast == true
         (self.current, self.task, self.lastingVerb, self.streamTimer, self.hasSentHead) = (nil, nil, nil, nil, false)
+        if self.isInputClosed, isLast || self.waiting.isEmpty { return self.close() }
         guard !isLast else {
             // Closing with unread input would reset the connection, and the client could lose the answer.
             self.channel.close(mode: .output, promise: nil)
@@ -237,12 +265,32 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         }
         self.isIdle = self.incoming == nil
         self.close(after: self.isIdle ? self.options.idleTimeout : self.options.requestTimeout)
-        self.answerNext()
+        if self.waiting.isEmpty { self.sendContinue() } else { self.answerNext() }
     }
 
     private func writeStreamHead() {
         // The second header turns off nginx's buffering.
-        self.writeHead(.ok, ["Content-Type": "text/event-stream", "X-Accel-Buffering": "no"])
+        var headers: HTTPHeaders = ["Content-Type": "text/event-stream", "X-Accel-Buffering": "no"]
+        if let head = self.current?.request.head, head.version == .http1_1, head.method != .HEAD {
+            headers.add(name: "Transfer-Encoding", value: "chunked")
+        }
+        self.writeHead(.ok, headers)
+    }
+
+    private func writeHeartbeat() {
+        guard self.unsentSize == 0 else { return }
+        self.writeStreamHead()
+        self.write(Array(":\n\n".utf8))
+    }
+
+    /// Finds out whether a client that sends no more still reads. If it has gone, the write closes the connection.
+    private func probeClient() {
+        guard self.isInputClosed, let verb = self.lastingVerb else { return }
+        if verb.isStream {
+            if self.hasSentHead { self.writeHeartbeat() }
+        } else if !self.hasSentHead, self.ticks > 0 {
+            self.channel.triggerUserOutboundEvent(EarlyByte.Send(), promise: nil)
+        }
     }
 
     /// The head waits for the first tick, so that a stream that fails at once gets an error status.
@@ -252,9 +300,10 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
             if let request = self.current?.request, let token = request.token {
                 if self.pool.site.node.isReadOnly(token: token) != request.isReadOnly { self.task?.cancel() }
             }
-            if isStream, self.unsentSize == 0, !self.hasSentHead || self.ticks % 10 == 9 {
-                self.writeStreamHead()
-                self.write(Array(":\n\n".utf8))
+            if isStream, !self.hasSentHead || (self.ticks + 1) % Self.heartbeatSeconds == 0 {
+                self.writeHeartbeat()
+            } else {
+                self.probeClient()
             }
             self.ticks += 1
         }
@@ -279,6 +328,14 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         }
         try? await self.onLoop { self.send(response) }
         self.pool.answers.release(ticket)
+    }
+
+    /// Answers HEAD for a stream, which has no length.
+    func respondWithStreamHead() async {
+        try? await self.onLoop {
+            self.writeStreamHead()
+            return self.write([], isEnd: true)
+        }
     }
 
     /// Counts the request as a stream or a waiting call until it is answered, and ends it if its token is revoked.

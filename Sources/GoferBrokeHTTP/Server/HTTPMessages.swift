@@ -5,9 +5,11 @@ internal import GoferBroke
 internal import NIOHTTP1
 
 struct HTTPRequest: Sendable {
-    let head: HTTPRequestHead
+    var head: HTTPRequestHead
     /// Whether the client connected from a loopback address.
     let isLocal: Bool
+    /// Whether the connection has TLS.
+    var isEncrypted = false
     var body: [UInt8] = []
     /// A token that was valid when the request arrived.
     var token: [UInt8]?
@@ -18,7 +20,7 @@ struct HTTPRequest: Sendable {
     var query: [UInt8] { Array(self.head.uri.utf8.drop { $0 != UInt8(ascii: "?") }.dropFirst()) }
 }
 
-/// A whole response. The connection adds `Content-Length`, `Cache-Control` and `X-Content-Type-Options`, and omits the body for HEAD.
+/// A whole response. The connection adds the headers that every response has, and omits the body for HEAD.
 struct HTTPResponse: Sendable, Error {
     var status: HTTPResponseStatus
     var headers: HTTPHeaders
@@ -52,7 +54,7 @@ struct HTTPResponse: Sendable, Error {
 extension ClientFailure {
     var json: [UInt8] { (try? ClientJSON.encode(self)) ?? [] }
 
-    fileprivate var status: HTTPResponseStatus {
+    var status: HTTPResponseStatus {
         switch self.code.rawValue {
         case "bad_request", "wrong_type", "configuration", "invalid_name", "invalid_argument", "group_size", "key_size": .badRequest
         case "forbidden": .forbidden

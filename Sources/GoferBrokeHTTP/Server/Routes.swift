@@ -19,22 +19,19 @@ struct Route: Sendable {
     enum Handler {
         /// Runs on the event loop, so it never waits behind other work. It must be quick.
         case immediate(@Sendable (HTTPRequest) -> HTTPResponse)
-        /// Runs in a task, which is cancelled if the client disconnects.
+        /// Runs in a task, which is cancelled if the connection closes.
         case task(@Sendable (HTTPRequest) async -> HTTPResponse)
         case verb(ClientVerb)
     }
 
     let access: Access
     let handler: Handler
+    let methods: [HTTPMethod]
 
-    init(_ access: Access, _ handler: Handler) {
+    init(_ access: Access, _ handler: Handler, methods: [HTTPMethod] = [.GET, .HEAD]) {
         self.access = access
         self.handler = handler
-    }
-
-    var methods: [HTTPMethod] {
-        guard case .verb = self.handler else { return [.GET, .HEAD] }
-        return self.access == .write ? [.POST] : [.GET, .HEAD, .POST]
+        self.methods = methods
     }
 }
 
@@ -52,17 +49,26 @@ struct Site: Sendable {
         var routes = Page.routes
         routes["/healthz"] = Route(.probe, .immediate { _ in health.liveness })
         routes["/readyz"] = Route(.probe, .immediate { _ in health.readiness })
+        routes["*"] = Route(.probe, .immediate { _ in Self.capabilities }, methods: [.OPTIONS])
         let metrics = MetricsExporter(node: node)
         routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })
         routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
         routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: PackageResources.openapi_json) })
         for verb in ClientVerb.allCases {
-            routes["/v1/\(verb.rawValue)"] = Route(ClientVerb.readOnly.contains(verb) ? .read : .write, .verb(verb))
+            let isRead = ClientVerb.readOnly.contains(verb)
+            routes["/v1/\(verb.rawValue)"] = Route(isRead ? .read : .write, .verb(verb), methods: isRead ? [.GET, .HEAD, .POST] : [.POST])
         }
         self.node = node
         self.options = options
         self.isLoopback = isLoopback
         self.health = health
         self.routes = routes
+    }
+
+    /// The answer to `OPTIONS *`.
+    private static var capabilities: HTTPResponse {
+        var response = HTTPResponse(contentType: "text/plain", body: [])
+        response.headers = ["Allow": "GET, HEAD, POST, OPTIONS"]
+        return response
     }
 }

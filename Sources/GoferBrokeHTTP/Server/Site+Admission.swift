@@ -8,6 +8,15 @@ internal import NIOHTTP1
 extension Site {
     /// Returns the request's route and notes its token, or throws the refusal.
     func admit(_ request: inout HTTPRequest) throws(HTTPResponse) -> Route {
+        if self.options.usesTLS, !request.isEncrypted {
+            // This reports a token that has just been exposed.
+            try? self.checkToken(&request, access: .probe)
+            throw HTTPResponse(.badRequest, code: "bad_request", "this port serves only HTTPS; use https:// in the URL")
+        }
+        try request.resolveTarget()
+        guard request.head.headers[canonicalForm: "Transfer-Encoding"].allSatisfy({ $0.lowercased() == "chunked" }) else {
+            throw HTTPResponse(.notImplemented, code: "bad_request", "the only supported Transfer-Encoding is chunked")
+        }
         guard let route = self.routes[request.path] else {
             guard request.path.hasPrefix("/v1/") else { throw HTTPResponse(.notFound, code: "not_found", "no such path") }
             let verbs = ClientVerb.allCases.map(\.rawValue).joined(separator: ", ")
@@ -18,6 +27,10 @@ extension Site {
             var refusal = HTTPResponse(.methodNotAllowed, code: "bad_request", "\(request.path) takes only \(allowed)")
             refusal.headers.add(name: "Allow", value: allowed)
             throw refusal
+        }
+        // Some load balancers send their health checks without the header.
+        guard request.head.headers.contains(name: "Host") || request.head.version != .http1_1 || route.access == .probe else {
+            throw HTTPResponse(.badRequest, code: "bad_request", "the request needs exactly one Host header")
         }
         try self.checkOrigin(request.head.headers, access: route.access)
         try self.checkToken(&request, access: route.access)
@@ -45,7 +58,7 @@ extension Site {
             throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; \(advice)")
         }
         // Prometheus and the web page send a read-only token all the time, so that would be a problem without an end.
-        if !request.isLocal, !isReadOnly { self.reportPlainToken() }
+        if !request.isLocal, !request.isEncrypted, !isReadOnly { self.reportPlainToken() }
         guard access != .write || !isReadOnly else {
             throw HTTPResponse(.forbidden, code: "forbidden", "the token is read-only; \(request.path) needs a read-write token")
         }
@@ -57,8 +70,8 @@ extension Site {
         self.node.runtime?.report(
             Problem.Code(rawValue: "http_token_not_encrypted"),
             message: "a read-write token crossed the network unencrypted",
-            detail: "the HTTP server on \(self.options.host) has no TLS",
-            advice: "replace the token, and write through an SSH tunnel or the client port with TLS",
+            detail: "a client of the HTTP server on \(self.options.host) did not use TLS",
+            advice: "replace the token, start the node with --http-tls, and use https:// in its clients",
             quietTime: .seconds(600)
         )
     }
@@ -76,10 +89,8 @@ extension Site {
 
     /// A web page can point its own DNS name at this server (DNS rebinding). It cannot make the browser send another name.
     private func checkHost(_ headers: HTTPHeaders) throws(HTTPResponse) {
-        let given = headers["Host"]
-        guard given.count == 1, let text = given.first?.lowercased() else {
-            throw HTTPResponse(.badRequest, code: "bad_request", "the request needs exactly one Host header")
-        }
+        // A browser always sends the header. HTTP/1.0 does not require it.
+        guard let text = headers.first(name: "Host")?.lowercased() else { return }
         var name = text.hasPrefix("[") ? String(text.dropFirst().prefix { $0 != "]" }) : String(text.prefix { $0 != ":" })
         if (try? SocketAddress(ipAddress: name, port: 0)) != nil { return }
         if name.hasSuffix(".") { name.removeLast() }

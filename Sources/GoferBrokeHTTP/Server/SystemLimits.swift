@@ -17,6 +17,17 @@ enum SystemLimits {
     static let addressNotAvailable = EADDRNOTAVAIL
     static let accessDenied = EACCES
 
+    /// Makes the kernel test a silent connection every 10 seconds. If an option fails, it keeps the system's default.
+    static func keepAlive(_ channel: any Channel) {
+        #if canImport(Darwin)
+            let idle = TCP_KEEPALIVE
+        #else
+            let idle = TCP_KEEPIDLE
+        #endif
+        for name in [idle, TCP_KEEPINTVL] { try? channel.syncOptions?.setOption(.tcpOption(.init(rawValue: name)), value: 10) }
+        try? channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: 1)
+    }
+
     /// How many files the process may have open.
     static var descriptors: Int {
         let limit = sysconf(Int32(_SC_OPEN_MAX))

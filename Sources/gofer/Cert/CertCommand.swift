@@ -116,7 +116,9 @@ struct CertIssueCommand: ParsableCommand {
 
     @Argument(help: "The node's full name.") var name: String
     @Option(name: .long, help: "The lifetime in days, 1 to 36500. (default: 365)", transform: ValueInput.count) var days = 365
-    @Option(name: .long, help: ArgumentHelp("Add a DNS name, for --tls-identity. Repeatable.", valueName: "name")) var dns: [String] = []
+    @Option(name: .long, help: ArgumentHelp("Add a DNS name, for HTTPS or --tls-identity. Repeatable.", valueName: "name"))
+    var dns: [String] = []
+    @Option(name: .long, help: ArgumentHelp("Add an IP address, for HTTPS. Repeatable.", valueName: "address")) var ip: [String] = []
     @Option(name: .long, help: "Add a URI, for --tls-identity. Repeatable.") var uri: [String] = []
     @Flag(name: .long, help: "Omit the gofer:// URI, so that all nodes can share the certificate.") var anyName = false
     @OptionGroup var authority: AuthorityOptions
@@ -125,9 +127,9 @@ struct CertIssueCommand: ParsableCommand {
     func run() throws {
         try CertificateNames.check(self.name, "the name")
         try CertCommand.check(days: self.days)
-        var names = try self.dns.map(CertificateNames.dns) + self.uri.map(CertificateNames.uri)
+        var names = try self.dns.map(CertificateNames.dns) + self.ip.map(CertificateNames.address) + self.uri.map(CertificateNames.uri)
         guard names.count <= Self.nameCountMax else {
-            throw CommandFailure.usage("give --dns and --uri at most \(Self.nameCountMax) times in total, not \(names.count)")
+            throw CommandFailure.usage("give --dns, --ip and --uri at most \(Self.nameCountMax) times in total, not \(names.count)")
         }
         let ca = try CertificateAuthority.open(self.authority.folder())
         var options = ca.cluster.map { CertificateNames.option("--cluster", $0) } ?? []

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks the names that go into certificates, and encodes them for URIs, file names and the shell.
 
+internal import COpenSSL
+
 /// Names of nodes, clients and clusters. A name is text, and is never used as a path.
 enum CertificateNames {
     private static let sizeMax = 255
@@ -22,6 +24,15 @@ enum CertificateNames {
             throw .usage("--dns must be an ASCII host name such as node-1.example.com or *.example.com, not \(text.quoted)")
         }
         return AlternativeName(kind: .dns, text: text)
+    }
+
+    /// An IPv4 or IPv6 address.
+    static func address(_ text: String) throws(CommandFailure) -> AlternativeName {
+        guard text.allSatisfy({ $0.isHexDigit || $0 == "." || $0 == ":" }), let parsed = a2i_IPADDRESS(text) else {
+            throw .usage("--ip must be an IP address such as 10.0.0.5 or fd00::5, not \(text.quoted)")
+        }
+        ASN1_OCTET_STRING_free(parsed)
+        return AlternativeName(kind: .address, text: text)
     }
 
     /// A URI with any scheme but `gofer`.

@@ -23,7 +23,7 @@ struct CertificateTemplate {
     var kind: Kind
     /// Only people read it, so it is cut to fit.
     var commonName: String
-    /// DNS and URI names, in ASCII.
+    /// DNS, IP and URI names, in ASCII.
     var names: [AlternativeName] = []
     var notAfter: CertificateTime
 
@@ -82,7 +82,8 @@ struct CertificateTemplate {
         let stack = try OpenSSL.require(GENERAL_NAMES_new())
         defer { GENERAL_NAMES_free(stack) }
         for name in self.names {
-            let entry = try OpenSSL.require(a2i_GENERAL_NAME(nil, nil, nil, name.kind == .dns ? GEN_DNS : GEN_URI, name.text, 0))
+            let kind = name.kind == .dns ? GEN_DNS : name.kind == .address ? GEN_IPADD : GEN_URI
+            let entry = try OpenSSL.require(a2i_GENERAL_NAME(nil, nil, nil, kind, name.text, 0))
             let count = OPENSSL_sk_push(stack, entry)
             if count <= 0 { GENERAL_NAME_free(entry) }
             try OpenSSL.check(count)

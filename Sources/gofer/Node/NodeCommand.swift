@@ -118,6 +118,7 @@ struct NodeCommand: AsyncParsableCommand {
         )
     )
     var http: String?
+    @Flag(name: .customLong("http-tls"), help: "Serve only HTTPS on the --http port, with the node's certificate.") var httpTLS = false
     @Option(
         name: .long,
         help: ArgumentHelp("Keeps this node's values, known addresses and files across restarts.", valueName: "directory"),
@@ -169,6 +170,7 @@ struct NodeCommand: AsyncParsableCommand {
             )
             flags.tags = self.tag
             flags.http = self.http
+            flags.usesHTTPTLS = self.httpTLS
             flags.minimumMembers = self.minimumMembers
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
@@ -309,7 +311,7 @@ struct NodeCommand: AsyncParsableCommand {
         var metadata: Logger.Metadata = ["node": "\(node.name)", "cluster": "\(node.cluster)"]
         if let port = node.clientPort { metadata["clients"] = "\(Endpoint(host: node.nodeConfiguration.host, port: port))" }
         if let path = node.clientSocketPath { metadata["client-socket"] = "\(path)" }
-        if let http { metadata["http"] = "\(http)" }
+        if let http { metadata["http"] = "\(node.nodeConfiguration.http.usesTLS ? "https://" : "")\(http)" }
         logger.info("node started", metadata: metadata.merging(node.security.logMetadata) { first, _ in first })
     }
 }

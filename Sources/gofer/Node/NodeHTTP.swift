@@ -25,7 +25,9 @@ enum NodeHTTP {
     static func options(_ configuration: NodeConfiguration) -> HTTPServer.Options? {
         let http = configuration.http
         let names = http.allowedHosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
-        return http.port.map { HTTPServer.Options(host: http.host, port: $0, allowedHosts: names) }
+        var options = http.port.map { HTTPServer.Options(host: http.host, port: $0, allowedHosts: names) }
+        options?.usesTLS = http.usesTLS
+        return options
     }
 
     /// Starts the server if it is configured. Shuts the node down if that fails.
@@ -36,9 +38,12 @@ enum NodeHTTP {
             try await server.start()
             return server
         } catch {
-            await node.shutdown()
             var explained = error
-            explained.reason += "; choose another address with --http"
+            explained.reason +=
+                options.usesTLS && node.security.certificate == nil
+                ? "; give it one with --tls-ca, --tls-cert and --tls-key (see `gofer cert`), or omit --http-tls"
+                : "; choose another address with --http"
+            await node.shutdown()
             throw CommandFailure(explained)
         }
     }

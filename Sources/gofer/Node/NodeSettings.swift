@@ -27,6 +27,7 @@ struct NodeFlags: Sendable, Equatable {
     var handlers: [String] = []
     var tags: [String] = []
     var http: String?
+    var usesHTTPTLS = false
     /// The values of ``NodeSecurityOptions``, by flag.
     var security: [String: String] = [:]
 
@@ -43,6 +44,7 @@ struct NodeFlags: Sendable, Equatable {
             ("--minimum-members", "MinimumMembers", self.minimumMembers),
             ("--no-relay", "Relay", self.isRelayOff ? "false" : nil),
             ("--client-port", "ClientPort", self.clientPort),
+            ("--http-tls", "HTTPUseTLS", self.usesHTTPTLS ? "true" : nil),
             ("--client-socket", "ClientSocket", self.clientSocket),
             ("--data-directory", "DataDirectory", self.dataDirectory),
             ("--log-level", "LogLevel", self.logLevel),
