@@ -29,6 +29,22 @@ import Tracing
         }
     }
 
+    @Test func aTracestateIsValidatedAndCutToWholeEntries() {
+        #expect(TraceContext.state(" a=1 ,,\t1b@c=x y") == "a=1,1b@c=x y")
+        for text in ["A=1", "a", "a=", "a=b=c", "@a=1", "a=é", "a=1,b", (0...32).map { "k\($0)=1" }.joined(separator: ",")] {
+            #expect(TraceContext.state(text) == "", "\(text)")
+        }
+        let long = String(repeating: "x", count: 256)
+        #expect(TraceContext.state("a=\(long),b=\(long),c=1") == "a=\(long),c=1")
+    }
+
+    @Test func protobufFieldsAreWrittenAndFound() {
+        let message = OTLPEncoding.protobuf.encode([.init(1, "", .int64(-1)), .init(2, "", .double(1)), .init(16, "", .text("é"))])
+        #expect(message == [8, 255, 255, 255, 255, 255, 255, 255, 255, 255, 1, 17, 0, 0, 0, 0, 0, 0, 0xf0, 0x3f, 0x82, 1, 2, 0xc3, 0xa9])
+        #expect(Protobuf.content(ofField: 16, in: message[...]) == [0xc3, 0xa9])
+        for size in message.indices { #expect(Protobuf.content(ofField: 16, in: message[..<size]) == nil) }
+    }
+
     @Test func theRatioIsAThresholdOnTheTraceID() {
         let ids: [UInt64] = [0, 0x00bf_ffff_ffff_ffff, 0x00c0_0000_0000_0000, .max]
         func decisions(_ ratio: Double) -> [Bool] { ids.map { TraceSampler(ratio: ratio).samples(traceLow: $0, parent: nil) } }
@@ -57,7 +73,7 @@ import Tracing
             record.attributes["key\(index)"] = true
             record.add(SpanEvent(name: "event"))
         }
-        let text = OTLPJSON.span(record)
+        let text = String(decoding: OTLPEncoding.json.encode(OTLPMessages.span(record)), as: UTF8.self)
         let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
         #expect((json["attributes"] as? [Any])?.count == 64)
         #expect(json["droppedAttributesCount"] as? Int == 36)

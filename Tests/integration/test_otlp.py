@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`gofer node` exports spans as OTLP/HTTP JSON to a collector on loopback.
+"""`gofer node` exports spans as OTLP over HTTP to a collector on loopback.
 
 GB_OTLP_PYTHON names a Python that has PyPI's opentelemetry-proto (see scripts/stages/monitoring.sh).
 """
 
+import base64
 import collections
 import email.utils
 import http.server
@@ -15,6 +16,7 @@ import threading
 import time
 
 from client import Client
+from http_support import HTTP, WRITER, fetch, token_arguments
 from support import PATIENCE, Case, interrupt, wait_until
 
 SERVER, CLIENT = 2, 3
@@ -25,6 +27,17 @@ from google.protobuf.json_format import Parse
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 requests = [Parse(body, ExportTraceServiceRequest()) for body in json.load(sys.stdin)]
 print(json.dumps([[s.name, s.kind] for q in requests for r in q.resource_spans for c in r.scope_spans for s in c.spans]))
+"""
+# Prints a protobuf body as JSON. It fails on an unknown field, which a wrong number or type would make.
+TO_JSON = """
+import json, sys
+from google.protobuf.json_format import MessageToDict
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+request = ExportTraceServiceRequest.FromString(sys.stdin.buffer.read())
+size = request.ByteSize()
+request.DiscardUnknownFields()
+assert request.ByteSize() == size
+print(json.dumps(MessageToDict(request, use_integers_for_enums=True)))
 """
 
 Post = collections.namedtuple("Post", "time path headers body")
@@ -53,7 +66,9 @@ def reply(status, body=b"{}", headers=""):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.headers["Content-Type"] == "application/json":
+            body = body.decode()
         self.server.posts.append(Post(time.monotonic(), self.path, self.headers, body))
         self.server.may_answer.wait()
         try:
@@ -102,12 +117,12 @@ class OTLPCase(Case):
             collector.listen()
         return collector
 
-    def start(self, name, collector, seed=None, **variables):
+    def start(self, name, collector, seed=None, arguments=(), **variables):
         """A node that answers the topic `echo`. `variables` are named without OTEL_."""
         given = {"EXPORTER_OTLP_ENDPOINT": collector.url, "BSP_SCHEDULE_DELAY": "10", **variables}
         others = {key: value for key, value in self.place.environment.items() if not key.startswith("OTEL_")}
         self.place.environment = others | {f"OTEL_{key}": value for key, value in given.items()}
-        handler = ("--handler", "query:echo=cat")
+        handler = ("--handler", "query:echo=cat", *arguments)
         if seed is None:
             return self.place.found(name, *handler)
         node = self.place.join(name, seed, arguments=handler)
@@ -180,6 +195,49 @@ class TraceTests(OTLPCase):
             self.assertEqual(parsed.returncode, 0, parsed.stderr)
             self.assertEqual(json.loads(parsed.stdout), [[span["name"], span["kind"]] for span in spans])
 
+    def parsed_spans(self, post):
+        """The spans of a post in either encoding, once opentelemetry-proto has accepted it."""
+        python = os.environ.get("GB_OTLP_PYTHON")
+        if not python:
+            self.skipTest("GB_OTLP_PYTHON does not name a Python with opentelemetry-proto")
+        is_json = post.headers["Content-Type"] == "application/json"
+        program, body = (PARSE, json.dumps([post.body]).encode()) if is_json else (TO_JSON, post.body)
+        parsed = subprocess.run([python, "-c", program], input=body, capture_output=True, timeout=PATIENCE, check=False)
+        self.assertEqual(parsed.returncode, 0, parsed.stderr)
+        if is_json:
+            return spans_of(post)
+        spans = spans_of(post._replace(body=parsed.stdout))
+        return [span | {key: base64.b64decode(value).hex() for key, value in span.items() if key.endswith("Id")} for span in spans]
+
+    def test_an_http_request_continues_its_trace_in_both_encodings(self):
+        began = time.time_ns()
+        collector = self.collector()
+        options = {"BSP_SCHEDULE_DELAY": "3600000", "EXPORTER_OTLP_PROTOCOL": "http/protobuf"}
+        a = self.start("a", collector, arguments=(*HTTP, *token_arguments(self.place)), **options)
+        b = self.start("b", collector, seed=a, EXPORTER_OTLP_TRACES_PROTOCOL="http/json", **options)
+        trace, parent = "0af7651916cd43dd8448eb211c80319c", "00ad6b7169203331"
+        for topic, traceparent, status in [
+            ("echo", f"00-{trace}-{parent}-01", 200),
+            ("unsampled", f"00-{trace}-{parent}-00", 502),
+            ("invalid-é", f"ff-{trace}-{parent}-01", 502),
+        ]:
+            headers = {"TraceParent": traceparent, "tracestate": "shop=1, other=x"}
+            self.assertEqual(fetch(a, "/v1/request", {"node": "b", "name": topic}, token=WRITER, headers=headers).status, status)
+        self.stop(a, b)
+        self.assertEqual([post.headers["Content-Type"] for post in collector.posts], ["application/x-protobuf", "application/json"])
+        spans = [span for post in collector.posts for span in self.parsed_spans(post)]
+        chain = {span["parentSpanId"]: span for span in spans if span["traceId"] == trace}
+        for expected in [("POST /v1/request", SERVER, "a"), ("goferbroke.request", CLIENT, "a"), ("goferbroke.serve", SERVER, "b")]:
+            span = chain.pop(parent)
+            self.assertEqual((span["name"], span["kind"], attributes(span)["goferbroke.node"]), expected)
+            self.assertEqual(span["traceState"], "shop=1,other=x")
+            self.assertTrue(began <= int(span["startTimeUnixNano"]) <= int(span["endTimeUnixNano"]) <= time.time_ns(), span)
+            parent = span["spanId"]
+        self.assertEqual(sum(span["traceId"] == trace for span in spans), 3)
+        (own,) = [span for span in spans if span["name"] == "goferbroke.request" and span["traceId"] != trace]
+        self.assertEqual((attributes(own)["goferbroke.topic"], own.get("parentSpanId"), own.get("traceState")), ("invalid-é", None, None))
+        self.assertEqual((own["status"]["code"], own["events"][0]["name"]), (2, "exception"))
+
     def test_nodes_agree_on_sampling(self):
         collector = self.collector()
         a = self.start("a", collector, TRACES_SAMPLER="traceidratio", TRACES_SAMPLER_ARG="0.5")
@@ -236,7 +294,7 @@ class SettingsTests(OTLPCase):
         bad = {
             "EXPORTER_OTLP_HEADERS": "key=secret%0D%0AOther: 1",
             "EXPORTER_OTLP_TIMEOUT": "10s",
-            "EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+            "EXPORTER_OTLP_PROTOCOL": "http/thrift",
             "RESOURCE_ATTRIBUTES": "zone=eu,broken=%z",
             "TRACES_SAMPLER_ARG": "nan",
             "TRACES_EXPORTER": "oltp",
@@ -315,6 +373,12 @@ class FailureTests(OTLPCase):
                 self.request(node, node)
                 wait_until(lambda c=collector: c.spans("goferbroke.request"), "later spans are exported")
                 self.assertEqual(len(collector.spans("goferbroke.join")), 1)
+
+    def test_a_partial_success_in_protobuf_counts_as_dropped(self):
+        # partial_success { error_message: "no", rejected_spans: 1 }
+        node = self.start("a", self.collector(reply(200, b"\x0a\x06\x12\x02no\x08\x01")), EXPORTER_OTLP_PROTOCOL="http/protobuf")
+        node.expect("otlp_spans_dropped")
+        self.assertIn("so far: 1", node.text)
 
     def test_a_dead_collector_is_a_problem_until_it_is_back(self):
         collector = self.collector(listens=False)

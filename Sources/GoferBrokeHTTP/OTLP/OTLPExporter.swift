@@ -13,7 +13,7 @@ final class OTLPExporter: @unchecked Sendable {
 
     private struct Queue {
         /// Encoded, because that applies the limits on a span's size.
-        var spans: [String] = []
+        var spans: [[UInt8]] = []
         var droppedCount = 0
     }
 
@@ -57,13 +57,13 @@ final class OTLPExporter: @unchecked Sendable {
 
     /// Never waits. A span that finds the queue full is dropped and counted.
     func add(_ span: SpanRecord) {
-        let json = OTLPJSON.span(span)
+        let encoded = self.settings.encoding.encode(OTLPMessages.span(span))
         let needsPlan = self.queue.withLock { queue in
             guard queue.spans.count < self.settings.queueSize else {
                 queue.droppedCount += 1
                 return false
             }
-            queue.spans.append(json)
+            queue.spans.append(encoded)
             return queue.spans.count == 1 || queue.spans.count == self.settings.batchSize
         }
         if needsPlan { self.loop.execute { self.plan() } }
@@ -105,8 +105,8 @@ final class OTLPExporter: @unchecked Sendable {
             queue.spans.removeFirst(spans.count)
             return spans
         }
-        let json = OTLPJSON.request(resource: self.resource ?? [:], version: CoreVersion.text, spans: spans)
-        self.batch = Batch(body: ByteBuffer(string: json), spanCount: spans.count)
+        let request = OTLPMessages.request(resource: self.resource ?? [:], version: CoreVersion.text, spans: spans)
+        self.batch = Batch(body: ByteBuffer(bytes: self.settings.encoding.encode(request)), spanCount: spans.count)
         self.send()
     }
 

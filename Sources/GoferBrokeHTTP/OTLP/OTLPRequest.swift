@@ -43,7 +43,7 @@ enum OTLPRequest {
             try pipeline.addHandler(ResponseSizeLimit())
             try pipeline.addHTTPClientHandlers()
             let promise = loop.makePromise(of: OTLPOutcome.self)
-            try pipeline.addHandler(ResponseReader(promise: promise))
+            try pipeline.addHandler(ResponseReader(encoding: settings.encoding, promise: promise))
             let timer = loop.scheduleTask(deadline: deadline) { channel.pipeline.fireErrorCaught(ResponseError.timedOut) }
             promise.futureResult.whenComplete { _ in timer.cancel() }
             channel.write(HTTPClientRequestPart.head(head), promise: nil)
@@ -60,7 +60,7 @@ enum OTLPRequest {
         // The settings cannot change how the body is framed or encoded.
         headers.remove(name: "Transfer-Encoding")
         headers.remove(name: "Content-Encoding")
-        headers.replaceOrAdd(name: "Content-Type", value: "application/json")
+        headers.replaceOrAdd(name: "Content-Type", value: settings.encoding.contentType)
         headers.replaceOrAdd(name: "Content-Length", value: "\(bodySize)")
         headers.replaceOrAdd(name: "Connection", value: "close")
         return HTTPRequestHead(version: .http1_1, method: .POST, uri: settings.endpoint.target, headers: headers)
@@ -80,8 +80,7 @@ enum OTLPRequest {
         if let seconds = UInt64(text) { return Int(clamping: seconds) }
         let words = text.split { $0 == " " || $0 == ":" }
         let numbers = words.compactMap { UInt16($0) }.map { Int($0) }
-        let months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(separator: " ")
-        guard words.count == 8, numbers.count == 5, let month = months.firstIndex(of: words[2]) else { return nil }
+        guard words.count == 8, numbers.count == 5, let month = HTTPDate.months.firstIndex(of: String(words[2])) else { return nil }
         var calendar = Calendar(identifier: .gregorian)
         calendar.timeZone = .gmt
         let parts = DateComponents(
@@ -117,12 +116,24 @@ private final class ResponseSizeLimit: ChannelInboundHandler {
 private final class ResponseReader: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 
+    private let encoding: OTLPEncoding
     private var promise: EventLoopPromise<OTLPOutcome>?
     private var isAccepted = false
     private var body: [UInt8] = []
 
-    init(promise: EventLoopPromise<OTLPOutcome>) {
+    init(encoding: OTLPEncoding, promise: EventLoopPromise<OTLPOutcome>) {
+        self.encoding = encoding
         self.promise = promise
+    }
+
+    /// The field `partial_success.rejected_spans` of the response, which has the encoding of the request.
+    private var rejectedCount: Int? {
+        guard self.encoding == .protobuf else {
+            return (try? JSONDecoder().decode(ExportResponse.self, from: Data(self.body)))?.rejectedCount
+        }
+        guard let partial = Protobuf.content(ofField: 1, in: self.body[...]), var count = Protobuf.content(ofField: 1, in: partial)
+        else { return nil }
+        return Protobuf.takeVarint(&count).map { Int(truncatingIfNeeded: $0) }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -137,9 +148,7 @@ private final class ResponseReader: ChannelInboundHandler {
             default: self.finish(.failed(reason: reason), context)
             }
         case .body(let buffer): self.body += buffer.readableBytesView
-        case .end:
-            let response = try? JSONDecoder().decode(ExportResponse.self, from: Data(self.body))
-            self.finish(.accepted(rejectedCount: response?.rejectedCount ?? 0), context)
+        case .end: self.finish(.accepted(rejectedCount: self.rejectedCount ?? 0), context)
         }
     }
 

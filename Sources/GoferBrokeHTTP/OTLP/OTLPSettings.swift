@@ -33,6 +33,7 @@ struct OTLPEndpoint: Sendable {
 
 struct OTLPSettings: Sendable {
     let endpoint: OTLPEndpoint
+    let encoding: OTLPEncoding
     var headers: [(name: String, value: String)] = []
     var resource: [String: String] = [:]
     var sampler = TraceSampler()
@@ -57,8 +58,8 @@ struct OTLPEnvironment {
             self.warn("\(name) \(reason), so spans are not exported; use a local collector, such as http://localhost:4318")
             return nil
         }
-        guard self.acceptsJSON() else { return nil }
-        var settings = OTLPSettings(endpoint: endpoint)
+        guard let encoding = self.encoding() else { return nil }
+        var settings = OTLPSettings(endpoint: endpoint, encoding: encoding)
         settings.headers = self.headers()
         for (key, value) in self.pairs("OTEL_RESOURCE_ATTRIBUTES") { settings.resource[key] = value }
         if let service = self.value("OTEL_SERVICE_NAME") { settings.resource["service.name"] = service }
@@ -90,17 +91,19 @@ struct OTLPEnvironment {
         return true
     }
 
-    private func acceptsJSON() -> Bool {
+    /// The specification prefers protobuf as the default, but lets an exporter keep the default that it has released.
+    private func encoding() -> OTLPEncoding? {
         let name = self.exporterVariable("PROTOCOL")
         switch self.value(name)?.lowercased() {
-        case "http/json", nil: break
+        case "http/json", nil: return .json
+        case "http/protobuf": return .protobuf
         case "grpc":
-            self.warn("\(name) is grpc, which is not supported, so spans are not exported; use http/json and the collector's HTTP port")
-            return false
-        // This includes http/protobuf, because collectors take both encodings on the same port.
-        default: self.ignore(name, expected: "http/json", using: "http/json")
+            self.warn("\(name) is grpc, which is not supported, so spans are not exported; use http/protobuf and the collector's HTTP port")
+            return nil
+        default:
+            self.ignore(name, expected: "http/protobuf or http/json", using: "http/json")
+            return .json
         }
-        return true
     }
 
     private func sampler() -> TraceSampler {

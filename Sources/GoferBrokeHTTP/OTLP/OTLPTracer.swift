@@ -33,11 +33,13 @@ struct OTLPTracer: Tracer {
     where Inject.Carrier == Carrier {
         guard let id = context[TraceContext.Key.self] else { return }
         injector.inject(id.traceparent, forKey: "traceparent", into: &carrier)
+        if !id.state.isEmpty { injector.inject(id.state, forKey: "tracestate", into: &carrier) }
     }
 
     func extract<Carrier, Extract: Extractor>(_ carrier: Carrier, into context: inout ServiceContext, using extractor: Extract)
     where Extract.Carrier == Carrier {
-        guard let text = extractor.extract(key: "traceparent", from: carrier), let id = TraceContext(traceparent: text) else { return }
+        guard let text = extractor.extract(key: "traceparent", from: carrier), var id = TraceContext(traceparent: text) else { return }
+        id.state = TraceContext.state(extractor.extract(key: "tracestate", from: carrier) ?? "")
         context[TraceContext.Key.self] = id
     }
 }

@@ -8,7 +8,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import Tracing
 
-/// Exports the process's spans as OTLP/HTTP JSON, as the OTEL_* environment variables say.
+/// Exports the process's spans as OTLP over HTTP, as the OTEL_* environment variables say.
 package struct OTLPTracing: Sendable {
     private let settings: OTLPSettings
     private let exporter: OTLPExporter

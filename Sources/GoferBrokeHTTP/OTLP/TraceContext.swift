@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The identity of a span, its W3C traceparent form, and the decision to sample it.
+// The identity of a span, its W3C Trace Context form, and the decision to sample it.
 
 internal import Instrumentation
 
@@ -12,6 +12,8 @@ struct TraceContext: Sendable {
     let traceLow: UInt64
     let span: UInt64
     let isSampled: Bool
+    /// The `tracestate` of other tracing systems, which every span passes on. Empty for none.
+    var state = ""
 
     var traceID: String { Self.hex(self.traceHigh) + Self.hex(self.traceLow) }
     var spanID: String { Self.hex(self.span) }
@@ -23,6 +25,7 @@ struct TraceContext: Sendable {
         self.traceLow = parent?.traceLow ?? .random(in: 0 ... .max)
         self.span = .random(in: 1 ... .max)
         self.isSampled = sampler.samples(traceLow: self.traceLow, parent: parent)
+        self.state = parent?.state ?? ""
     }
 
     /// Nil unless the text is valid by W3C Trace Context. Only a version after 00 may have further fields.
@@ -41,13 +44,35 @@ struct TraceContext: Sendable {
         self.isSampled = flags & 1 == 1
     }
 
+    /// What to pass on of a `tracestate` header: nothing if it is invalid, and otherwise whole entries of at most 512 bytes in all.
+    static func state(_ header: String) -> String {
+        var entries: [Substring] = []
+        for var entry in header.split(separator: ",").map({ $0.drop(while: " \t".contains) }) where !entry.isEmpty {
+            while entry.last.map(" \t".contains) == true { entry.removeLast() }
+            guard entries.count < 32, self.isStateEntry(entry) else { return "" }
+            entries.append(entry)
+        }
+        while entries.joined(separator: ",").count > 512 {
+            entries.remove(at: entries.lastIndex { $0.count > 128 } ?? entries.count - 1)
+        }
+        return entries.joined(separator: ",")
+    }
+
+    private static func isStateEntry(_ entry: Substring) -> Bool {
+        let parts = entry.utf8.split(separator: UInt8(ascii: "="), omittingEmptySubsequences: false)
+        guard parts.count == 2, parts.allSatisfy({ (1...256).contains($0.count) }) else { return false }
+        let (letters, signs) = ("abcdefghijklmnopqrstuvwxyz0123456789".utf8, "_-*/@".utf8)
+        return parts[0].prefix(1).allSatisfy(letters.contains) && parts[0].allSatisfy { letters.contains($0) || signs.contains($0) }
+            && parts[1].allSatisfy { (0x20...0x7e).contains($0) }
+    }
+
     private static func number(_ digits: ArraySlice<UInt8>) -> UInt64? {
         // The standard parser would also accept a sign and capital letters.
         guard digits.allSatisfy({ "0123456789abcdef".utf8.contains($0) }) else { return nil }
         return UInt64(String(decoding: digits, as: UTF8.self), radix: 16)
     }
 
-    private static func hex(_ number: UInt64) -> String {
+    static func hex(_ number: UInt64) -> String {
         let digits = String(number, radix: 16)
         return String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
