@@ -13,7 +13,7 @@ enum NodeArguments {
         "http", "minimum-members",
     ]
     /// The options of `gofer node` that take no value.
-    static let switches = ["no-relay", "show-config", "json", "help"]
+    static let switches = ["no-relay", "http-tls", "show-config", "json", "help"]
     /// The flags of the Go program and of Serf that have another name here.
     private static let renamed = ["routes": "seed", "nodeconfig": "config", "eventhandler": "handler"]
 
