@@ -312,6 +312,8 @@ class Description(HTTPCase):
             response = Response(caller.getresponse())
             self.assertIn("done", response.text)
             check(verb, *(response.events or [response.json]))
+        ask("serve_update", name="job", lease_ms=60_000, drain=True)
+        self.assertEqual(check("serve", next(calls))["event"], "drained")
         for verb, elements in streams.items():
             check(verb, next(elements))
         check("Error", fetch(node, "/v1/get").json)

@@ -33,6 +33,9 @@ package final class ClientConnection {
     package let node: String
     private let client: OpaquePointer
     private var lastRequestID: UInt32 = 0
+    private var heartbeat: ClientHeartbeat
+    /// Whether the connection has failed because the node stopped answering heartbeats.
+    package private(set) var isSilent = false
 
     /// Connects and says who asks.
     ///
@@ -40,7 +43,14 @@ package final class ClientConnection {
     ///   - door: `HOST:PORT`, `[IPv6]:PORT`, or the path of a socket: anything with a `/`.
     ///   - timeout: How long that may take.
     ///   - security: The credentials for a client port. A socket needs none and ignores them.
-    package init(door: String, timeout: Duration, security: SecurityOptions = SecurityOptions()) throws(GoferBrokeError) {
+    ///   - heartbeat: Applies whenever the connection waits.
+    package init(
+        door: String,
+        timeout: Duration,
+        security: SecurityOptions = SecurityOptions(),
+        heartbeat: ClientHeartbeat = ClientHeartbeat(interval: ClientHeartbeat.defaultInterval)
+    ) throws(GoferBrokeError) {
+        let timeout = min(timeout, heartbeat.patience)
         guard !door.utf8.contains(0) else {
             throw GoferBrokeError(code: .invalidArgument, operation: "connect", reason: "the address contains a NUL byte")
         }
@@ -62,6 +72,11 @@ package final class ClientConnection {
         self.door = door
         self.cluster = gb_client_cluster(client).text
         self.node = gb_client_node(client).text
+        self.heartbeat = heartbeat
+        // The core ends a write that makes no progress for this long.
+        let (seconds, microseconds) = heartbeat.patience.clampedMicroseconds.quotientAndRemainder(dividingBy: 1_000_000)
+        var stall = timeval(tv_sec: .init(clamping: seconds), tv_usec: .init(clamping: microseconds))
+        _ = setsockopt(gb_client_fd(client), SOL_SOCKET, SO_SNDTIMEO, &stall, socklen_t(MemoryLayout<timeval>.size))
     }
 
     deinit {
@@ -100,39 +115,83 @@ package final class ClientConnection {
         }
     }
 
-    /// The next answer; nil where none came in time. `timeout` nil waits for ever.
+    /// The next answer; nil where none came in time. `timeout` nil waits as long as the node answers heartbeats.
     package func receive(timeout: Duration?) throws(GoferBrokeError) -> Answer? {
-        let clock = ContinuousClock()
-        let deadline = timeout.map { clock.now.advanced(by: $0) }
+        try self.receive(until: timeout.map { .now + $0 }, orUntil: -1, has: 0)
+    }
+
+    /// The next answer; nil when nobody reads `output`, a pipe or socket, any more.
+    package func receive(unlessUnread output: Int32) throws(GoferBrokeError) -> Answer? {
+        try self.receive(until: nil, orUntil: output, has: 0)
+    }
+
+    /// Exchanges heartbeats until `input` can be read. No request may be open.
+    package func idle(untilReadable input: Int32) throws(GoferBrokeError) {
+        while try self.receive(until: nil, orUntil: input, has: POLLIN) != nil {}
+    }
+
+    /// Sends heartbeats until `output` has room, so that a proxy keeps the connection of a slow reader open.
+    package func idle(untilWritable output: Int32) throws(GoferBrokeError) {
+        while !self.wait(until: self.heartbeat.due, forNode: false, or: output, has: POLLOUT) {
+            try self.pingIfDue()
+            // The answers are not being read, so their absence means nothing.
+            self.heartbeat.noteInput()
+        }
+    }
+
+    /// Returns nil at the deadline, and when `other` has one of `events` or an error. A negative `other` is ignored.
+    private func receive(until deadline: ContinuousClock.Instant?, orUntil other: Int32, has events: Int32) throws(GoferBrokeError)
+        -> Answer?
+    {
         while true {
-            let left = deadline.map { max(.zero, clock.now.duration(to: $0)) }
-            var frame = gb_frame()
-            let err = gb_client_receive(self.client, left?.clampedMicroseconds ?? .max, &frame)
-            if err == GB_ETIMEDOUT {
-                guard let deadline, clock.now >= deadline else { continue }
+            let answer = try self.takeAnswer()
+            // A busy stream sends them too, because a proxy may time each direction separately.
+            try self.pingIfDue()
+            if let answer { return answer }
+            if let deadline, deadline <= .now { return nil }
+            if self.wait(until: min(deadline ?? self.heartbeat.due, self.heartbeat.due), forNode: true, or: other, has: events) {
                 return nil
-            }
-            try GoferBrokeError.check(err, "read the response from \(self.door)")
-            switch Int(frame.type) {
-            case Int(GB_FRAME_CLIENT_RESPONSE):
-                return Answer(requestID: frame.request_id, payload: frame.payload.bytes, isLast: true)
-            case Int(GB_FRAME_CLIENT_ITEM):
-                return Answer(requestID: frame.request_id, payload: frame.payload.bytes, isLast: false)
-            default:
-                // Frames of a later protocol that this client did not ask for.
-                continue
             }
         }
     }
 
-    /// Waits until something comes from the node; false where nobody reads `output`, a pipe or socket, any more.
-    package func waitForAnswer(unlessUnread output: Int32) -> Bool {
+    /// The next answer that has arrived completely. Never waits.
+    private func takeAnswer() throws(GoferBrokeError) -> Answer? {
+        while true {
+            var frame = gb_frame()
+            let err = gb_client_receive(self.client, 0, &frame)
+            if err == GB_ETIMEDOUT { return nil }
+            try GoferBrokeError.check(err, "read the response from \(self.door)")
+            self.heartbeat.noteInput()
+            let isLast = Int(frame.type) == Int(GB_FRAME_CLIENT_RESPONSE)
+            // The other frames are PONG, and those of a later protocol.
+            guard isLast || Int(frame.type) == Int(GB_FRAME_CLIENT_ITEM) else { continue }
+            return Answer(requestID: frame.request_id, payload: frame.payload.bytes, isLast: isLast)
+        }
+    }
+
+    private func pingIfDue() throws(GoferBrokeError) {
+        guard self.heartbeat.due <= .now else { return }
+        let patience = self.heartbeat.patience
+        guard !self.heartbeat.isExhausted else {
+            self.isSilent = true
+            let silence = "\(self.door) has not answered heartbeats for \(patience.wholeMilliseconds) ms"
+            throw GoferBrokeError(code: .timedOut, operation: "", reason: "\(silence); the node is frozen or unreachable")
+        }
+        self.heartbeat.notePing()
+        // If this fails, the next read reports why the connection has ended.
+        _ = gb_client_send(self.client, UInt8(truncatingIfNeeded: GB_FRAME_PING), 1, gb_slice(), patience.clampedMicroseconds)
+    }
+
+    /// Returns whether `other` is ready. It may return early.
+    private func wait(until deadline: ContinuousClock.Instant, forNode: Bool, or other: Int32, has events: Int32) -> Bool {
         var ends = [
-            pollfd(fd: gb_client_fd(self.client), events: Int16(POLLIN), revents: 0),
-            pollfd(fd: output, events: 0, revents: 0),
+            pollfd(fd: forNode ? gb_client_fd(self.client) : -1, events: Int16(POLLIN), revents: 0),
+            pollfd(fd: other, events: Int16(events), revents: 0),
         ]
-        while poll(&ends, 2, -1) < 0, errno == EINTR {}
-        return ends[1].revents & Int16(POLLERR | POLLHUP | POLLNVAL) == 0
+        guard poll(&ends, 2, Int32(clamping: max(.zero, deadline - .now).wholeMilliseconds + 1)) > 0 else { return false }
+        if ends[0].revents != 0 { self.heartbeat.noteInput() }
+        return ends[1].revents != 0
     }
 }
 

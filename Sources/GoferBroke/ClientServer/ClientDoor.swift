@@ -261,6 +261,10 @@ package final class ClientDoor: Sendable {
         case .tagsSet: return try ClientJSON.encode(try await backend.clientMessaging.setTags(message.tags ?? [:]))
         case .tagsDelete: return try ClientJSON.encode(try await backend.clientMessaging.deleteTags(message.keys ?? []))
         case .answer: return try ClientJSON.encode(try self.services.answer(message, link: link))
+        case .serveUpdate:
+            let (name, lease) = (message.name ?? "", try ClientDoor.duration(message.leaseMilliseconds, field: "lease_ms"))
+            try self.services.update(name, link: link, lease: lease, drains: message.drain == true)
+            return try ClientJSON.encode(["name": name])
         case .join:
             let timeout = try ClientDoor.duration(message.timeoutMilliseconds, field: "timeout_ms") ?? .seconds(10)
             return try ClientJSON.encode(try await backend.clientJoin(addresses: message.addresses ?? [], timeout: timeout))

@@ -59,6 +59,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case survey
     /// A stream of the hops by which a marked update reached the members.
     case trace
+    /// Renew the lease of a `serve` stream, or drain it.
+    case serveUpdate = "serve_update"
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
     package static let readOnly: Set<Self> = [
@@ -92,6 +94,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
         case .userEvents: return [("name", false)]
         case .serve: return [("name", true)]
+        case .serveUpdate: return [("name", true), ("lease_ms", false), ("drain", false)]
         case .answer: return [("call", true), ("payload", false), ("code", false), ("message", false)]
         }
     }
@@ -145,6 +148,10 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var message: String?
     /// Whether the members of a survey also compare their state and dial each other.
     package var check: Bool?
+    /// How long a served name is safe from other clients.
+    package var leaseMilliseconds: UInt64?
+    /// Whether a `serve` stream gets no further calls.
+    package var drain: Bool?
 
     /// Makes a request.
     package init(
@@ -223,6 +230,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.code = try container.field("code", "a string")
         self.message = try container.field("message", "a string")
         self.check = try container.field("check", "true or false")
+        self.leaseMilliseconds = try container.field("lease_ms", "a number of milliseconds")
+        self.drain = try container.field("drain", "true or false")
         if self.verb.isStream, self.key != nil, self.group == nil {
             throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes a key only together with a group")
         }
@@ -274,6 +283,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.code, forKey: Field(stringValue: "code"))
         try container.encodeIfPresent(self.message, forKey: Field(stringValue: "message"))
         try container.encodeIfPresent(self.check, forKey: Field(stringValue: "check"))
+        try container.encodeIfPresent(self.leaseMilliseconds, forKey: Field(stringValue: "lease_ms"))
+        try container.encodeIfPresent(self.drain, forKey: Field(stringValue: "drain"))
     }
 
     /// The type of the value, by its name.

@@ -31,9 +31,11 @@ struct SetBatch {
     /// Returns at the end of the input. It throws if any line has failed.
     mutating func run(_ input: LineReader) throws(CommandFailure) {
         // Lines are sent as soon as they are read, so that the input may be a pipe that stays open.
+        try self.wait(for: input)
         while let lines = try input.nextLines() {
             for index in lines.indices { try self.add(lines[index], before: lines[(index + 1)...], input) }
             try self.send()
+            try self.wait(for: input)
         }
         let done = "set \(self.setCount) \(self.setCount == 1 ? "value" : "values") on \(self.session.node.shown())"
         if self.owners.hasSeveral, self.replacedCount > 0 {
@@ -44,6 +46,22 @@ struct SetBatch {
             throw CommandFailure(.failed, .failed, "\(done); \(self.failedCount) \(self.failedCount == 1 ? "line" : "lines") failed")
         }
         if !self.isJSON { try Console.write(line: done) }
+    }
+
+    private func wait(for input: LineReader) throws(CommandFailure) {
+        guard let descriptor = input.awaited else { return }
+        do {
+            try self.session.idle(untilReadable: descriptor)
+        } catch {
+            throw Self.interrupted(error, atLine: input.nextNumber)
+        }
+    }
+
+    private static func interrupted(_ failure: CommandFailure, atLine line: Int) -> CommandFailure {
+        var failure = failure
+        failure.failure.message += "; line \(line) and those after it may not be set"
+        failure.failure.message += ", and a node that crashed has also lost the earlier values that were not on disk yet"
+        return failure
     }
 
     private mutating func add(_ raw: LineReader.Line, before rest: ArraySlice<LineReader.Line>, _ input: LineReader) throws(CommandFailure)
@@ -108,10 +126,7 @@ struct SetBatch {
         do {
             answers = try self.session.askAll(self.window.map(\.line.request))
         } catch {
-            var failure = error
-            failure.failure.message += "; line \(first.number) and those after it may not be set"
-            failure.failure.message += ", and a node that crashed has also lost the earlier values that were not on disk yet"
-            throw failure
+            throw Self.interrupted(error, atLine: first.number)
         }
         var output = ""
         for (request, answer) in zip(self.window, answers) {

@@ -15,9 +15,10 @@ struct NodeSession {
         security: SecurityOptions = SecurityOptions(),
         folders: [SocketFolder] = SocketFolder.all()
     ) throws(CommandFailure) {
+        let heartbeat = try NodeSession.heartbeat()
         let finder = DoorFinder(folders: folders) { (door: String) throws(GoferBrokeError) in
             do throws(GoferBrokeError) {
-                return try ClientConnection(door: door, timeout: timeout, security: security)
+                return try ClientConnection(door: door, timeout: timeout, security: security, heartbeat: heartbeat)
             } catch {
                 throw ClientCredentials.explain(error, options: security, isSocket: door.contains("/"))
             }
@@ -30,6 +31,26 @@ struct NodeSession {
     var door: String { self.connection.door }
     /// The node's name.
     var node: String { self.connection.node }
+
+    /// Whether the node has stopped answering heartbeats.
+    var isSilent: Bool { self.connection.isSilent }
+
+    private static func heartbeat() throws(CommandFailure) -> ClientHeartbeat {
+        let name = "GOFER_HEARTBEAT_INTERVAL"
+        guard let text = Environment.all[name], !text.isEmpty else { return ClientHeartbeat(interval: ClientHeartbeat.defaultInterval) }
+        let milliseconds = try ValueInput.milliseconds(text, name)
+        guard (10...3_600_000).contains(milliseconds) else { throw .usage("\(name) must be from 10ms to 1h, not \(text.quoted)") }
+        return ClientHeartbeat(interval: .milliseconds(milliseconds))
+    }
+
+    /// Waits until `input` can be read, and throws if the node is lost meanwhile.
+    func idle(untilReadable input: Int32) throws(CommandFailure) {
+        do {
+            try self.connection.idle(untilReadable: input)
+        } catch {
+            throw NodeSession.lost(error)
+        }
+    }
 
     /// Asks and waits for the one answer.
     func ask<Answer: Decodable>(
@@ -141,9 +162,13 @@ struct NodeSession {
     ) throws(CommandFailure) {
         let requestID = try self.send(message)
         while true {
-            guard let frame = try self.receive(within: output == nil ? nil : .zero) else {
-                if let output, !self.connection.waitForAnswer(unlessUnread: output) { Console.endUnread() }
-                continue
+            let frame: ClientConnection.Answer
+            do throws(GoferBrokeError) {
+                guard let next = try self.connection.receive(unlessUnread: output ?? -1) else { Console.endUnread() }
+                frame = next
+                if let output, !frame.isLast { try self.connection.idle(untilWritable: output) }
+            } catch {
+                throw NodeSession.lost(error)
             }
             guard frame.requestID == requestID else { continue }
             guard frame.isLast else {
@@ -163,7 +188,7 @@ struct NodeSession {
             do {
                 guard try self.connection.receive(timeout: clock.now.duration(to: deadline)) != nil else { return false }
             } catch {
-                return true
+                return !self.isSilent
             }
         }
         return false
@@ -183,7 +208,7 @@ struct NodeSession {
         }
     }
 
-    private func receive(within limit: Duration?) throws(CommandFailure) -> ClientConnection.Answer? {
+    private func receive(within limit: Duration) throws(CommandFailure) -> ClientConnection.Answer? {
         do {
             return try self.connection.receive(timeout: limit)
         } catch {

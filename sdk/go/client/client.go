@@ -12,6 +12,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -50,6 +51,10 @@ type Client struct {
 	opened chan struct{} // wakes a reader that waits for a full stream
 	done   chan struct{}
 
+	pingDue    chan struct{}
+	progressed atomic.Bool // bytes have moved since the last heartbeat
+	stalled    atomic.Bool // the reader waits for a slow consumer, and so cannot see answers
+
 	gate        chan struct{} // held while a call or a stream is sent; it guards unconfirmed
 	unconfirmed int
 
@@ -63,7 +68,7 @@ func newClient(socket net.Conn, options Options) *Client {
 	c := &Client{
 		options: options, socket: socket, conn: socket,
 		out: make(chan frame), opened: make(chan struct{}, 1), done: make(chan struct{}),
-		gate: make(chan struct{}, 1), open: map[uint32]*exchange{},
+		pingDue: make(chan struct{}, 1), gate: make(chan struct{}, 1), open: map[uint32]*exchange{},
 	}
 	for i, limit := range classLimits {
 		c.slots[i] = make(chan struct{}, limit)
@@ -210,7 +215,7 @@ func (c *Client) register(x *exchange) error {
 	if c.err != nil {
 		return c.err
 	}
-	for c.lastID++; c.lastID == 0 || c.open[c.lastID] != nil; {
+	for c.lastID++; c.lastID == 0 || c.lastID == heartbeatID || c.open[c.lastID] != nil; {
 		c.lastID++
 	}
 	x.id = c.lastID
@@ -240,25 +245,29 @@ func (c *Client) lookup(id uint32) (x *exchange, open int) {
 // writeLoop does all the writing, so that a cancelled caller never leaves half a frame on the connection.
 func (c *Client) writeLoop() {
 	for {
+		var f frame
 		select {
-		case f := <-c.out:
-			if _, err := c.conn.Write(f.encode()); err != nil {
-				// The reader first gets a moment for the node's last answers and its reason for closing.
-				select {
-				case <-c.done:
-				case <-time.After(time.Second):
-					c.shutdown(wrap(ErrDisconnected, "cannot write to the node", err))
-				}
-				return
-			}
+		case f = <-c.out:
+		case <-c.pingDue:
+			f = frame{kind: typePing, id: heartbeatID}
 		case <-c.done:
+			return
+		}
+		// A failed heartbeat is left to the reader, which may still have elements for a slow consumer.
+		if err := c.writeChunks(f.encode()); err != nil && f.id != heartbeatID {
+			// The reader first gets a moment for the node's last answers and its reason for closing.
+			select {
+			case <-c.done:
+			case <-time.After(time.Second):
+				c.shutdown(wrap(ErrDisconnected, "cannot write to the node", err))
+			}
 			return
 		}
 	}
 }
 
 func (c *Client) readLoop() {
-	reader := bufio.NewReaderSize(c.conn, 64<<10)
+	reader := bufio.NewReaderSize(progressReader{c}, 64<<10)
 	for {
 		f, err := readFrame(reader, maxPayload)
 		if err == nil {
@@ -304,6 +313,8 @@ func (c *Client) waitForRoom(x *exchange) {
 	if x.unread() < c.options.StreamBuffer {
 		return
 	}
+	c.stalled.Store(true)
+	defer c.stalled.Store(false)
 	var expired <-chan time.Time
 	for x.unread() > c.options.StreamBuffer/2 {
 		if _, open := c.lookup(x.id); open > 1 && expired == nil {

@@ -25,6 +25,10 @@ type Options struct {
 	// StallTimeout is how long a full stream may delay other requests and streams. A stream that is not half
 	// empty by then ends with ErrSlowConsumer. The default is 2 seconds.
 	StallTimeout time.Duration
+	// HeartbeatInterval is the time between heartbeats, which keep proxies from closing the connection. If the node
+	// sends nothing for four of them while a request or stream is open, the connection ends with ErrDisconnected.
+	// The default is 5 seconds. Otherwise it must be from 10 ms to an hour.
+	HeartbeatInterval time.Duration
 }
 
 // Dial connects to a node. The target is one of:
@@ -47,6 +51,8 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 		return nil, failure(ErrBadRequest, "the token has %d bytes, and the limit is %d", len(o.Token), maxToken)
 	case o.StreamBuffer < 0 || o.StallTimeout < 0:
 		return nil, failure(ErrBadRequest, "StreamBuffer and StallTimeout must not be negative")
+	case o.HeartbeatInterval != 0 && (o.HeartbeatInterval < 10*time.Millisecond || o.HeartbeatInterval > time.Hour):
+		return nil, failure(ErrBadRequest, "HeartbeatInterval must be from 10ms to 1h, not %v", o.HeartbeatInterval)
 	}
 	if o.StreamBuffer == 0 {
 		o.StreamBuffer = 16 << 20
@@ -79,6 +85,9 @@ func connect(ctx context.Context, network, address string, o Options) (*Client, 
 	if network == "unix" {
 		o.Token, o.TLS = "", nil
 	}
+	if o.HeartbeatInterval == 0 {
+		o.HeartbeatInterval = defaultHeartbeatInterval
+	}
 	socket, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, wrap(ErrNoNode, "no node answers", err)
@@ -97,6 +106,7 @@ func connect(ctx context.Context, network, address string, o Options) (*Client, 
 	}
 	go c.readLoop()
 	go c.writeLoop()
+	go c.heartbeatLoop()
 	return c, nil
 }
 

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 )
 
 const (
 	maxHandlers       = 256
 	maxFailureMessage = 1024
+	// closeDrainTimeout is how long Close waits to refuse the calls that are on their way.
+	closeDrainTimeout = time.Second
 )
 
 // Incoming is a request or a query for a Handler.
@@ -40,12 +43,16 @@ type serveItem struct {
 type Server struct {
 	client  *Client
 	stream  *Stream[serveItem]
+	name    string
 	handler Handler
+	drained chan struct{} // closed when every call that the node has sent is running or refused
 	done    chan struct{}
 	err     error
 
-	mu      sync.Mutex
-	running map[uint64]context.CancelFunc
+	mu         sync.Mutex
+	running    map[uint64]context.CancelFunc
+	stopping   bool           // no further handler starts
+	unanswered sync.WaitGroup // the handlers, until the node has their answers
 }
 
 // Serve makes handler the node's handler for name, until the context ends or the Server is closed. It returns as
@@ -60,7 +67,7 @@ func (c *Client) Serve(ctx context.Context, name string, handler Handler) (*Serv
 		return nil, err
 	}
 	s := &Server{
-		client: c, stream: stream, handler: handler,
+		client: c, stream: stream, name: name, handler: handler, drained: make(chan struct{}),
 		done: make(chan struct{}), running: map[uint64]context.CancelFunc{},
 	}
 	go s.run(ctx)
@@ -68,6 +75,7 @@ func (c *Client) Serve(ctx context.Context, name string, handler Handler) (*Serv
 }
 
 // Wait blocks until the Server has ended, and returns why: ErrClosed, the context's error or that of the connection.
+// ErrBusy means that another client took the name while this process was paused for five heartbeats or more.
 func (s *Server) Wait() error {
 	if s == nil || s.done == nil {
 		return errStreamClosed
@@ -77,18 +85,78 @@ func (s *Server) Wait() error {
 }
 
 // Close frees the name and cancels the contexts of running handlers. It does not wait for them, and their callers
-// get ErrHandlerFailed. Close always returns nil.
+// get ErrHandlerFailed. Calls that have not started get ErrNoHandler. Close always returns nil.
 func (s *Server) Close() error {
-	if s == nil {
+	if s == nil || s.done == nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeDrainTimeout)
+	defer cancel()
+	s.drain(ctx)
 	return s.stream.Close()
+}
+
+// Shutdown frees the name, waits until the running handlers have answered, and closes the Server. Calls that have
+// not started get ErrNoHandler. If ctx ends first, Shutdown cancels the handlers as Close does and returns the
+// context's error. A handler that calls Shutdown would wait for itself, so it must use a new goroutine.
+func (s *Server) Shutdown(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	if s == nil || s.done == nil {
+		return nil
+	}
+	defer s.stream.Close()
+	s.drain(ctx)
+	answered := make(chan struct{})
+	go func() {
+		s.unanswered.Wait()
+		close(answered)
+	}()
+	select {
+	case <-answered:
+	case <-s.done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}
+
+// drain returns when no further call can arrive. A node of release 0.2 cannot drain, and refuses the request.
+func (s *Server) drain(ctx context.Context) {
+	s.mu.Lock()
+	s.stopping = true
+	s.mu.Unlock()
+	// After the end of the stream, the name may belong to another Server of this client.
+	if isClosed(s.stream.x.ended) || isClosed(s.drained) {
+		return
+	}
+	if s.client.do(ctx, classPlain, "serve_update", request{"name": s.name, "drain": true}, nil) == nil {
+		select {
+		case <-s.drained:
+		case <-s.done:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// renewLease lets another client take the name if this process freezes or its host vanishes.
+func (s *Server) renewLease(ctx context.Context) {
+	interval := s.client.options.HeartbeatInterval
+	lease := (maxUnanswered + 1) * interval
+	// The first error ends it: the node cannot lease, or the name is no longer served here.
+	for s.client.do(ctx, classPlain, "serve_update", request{"name": s.name, "lease_ms": lease.Milliseconds()}, nil) == nil {
+		if sleep(ctx, interval) != nil {
+			return
+		}
+	}
 }
 
 func (s *Server) run(parent context.Context) {
 	defer close(s.done)
 	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
+	go s.renewLease(ctx)
 	for {
 		item, err := s.stream.Next()
 		if err != nil {
@@ -97,8 +165,12 @@ func (s *Server) run(parent context.Context) {
 		}
 		switch item.Event {
 		case "request", "query":
-			if !s.begin(ctx, item) {
-				s.answer(ctx, item.Call, nil, ErrOverloaded)
+			if refusal := s.begin(ctx, item); refusal != nil {
+				s.answer(ctx, item.Call, nil, refusal)
+			}
+		case "drained":
+			if !isClosed(s.drained) {
+				close(s.drained)
 			}
 		case "cancelled":
 			s.mu.Lock()
@@ -110,16 +182,21 @@ func (s *Server) run(parent context.Context) {
 	}
 }
 
-// begin starts a handler if there is room. The node's own limit does not count handlers that ignore cancellation.
-func (s *Server) begin(parent context.Context, item serveItem) bool {
+// begin starts a handler, or returns why not. The node's own limit does not count handlers that ignore cancellation.
+func (s *Server) begin(parent context.Context, item serveItem) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.stopping {
+		return ErrNoHandler
+	}
 	if len(s.running) >= maxHandlers || s.running[item.Call] != nil {
-		return false
+		return ErrOverloaded
 	}
 	ctx, cancel := context.WithCancel(parent)
 	s.running[item.Call] = cancel
+	s.unanswered.Add(1)
 	go func() {
+		defer s.unanswered.Done()
 		defer cancel()
 		payload, err := s.handle(ctx, Incoming{item.Name, item.Payload, item.Node, item.Generation, item.Event == "query"})
 		// The place is freed first, because the node may send the next call as soon as it has the answer.
@@ -128,7 +205,7 @@ func (s *Server) begin(parent context.Context, item serveItem) bool {
 		s.mu.Unlock()
 		s.answer(ctx, item.Call, payload, err)
 	}()
-	return true
+	return nil
 }
 
 func (s *Server) handle(ctx context.Context, call Incoming) (payload []byte, err error) {

@@ -78,9 +78,11 @@ class Client:
         tls: TLS | ssl.SSLContext | None = None,
         timeout: float = 10,
         max_connections: int = 16,
+        heartbeat_interval: float = 5,
     ) -> None:
         self._operations = _BlockingOperations(
-            node, token=token, token_file=token_file, tls=tls, timeout=timeout, max_connections=max_connections
+            node, token=token, token_file=token_file, tls=tls, timeout=timeout, max_connections=max_connections,
+            heartbeat_interval=heartbeat_interval,
         )
 
     __init__.__doc__ = Operations.__init__.__doc__

@@ -3,6 +3,7 @@
 
 import contextlib
 import errno
+import math
 import os
 import socket
 import ssl
@@ -17,9 +18,11 @@ from ._errors import DisconnectedError, disconnected, failure, no_node
 from ._tls import Credentials
 from ._waiters import Waiter
 
-_READ_SIZE = 256 << 10
-# A stream whose node has vanished without closing the connection ends after about 30 s.
-_KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
+_READ_SIZE, _WRITE_SIZE = 256 << 10, 64 << 10
+# The node may leave this many heartbeats in a row unanswered. They are counted instead of timed, so that a pause of this
+# process, or of the reader, counts as one interval at most.
+UNANSWERED_MAX = 4
+_HEARTBEAT_ID = 1  # A PING of is_usable() follows a request, so it never has this id.
 
 _connections: "weakref.WeakSet[Connection]" = weakref.WeakSet()
 
@@ -37,9 +40,14 @@ class Connection:
     cluster = node = ""
     is_waiting = False
     """Stays true if an exception, such as KeyboardInterrupt, came while receive() was waiting. No bytes are lost then."""
+    is_silent = False
+    """Whether the node has stopped answering heartbeats."""
 
-    def __init__(self, family: int, name: str) -> None:
-        self.name = name
+    def __init__(self, family: int, name: str, heartbeat_interval: float) -> None:
+        self.name, self.is_local = name, family == socket.AF_UNIX
+        self.heartbeat_interval = heartbeat_interval
+        self.heartbeat_due = math.inf
+        self._unanswered = 0
         self.process = os.getpid()
         self.last_used = time.monotonic()
         self._decoder = _wire.Decoder()
@@ -65,12 +73,8 @@ class Connection:
 
     async def connect(self, waiter: Waiter, address: Any, deadline: float) -> None:
         """Raises OSError."""
-        if self._socket.family != socket.AF_UNIX:
+        if not self.is_local:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-            for option, value in _KEEPALIVE.items():
-                if hasattr(socket, option):
-                    self._socket.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)
         while (code := self._socket.connect_ex(address)) not in (0, errno.EISCONN):
             if code not in (errno.EINPROGRESS, errno.EALREADY, errno.EAGAIN):
                 raise OSError(code, os.strerror(code))
@@ -91,6 +95,7 @@ class Connection:
             with contextlib.suppress(DisconnectedError):  # The read has the better explanation: a TLS alert or REJECT.
                 await self._write(waiter, _wire.hello(token), deadline)
             self.cluster, self.node = _wire.parse_welcome((await self.receive(waiter, deadline)).payload)
+            self.heartbeat_due = time.monotonic() + self.heartbeat_interval
         except TimeoutError:
             raise no_node(f"{self.name} did not answer the handshake in time") from None
         except DisconnectedError as error:
@@ -127,10 +132,11 @@ class Connection:
         return request_id
 
     async def _write(self, waiter: Waiter, data: bytes, deadline: float) -> None:
-        rest = memoryview(data)
+        rest, stalls = memoryview(data), 0
         while rest:
             try:
-                rest = rest[self._socket.send(rest) :]
+                # A TLS socket reports no progress within one call.
+                rest, stalls = rest[self._socket.send(rest[:_WRITE_SIZE]) :], 0
                 continue
             except (BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError) as wish:
                 to_write = not isinstance(wish, ssl.SSLWantReadError)
@@ -138,7 +144,21 @@ class Connection:
                 raise disconnected(f"cannot write to {self.name}: {error}") from error
             if time.monotonic() >= deadline:
                 raise self._timeout()
-            await waiter.ready([self._socket], deadline, to_write=to_write)
+            if stalls >= UNANSWERED_MAX:
+                raise self._silence()
+            stalled_at = time.monotonic() + self.heartbeat_interval
+            await waiter.ready([self._socket], min(deadline, stalled_at), to_write=to_write)
+            stalls += time.monotonic() >= stalled_at
+
+    def _silence(self) -> Error:
+        self.is_silent = True
+        seconds = UNANSWERED_MAX * self.heartbeat_interval
+        return disconnected(f"{self.name} has not answered heartbeats for {seconds:g} s; the node is frozen or unreachable")
+
+    async def send_heartbeat(self, waiter: Waiter) -> None:
+        # If this fails, the reads that follow still get the node's last answers, and then the cause.
+        with contextlib.suppress(DisconnectedError):
+            await self.send(waiter, _wire.PING, b"", math.inf, _HEARTBEAT_ID)
 
     async def receive(self, waiter: Waiter, deadline: float) -> _wire.Frame:
         while (frame := await self.poll(waiter, deadline)) is None:
@@ -149,15 +169,29 @@ class Connection:
     async def poll(self, waiter: Waiter, deadline: float, others: Sequence[socket.socket] = ()) -> _wire.Frame | None:
         """Waits and reads at most once. It reads only if no frame is buffered, so the buffer holds one frame and one read."""
         self.is_waiting = False
-        if (frame := self._decoder.next()) is not None:
+        # A busy stream sends heartbeats too, because a proxy may time each direction separately.
+        if time.monotonic() >= self.heartbeat_due:
+            if self.is_silent or (self._unanswered >= UNANSWERED_MAX and not self._read()):
+                raise self._silence()
+            self._unanswered += 1
+            await self.send_heartbeat(waiter)
+            self.heartbeat_due = time.monotonic() + self.heartbeat_interval
+        if (frame := self._next_frame()) is not None:
             return frame
         # Waiting before every read lets other tasks run while a stream is busy.
         if not (isinstance(self._socket, ssl.SSLSocket) and self._socket.pending()):
             self.is_waiting = True
-            await waiter.ready([self._socket, *others], deadline)
+            await waiter.ready([self._socket, *others], min(deadline, self.heartbeat_due))
             self.is_waiting = False
         self._read()
-        return self._decoder.next()
+        return self._next_frame()
+
+    def _next_frame(self) -> _wire.Frame | None:
+        while (frame := self._decoder.next()) is not None:
+            self._unanswered = 0
+            if frame[:2] != (_wire.PONG, _HEARTBEAT_ID):
+                break
+        return frame
 
     def _read(self) -> bool:
         try:
@@ -169,6 +203,7 @@ class Connection:
         if not data:
             raise disconnected(f"the connection to {self.name} ended")
         self._decoder.feed(data)
+        self._unanswered = 0  # A PONG may wait behind a large frame.
         return True
 
     async def is_usable(self, waiter: Waiter, deadline: float) -> bool:
@@ -178,7 +213,8 @@ class Connection:
                 return False
             # A host that has restarted, or a firewall that has forgotten the connection, sends nothing by itself.
             now = time.monotonic()
-            if self._socket.family != socket.AF_UNIX and now - self.last_used > 1:
+            self.heartbeat_due = now + self.heartbeat_interval
+            if not self.is_local and now - self.last_used > 1:
                 deadline = now + min(1, (deadline - now) / 2)
                 await self.send(waiter, _wire.PING, b"", deadline)
                 return (await self.receive(waiter, deadline)).kind == _wire.PONG

@@ -15,7 +15,7 @@ from typing import Any
 from .._errors import Error
 from .._types import TLS, Path
 from .._waiting import Outcome
-from ._connection import Connection
+from ._connection import UNANSWERED_MAX, Connection
 from ._errors import NoNodeError, failure, no_node
 from ._tls import Credentials
 from ._waiters import Waiter
@@ -64,7 +64,10 @@ def _list_sockets(folders: list[tuple[str, int]], notes: list[str]) -> list[str]
 
 
 class Dialer:
-    def __init__(self, target: Path | None, token: str | None, token_file: Path | None, tls: TLS | ssl.SSLContext | None) -> None:
+    def __init__(
+        self, target: Path | None, token: str | None, token_file: Path | None, tls: TLS | ssl.SSLContext | None, heartbeat_interval: float
+    ) -> None:
+        self._heartbeat_interval = heartbeat_interval
         self.target = os.environ.get("GOFER_NODE", "") if target is None else os.fsdecode(target)
         if target is not None and not self.target:
             raise failure("GB_EINVAL", "node is empty; give a node's name, a socket path, HOST:PORT or None")
@@ -94,9 +97,11 @@ class Dialer:
 
     async def _open(self, waiter: Waiter, family: int, address: Any, deadline: float) -> Connection:
         name = address if family == socket.AF_UNIX else self.target
+        # A call with a long timeout must not wait that long for a node that is frozen already.
+        deadline = min(deadline, time.monotonic() + UNANSWERED_MAX * self._heartbeat_interval)
         with contextlib.ExitStack() as cleanup:
             try:
-                connection = Connection(family, name)
+                connection = Connection(family, name, self._heartbeat_interval)
                 cleanup.callback(connection.close)
                 await connection.connect(waiter, address, deadline)
             except OSError as error:

@@ -196,6 +196,10 @@ def served_call(item: Json) -> tuple[int, Request | None] | None:
     return (int(item["call"]), None) if item["event"] == "cancelled" else None
 
 
+def is_drained(item: Json) -> bool:
+    return bool(item["event"] == "drained")
+
+
 def query_outcome(item: Json) -> tuple[str, bytes | Error] | None:
     if item["event"] == "answer":
         return item["node"], bytes_of(item["payload"])

@@ -53,17 +53,22 @@ class Operations:
         tls: TLS | ssl.SSLContext | None = None,
         timeout: float = 10,
         max_connections: int = 16,
+        heartbeat_interval: float = 5,
     ) -> None:
         """Makes a client, which connects when it is first used.
 
         `node` is a node's name, the path of its socket, or "HOST:PORT" of its client port. The default is $GOFER_NODE, or else the
         only node that you run. Only a client port uses `token`, `token_file` and `tls`. `timeout` limits the methods that have
         none of their own. At most `max_connections` reads and writes run at once, and as many calls; further ones wait.
+        Calls and streams send a heartbeat every `heartbeat_interval` seconds (0.01 to 3,600), and raise DisconnectedError if the
+        node sends nothing for four of them.
         """
         _deadline(timeout)
         if not isinstance(max_connections, int) or max_connections < 1:
             raise failure("GB_EINVAL", f"max_connections must be a whole number from 1 up, not {max_connections!r}")
-        self._dialer = Dialer(node, token, token_file, tls)
+        if not 0.01 <= heartbeat_interval <= 3600:
+            raise failure("GB_EINVAL", f"heartbeat_interval must be from 0.01 to 3600 seconds, not {heartbeat_interval!r}")
+        self._dialer = Dialer(node, token, token_file, tls, heartbeat_interval)
         self._timeout, self._max_connections = timeout, max_connections
         self._processes: dict[int, _Process] = {}
         self._is_closed = False
@@ -367,8 +372,13 @@ class Operations:
         """Makes the node leave the cluster and stop. Returns when it has closed the connection."""
         deadline = _deadline(timeout)
         _, connection = await self._open("leave", {}, skips_first=True)
-        with contextlib.closing(connection), contextlib.suppress(DisconnectedError):
+        try:
             await connection.receive(self._waiter, deadline)
+        except DisconnectedError:
+            if connection.is_silent:
+                raise
+        finally:
+            connection.close()
 
     async def call(self, verb: str, fields: Mapping[str, Any] | None = None, *, timeout: float | None = None) -> dict[str, Any]:
         """Sends any verb of docs/CLIENT.md that has one answer. `timeout` should exceed a `timeout_ms` in `fields`."""

@@ -15,7 +15,7 @@ from .._types import Request
 from .._values import Payload, payload_bytes
 from .._waiting import Outcome
 from . import _messages, _wire
-from ._connection import Connection
+from ._connection import UNANSWERED_MAX, Connection
 from ._errors import disconnected, log, malformed
 from ._pool import Pool
 from ._waiters import Waiter
@@ -56,6 +56,7 @@ class Server:
         self._stop_at = math.inf
         self._ended: Outcome[None] = Outcome("the handlers did not end in time")
         self.has_ended = False
+        self._drain_id, self._is_drained = 0, False  # Once drained, no further call arrives.
         # An open call is in _jobs, and passes through _waiting, its handler, _finished, _answered and _in_flight.
         self._jobs: dict[int, _Job] = {}
         self._waiting: dict[int, _Job] = {}
@@ -81,7 +82,7 @@ class Server:
     async def wait_stopped(self) -> None:
         if _current.get() is not self:  # A handler would wait for itself.
             with contextlib.suppress(TimeoutError):
-                await self._waiter.result(self._ended, self._stop_at + 1)
+                await self._waiter.result(self._ended, self._stop_at + 2)
 
     def _wake(self) -> None:
         with contextlib.suppress(OSError):  # It is full, so a wake-up is pending, or the server has ended.
@@ -144,25 +145,54 @@ class Server:
             self._wakeups.recv(4096)
 
     async def _serve(self) -> None:
+        interval, renew_at = self._connection.heartbeat_interval, 0.0
+        self._drain_id, self._is_drained = 0, False
         while True:
             self._take_wakeups()
             self._run_handlers()
             await self._send_answers()
-            if self._stop_at != math.inf and (not self._jobs or time.monotonic() >= self._stop_at):
+            if self._stop_at == math.inf:
+                if time.monotonic() >= renew_at:
+                    # The lease lets another client take the topic if this process freezes. A node of 0.2 refuses it.
+                    await self._update({"lease_ms": math.ceil((UNANSWERED_MAX + 1) * interval * 1000)})
+                    renew_at = time.monotonic() + interval
+            elif not self._drain_id:
+                self._drain_id = await self._update({"drain": True})
+            elif (self._is_drained and not self._jobs) or time.monotonic() >= self._stop_at:
                 break
-            frame = await self._connection.poll(self._waiter, self._stop_at, [self._wakeups])
-            if frame is not None and frame.kind == _wire.ITEM:
-                self._on_item(frame.payload)
-            elif frame is not None:
-                self._on_response(frame)
-        # The topic is free for another client only when the stream's last answer arrives.
+            await self._receive(renew_at if self._stop_at == math.inf else self._stop_at)
         deadline = time.monotonic() + 1
+        await self._refuse_waiting(deadline)
+        # On a node that cannot drain, the topic is free for another client only when the stream's last answer arrives.
         await self._connection.send(self._waiter, _wire.CANCEL, b"{}", deadline, _STREAM_ID)
         while (await self._connection.receive(self._waiter, deadline))[:2] != (_wire.RESPONSE, _STREAM_ID):
             pass
 
+    async def _update(self, fields: _messages.Json) -> int:
+        request = _messages.request("serve_update", {"name": self._topic} | fields)
+        return await self._connection.send(self._waiter, _wire.REQUEST, request, time.monotonic() + self._timeout)
+
+    async def _receive(self, deadline: float) -> None:
+        frame = await self._connection.poll(self._waiter, deadline, [self._wakeups])
+        if frame is not None and frame.kind == _wire.ITEM:
+            self._on_item(frame.payload)
+        elif frame is not None:
+            self._on_response(frame)
+
+    async def _refuse_waiting(self, deadline: float) -> None:
+        """Ending the stream would fail the calls that never got a turn as if they had run."""
+        for job in self._waiting.values():
+            job.refuse("no_handler")
+        self._answered |= self._waiting
+        self._waiting.clear()
+        while (self._answered or self._in_flight or not self._is_drained) and time.monotonic() < deadline:
+            self._take_wakeups()
+            await self._send_answers()
+            await self._receive(deadline)
+
     def _on_item(self, payload: bytes) -> None:
         if (item := _messages.parse(payload, _messages.served_call)) is None:
+            self._is_drained |= _messages.parse(payload, _messages.is_drained)
             return
         call, request = item
         if request is None:
@@ -181,6 +211,11 @@ class Server:
     def _on_response(self, frame: _wire.Frame) -> None:
         if frame.id == _STREAM_ID:
             raise disconnected("the node has ended the stream of calls")
+        if frame.id == self._drain_id:
+            try:
+                _messages.parse(frame.payload, _messages.whole)
+            except Error:
+                self._is_drained = True  # A node of 0.2 cannot drain, so there is nothing to wait for.
         job = self._in_flight.pop(frame.id, None)
         if job is None or self._jobs.get(job.call) is not job:
             return

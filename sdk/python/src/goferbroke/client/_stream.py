@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """A stream from the node, on a connection of its own."""
 
+import contextlib
 import copy
 import math
 import os
+import threading
 import time
+import weakref
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from .._errors import ClosedError, Error
 from .._values import check_seconds
@@ -19,17 +22,37 @@ from ._waiters import ASYNCIO, BLOCKING, Turns, Waiter, run_blocking
 T = TypeVar("T")
 
 
+def _keep_open(reference: "weakref.ref[Stream[Any]]", ended: threading.Event, interval: float) -> None:
+    """Sends the heartbeats of a stream whose reader is busy elsewhere, so that a proxy does not close it as idle."""
+    while not ended.wait(interval) and (stream := reference()) is not None:
+        stream._send_overdue_heartbeat()
+        del stream  # A stream ends when it is no longer referenced.
+
+
 class Stream(Generic[T]):
     """Read it with `for` or get(), or with `async for` or get_async(). It ends when it is closed or no longer referenced.
 
     The client reads only when you do, so it buffers at most one item and 256 KiB. Iteration ends when the stream is complete or
-    closed. If the node goes away, it raises DisconnectedError; open a new stream then.
+    closed. If the node goes away or freezes, it raises DisconnectedError; open a new stream then.
     """
 
     def __init__(self, pool: Pool, connection: Connection, convert: Callable[[_messages.Json], T | None]) -> None:
         self._pool, self._connection, self._convert = pool, connection, convert
         self._readers = Turns(1, "nothing arrived in time")
         self._end: Error | None = None
+        self._ended = threading.Event()
+        if not connection.is_local:
+            arguments = weakref.ref(self), self._ended, connection.heartbeat_interval
+            with contextlib.suppress(RuntimeError):  # Without the thread, the stream still sends heartbeats while it is read.
+                threading.Thread(target=_keep_open, args=arguments, name="goferbroke heartbeats", daemon=True).start()
+
+    def _send_overdue_heartbeat(self) -> None:
+        if time.monotonic() >= self._connection.heartbeat_due:
+            with self._readers.ticket() as other_reader:
+                if other_reader is None and self._end is None:
+                    run_blocking(self._connection.send_heartbeat(BLOCKING))
+        if self._end is not None or self._pool.is_closed:
+            self._finish(closed_error())  # An earlier close() may have left the socket to the holder of the ticket.
 
     def get(self, timeout: float | None = None) -> T:
         """Waits for the next item. Raises TimedOutError after `timeout` seconds, and ClosedError at the end."""
@@ -46,6 +69,7 @@ class Stream(Generic[T]):
     def _finish(self, error: Error) -> None:
         self._end = self._end or copy.copy(error)
         if self._connection.process == os.getpid():
+            self._ended.set()
             self._connection.interrupt()
             with self._readers.ticket() as other_reader:
                 if other_reader is None:
