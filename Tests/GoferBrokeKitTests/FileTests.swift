@@ -282,7 +282,7 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
             #expect(await code { try await store.beginUpload("f", size: 10).finish() } == .invalidArgument)
             #expect(await code { try await store.put("f", contentsOf: test.root) } == .invalidArgument)
         }
-        #expect(test.contents(of: 0) == ["format"])
+        #expect(test.contents(of: 0) == ["format", "index"])
     }
 
     /// Every later release must open this folder. Never write it again; add another one for a new format.
@@ -309,6 +309,18 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
         try FileFolder.write(Array("goferbroke-files 2\n".utf8), to: "\(test.root)/0/format", at: 0)
         #expect(#expect(throws: GoferBrokeError.self) { try test.open(0) }?.reason.contains("format version 2") == true)
         #expect(test.contents(of: 0).count == 4)
+    }
+
+    @Test func aFolderOfSomethingElseIsLeftAlone() async throws {
+        let test = try await Fixture(1)
+        let names = ["a.data", "b.tmp", "index"]
+        try FileManager.default.createDirectory(atPath: "\(test.root)/0", withIntermediateDirectories: false)
+        for name in names {
+            try FileFolder.resize("\(test.root)/0/\(name)", to: 1)
+        }
+        let store = try test.open(0)
+        #expect(await code { try await test.put([1], on: store) } == .dataDirectory)
+        #expect(test.contents(of: 0) == names)
     }
 
     @Test func malformedRecordsAndRequestsDoNoHarm() async throws {

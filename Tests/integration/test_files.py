@@ -153,7 +153,7 @@ class FileTests(Case):
             self.assertEqual(ask(op="begin", name="x")["error"]["code"], "bad_request")
             for upload in uploads:
                 self.assertEqual(ask(op="abort", upload=upload), {})
-            wait_until(lambda: self.stored("a") == ["format"], "the uploads are deleted")
+            wait_until(lambda: self.stored("a") == ["format", "index"], "the uploads are deleted")
             names = [f"empty-{number:02}" for number in range(34)]
             for name in names:
                 ask(op="finish", upload=ask(op="begin", name=name, size=0)["upload"])

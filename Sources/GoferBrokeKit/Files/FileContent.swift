@@ -34,15 +34,33 @@ final class FileContent: Sendable {
     var isComplete: Bool { self.state.withLock { $0.isSynced } }
 
     /// Finds out what an earlier process left. The pieces of a complete file are verified only when they are used.
-    func load(wasComplete: Bool) throws {
-        guard let bytes = try FileFolder.contents(of: self.folder.manifest(self.id)) else { return }
-        let manifest = try FileManifest(bytes, id: self.id, size: self.size)
+    /// A missing or damaged manifest is computed from the data, if that is whole and was published with one of `pieceSizes`.
+    func load(wasComplete: Bool, pieceSizes: [Int] = []) throws {
+        let stored = try FileFolder.contents(of: self.folder.manifest(self.id)).flatMap {
+            try? FileManifest($0, id: self.id, size: self.size)
+        }
+        guard let manifest = try stored ?? self.rebuildManifest(pieceSizes: pieceSizes) else { return }
         let isTrusted = wasComplete && (try? FileFolder.size(of: self.path)) == self.size
         if !isTrusted { try FileFolder.resize(self.path, to: self.size) }
         self.begin(manifest, isComplete: isTrusted)
         for piece in 0..<manifest.pieceCount where !isTrusted {
             self.mark(piece, isHeld: try manifest.matches(FileFolder.read(self.path, manifest.range(of: piece)), piece: piece))
         }
+    }
+
+    private func rebuildManifest(pieceSizes: [Int]) throws -> FileManifest? {
+        guard (try? FileFolder.size(of: self.path)) == self.size else { return nil }
+        for pieceSize in pieceSizes where self.size <= pieceSize * FileManifest.pieceCountMax {
+            let hashes = try stride(from: 0, to: self.size, by: pieceSize).flatMap { offset in
+                try FileDigest(of: FileFolder.read(self.path, offset..<min(self.size, offset + pieceSize))).bytes
+            }
+            let manifest = FileManifest(size: self.size, pieceSize: pieceSize, hashes: hashes)
+            guard try FileDigest(of: manifest.encoded) == self.id else { continue }
+            // On a full disk, the next start computes it again.
+            try? self.folder.replace(self.folder.manifest(self.id), with: manifest.encoded)
+            return manifest
+        }
+        return nil
     }
 
     /// Stores the manifest. With `upload`, that file becomes the data.

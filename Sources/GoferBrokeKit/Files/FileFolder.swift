@@ -6,9 +6,10 @@
 //     ID.manifest   ID is the content id in hexadecimal
 //     ID.data       the file's bytes; missing pieces are holes
 //     *.tmp         unfinished writes
+//     *.unlisted    content that a rebuilt index does not refer to; only the operator deletes it
 //
 // Content is written before the index refers to it, and deleted afterwards unless the disk is full. Opening deletes what the index does
-// not refer to.
+// not refer to. Without an index it deletes no content.
 
 internal import Dispatch
 internal import GoferBroke
@@ -32,6 +33,8 @@ struct FileEntry: Sendable, Equatable {
 struct FileIndex: Sendable {
     var highestRevision = 0
     var entries: [FileEntry] = []
+    /// Whether the file was missing and these entries replace it. It is not stored.
+    var isRebuilt = false
 }
 
 /// Runs blocking work outside Swift's cooperative thread pool. It has no thread while it is idle.
@@ -55,15 +58,46 @@ struct DiskQueue: Sendable {
 /// Every function blocks. No part of a path comes from a file's name.
 struct FileFolder: Sendable {
     private static let formatPrefix = "goferbroke-files "
+    private static let unlistedSuffix = ".unlisted"
 
     let path: String
 
     func data(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).data" }
     func manifest(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).manifest" }
 
-    /// Reads the index and deletes leftovers. It creates nothing.
-    func open() throws -> FileIndex {
-        guard let format = try Self.contents(of: "\(self.path)/format") else { return FileIndex() }
+    var hasIndex: Bool { access("\(self.path)/index", F_OK) == 0 }
+
+    /// The paths of the files with content that has lost its name.
+    var unlisted: [String] { self.files().filter { $0.hasSuffix(".data\(Self.unlistedSuffix)") }.sorted().map { "\(self.path)/\($0)" } }
+
+    /// Reads the index and deletes leftovers. A missing index is rebuilt from `fallback`. It creates nothing for an unused store.
+    func open(fallback: () -> FileIndex = { FileIndex() }) throws -> FileIndex {
+        guard try self.checkFormat() || self.hasStoredData else { return FileIndex() }
+        let stored = try self.readIndex()
+        var index = stored ?? fallback()
+        let kept = Set(index.entries.filter(\.record.isHeld).map(\.record.id.hex))
+        let files = self.files()
+        for file in files where Self.isUnfinished(file) {
+            unlink("\(self.path)/\(file)")
+        }
+        for file in files where Self.isContent(file) && !kept.contains(String(file.prefix(2 * FileDigest.size))) {
+            let path = "\(self.path)/\(file)"
+            if stored != nil { unlink(path) } else { try Self.move(path, to: path + Self.unlistedSuffix) }
+        }
+        // A full disk must not prevent the start. The next change or start repeats these writes.
+        try? self.prepare()
+        if stored == nil {
+            // The new names must be on disk before the index, which makes the old ones leftovers.
+            try Self.sync(self.path)
+            try? self.write(index)
+            index.isRebuilt = !index.entries.isEmpty
+        }
+        return index
+    }
+
+    /// Returns false if there is no format file.
+    private func checkFormat() throws -> Bool {
+        guard let format = try Self.contents(of: "\(self.path)/format") else { return false }
         let text = String(decoding: format.prefix(40).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         guard text.hasPrefix(Self.formatPrefix), let version = Int(text.dropFirst(Self.formatPrefix.count)), version >= 1 else {
             throw self.damaged("format")
@@ -72,20 +106,30 @@ struct FileFolder: Sendable {
             let cause = "\(self.path) has format version \(version), and this release reads only version 1"
             throw GoferBrokeError(file: .dataDirectory, "\(cause); run a newer release, or move that folder away")
         }
-        let index = try self.readIndex()
-        let kept = Set(index.entries.filter(\.record.isHeld).flatMap { [self.data($0.record.id), self.manifest($0.record.id)] })
-        for file in self.files() where [".data", ".manifest", ".tmp"].contains(where: file.hasSuffix) && !kept.contains(file) {
-            unlink(file)
-        }
-        return index
+        return true
     }
 
-    /// Creates the folder if it does not exist yet.
+    /// Tells a store that has lost its format file from a folder of something else.
+    private var hasStoredData: Bool {
+        self.files().contains { Self.isContent($0) || Self.isContent($0, suffix: Self.unlistedSuffix) } || (try? self.readIndex()) != nil
+    }
+
+    private static func isContent(_ file: String, suffix: String = "") -> Bool {
+        let id = file.prefix { $0.isASCII && $0.isHexDigit }
+        return id.count == 2 * FileDigest.size && ["\(id).data\(suffix)", "\(id).manifest\(suffix)"].contains(file)
+    }
+
+    private static func isUnfinished(_ file: String) -> Bool {
+        let isUpload = file.hasPrefix("upload-") && file.hasSuffix(".tmp")
+        return isUpload || ["format.tmp", "index.tmp"].contains(file) || self.isContent(file, suffix: ".tmp")
+    }
+
+    /// Creates the folder and its format file if they do not exist.
     func prepare() throws {
         guard access("\(self.path)/format", F_OK) != 0 else { return }
         guard mkdir(self.path, 0o700) == 0 || errno == EEXIST else { throw Self.failure(Errno(rawValue: errno), self.path) }
-        // Opening deletes unknown content, so a folder with other files must not become a store.
-        guard self.files().allSatisfy({ $0 == "\(self.path)/format.tmp" }) else {
+        // The store replaces and deletes files, so it does not move into a folder of something else.
+        guard self.files().allSatisfy(Self.isUnfinished) || self.hasStoredData else {
             throw GoferBrokeError(file: .dataDirectory, "\(self.path) is not empty and is not a file store; move its contents away")
         }
         try self.replace("\(self.path)/format", with: Array("\(Self.formatPrefix)1\n".utf8))
@@ -110,8 +154,9 @@ struct FileFolder: Sendable {
         try self.replace("\(self.path)/index", with: bytes + FileDigest(of: bytes).bytes)
     }
 
-    private func readIndex() throws -> FileIndex {
-        guard let bytes = try Self.contents(of: "\(self.path)/index") else { return FileIndex() }
+    /// Nil if the file does not exist.
+    private func readIndex() throws -> FileIndex? {
+        guard let bytes = try Self.contents(of: "\(self.path)/index") else { return nil }
         let body = Array(bytes.dropLast(FileDigest.size))
         guard try FileDigest(of: body).bytes[...] == bytes.suffix(FileDigest.size) else { throw self.damaged("index") }
         var (reader, entries) = (FileBytes(body), [FileEntry]())
@@ -123,7 +168,8 @@ struct FileFolder: Sendable {
     }
 
     private func damaged(_ file: String) -> GoferBrokeError {
-        GoferBrokeError(file: .dataDirectory, "\(self.path)/\(file) is damaged; move the folder away to start with an empty file store")
+        let advice = "remove that file and start again; the store then rebuilds it and deletes no content"
+        return GoferBrokeError(file: .dataDirectory, "\(self.path)/\(file) is damaged; \(advice)")
     }
 
     private func files() -> [String] {
@@ -135,7 +181,7 @@ struct FileFolder: Sendable {
             let name = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
             names.append(String(cString: name.assumingMemoryBound(to: CChar.self)))
         }
-        return names.filter { $0 != "." && $0 != ".." }.map { "\(self.path)/\($0)" }
+        return names.filter { $0 != "." && $0 != ".." }
     }
 
     /// After a crash, the file has either its old or its new contents.

@@ -30,7 +30,10 @@ extension FileStore {
             let content = FileContent(id: record.id, size: record.size, folder: self.folder)
             self.state.withLock { $0.contents[record.id] = content }
             // What cannot be read counts as missing, and is fetched again.
-            self.enqueue { try await self.slowDisk.run { try content.load(wasComplete: record.state == .complete) } }
+            let pieceSizes = Set([self.options.pieceSize, Options().pieceSize]).sorted()
+            self.enqueue {
+                try await self.slowDisk.run { try content.load(wasComplete: record.state == .complete, pieceSizes: pieceSizes) }
+            }
         }
         if !entries.isEmpty { self.noteChange(of: entries.map(\.name)) }
         self.runtime.add(FileWatcher(store: self))

@@ -16,7 +16,7 @@ extension FileStore {
     /// Transfers leave this many bytes free, for the index and for the node's own data.
     private static let diskReserve = 8 << 20
     /// Only a faulty member reaches this revision. It must not use up the revisions of other names.
-    private static let sharedRevisionLimit = 1 << 62
+    static let sharedRevisionLimit = 1 << 62
 
     static func label(_ name: String) throws -> DeltaLabel {
         guard self.isText(name, sizes: 1...255) else {

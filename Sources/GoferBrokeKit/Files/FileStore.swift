@@ -61,6 +61,9 @@ public final class FileStore: Sendable {
 
     /// Opens the store, offers the files in it, and resumes unfinished downloads.
     ///
+    /// A missing index is rebuilt from the node's own keys, which a data directory restores. Content that they do not name is kept, and
+    /// reported as the problem `file_damaged`.
+    ///
     /// - Parameters:
     ///   - node: The node.
     ///   - directory: A folder that nothing else uses, not even another store. It is created on first use; its parent must exist.
@@ -84,7 +87,9 @@ public final class FileStore: Sendable {
         // First, so that a second store with this prefix fails before it touches the folder.
         let service = try node.serve(self.requestKey) { bytes, _ in try await self.answer(PieceRequest(bytes)) }
         do {
-            self.start(with: try self.folder.open())
+            let index = try self.folder.open(fallback: self.indexFromOwnKeys)
+            self.start(with: index)
+            self.reportRecovery(of: index)
         } catch {
             service.cancel()
             var failure = GoferBrokeError(file: error)
@@ -141,6 +146,8 @@ public final class FileStore: Sendable {
             try await self.waitForRevisions()
             return try await self.serially {
                 try await self.checkRoom(adding: size)
+                // With an index, the content of a first put that a crash interrupts is known to be a leftover.
+                if try await !self.slowDisk.run({ self.folder.hasIndex }) { try await self.writeIndex(self.state.withLock { $0.entries }) }
                 let path = self.state.withLock { state in
                     state.uploadCount += 1
                     let path = "\(self.folder.path)/upload-\(state.uploadCount).tmp"
