@@ -33,6 +33,7 @@ class Names(Case):
         super().setUp()
         self.inside = self.network.inside(1)
         self.resolver()
+        self.hosts = self.place.file("hosts", "127.0.0.1 localhost\n")
 
     def resolver(self, *lines, server=SERVER):
         """Writes the resolv.conf of the nodes in place, so that running nodes see it too."""
@@ -47,7 +48,8 @@ class Names(Case):
         return server
 
     def start(self, name, address, seed, cluster="test"):
-        mount = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"', str(self.resolv_conf)]
+        script = 'mount --bind "$0" /etc/resolv.conf && mount --bind "$1" /etc/hosts && shift && exec "$@"'
+        mount = ["unshare", "--mount", "sh", "-c", script, self.resolv_conf, self.hosts]
         arguments = ["--node-port", str(PORT), "--seed", seed]
         return self.place.launch(name, *arguments, cluster=cluster, host=address, within=[*self.inside, *mount])
 
@@ -64,6 +66,17 @@ class Names(Case):
         self.joiner("_gossip._tcp").expect(JOINED)
         server.expect(r"query\[SRV\] _gossip\._tcp\.other\.test ")
         self.assertNotIn("a.shop.test.other.test", server.text)
+
+    def test_the_hosts_file_has_the_address_of_a_target_before_dns(self):
+        self.serve(srv("a.shop.test"), host("a.shop.test", "127.0.9.9"))
+        self.place.file("hosts", f"{MEMBER} a.shop.test\n")
+        self.found()
+        self.joiner(SERVICE).expect(JOINED)
+
+    def test_a_search_domain_does_not_capture_a_target_that_does_not_exist(self):
+        self.serve(srv("a.shop.test"), host("a.shop.test.other.test", MEMBER))
+        self.resolver("search other.test", "options ndots:5")
+        self.joiner(SERVICE).expect("cannot resolve the SRV target a.shop.test: unknown host")
 
     def test_a_search_domain_that_fails_does_not_hide_a_full_name(self):
         self.serve(srv("a.shop.test"), host("a.shop.test", MEMBER))

@@ -23,6 +23,10 @@
 #include <unistd.h>
 #include <uv.h>
 
+#ifdef __GLIBC__
+#include <resolv.h>
+#endif
+
 static sem_t asked;
 static sem_t answered;
 
@@ -63,6 +67,16 @@ static int resolve_many(resolve_fn next, unsigned long count, const char *servic
     return 0;
 }
 
+/* Would the C library try the search domains for a name without a final dot? */
+static bool is_searching(void)
+{
+#ifdef __GLIBC__
+    return (_res.options & RES_INIT) == 0 || (_res.options & (RES_DNSRCH | RES_DEFNAMES)) != 0;
+#else
+    return true;
+#endif
+}
+
 __attribute__((visibility("default"))) int getaddrinfo(const char *node, const char *service,
                                                        const struct addrinfo *hints,
                                                        struct addrinfo **out)
@@ -84,7 +98,8 @@ __attribute__((visibility("default"))) int getaddrinfo(const char *node, const c
         return resolve_many(next, strtoul(node + 4, NULL, 10), service, hints, out);
     }
     /* An SRV target is known only as an absolute name. The SRV name is also a host. */
-    if (node != NULL && (strcmp(node, "target.") == 0 || strcmp(node, "_shop._tcp.test") == 0)) {
+    if (node != NULL && (strcmp(node, is_searching() ? "target." : "target") == 0 ||
+                         strcmp(node, "_shop._tcp.test") == 0)) {
         return next("127.0.0.1", service, hints, out);
     }
     if (node != NULL && (strncmp(node, "target", 6) == 0 || strstr(node, "gone") != NULL)) {
