@@ -73,12 +73,20 @@ class Cluster:
         self.service = f"{read('base/service.yaml')['metadata']['name']}.{self.namespace}.svc.cluster.local"
         self.free_hosts = iter(hosts.hosts[DNS_HOST:])
         self.secrets = {}
+        # The addresses of the next pods. When they run out, a pod has the private IPv4 address of its host.
+        self.addresses = iter(())
         self.pods = []
         self.libraries = _library_folders()
+        self.dns_addresses = {False: hosts.address(DNS_HOST), True: "fd00::53"}
+        self.configure(DNS_HOST, f"addr add {self.dns_addresses[True]}/128 dev eth0 nodad", "route add ::/0 dev eth0")
+        self.configure(DNS_HOST, "route add 0.0.0.0/0 dev eth0")
         records = place.file("records", "")
         options = ["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--local=/#/", "--log-queries"]
         self.dns = place.run([*hosts.inside(DNS_HOST), DNSMASQ, *options, f"--addn-hosts={records}"])
         self.dns.expect("read .*records")
+
+    def configure(self, host, *commands):
+        subprocess.run(["ip", "-n", self.network.namespace(host), "-batch", "-"], input="\n".join(commands), text=True, check=True)
 
     def publish(self, pods):
         """Makes the Service's name resolve to exactly these pods, and gives each its own name below it."""
@@ -100,7 +108,13 @@ class Pod:
         self.spec = workload["spec"]["template"]["spec"]
         self.security = self.spec["securityContext"]
         self.host = next(cluster.free_hosts)
-        self.address = cluster.network.address(self.host)
+        self.address = next(cluster.addresses, cluster.network.address(self.host))
+        self.is_ipv6 = ":" in self.address
+        self.url_host = f"[{self.address}]" if self.is_ipv6 else self.address
+        if self.address != cluster.network.address(self.host):
+            flags, everything = ("nodad", "::/0") if self.is_ipv6 else ("", "0.0.0.0/0")
+            commands = [f"addr del {cluster.network.address(self.host)}/24 dev eth0", f"addr add {self.address} dev eth0 {flags}"]
+            cluster.configure(self.host, *commands, f"route add {everything} dev eth0")
         self.folder = cluster.place.folder / f"pod-{self.host}"
         self.containers = {item["name"]: item for item in self.spec.get("initContainers", []) + self.spec["containers"]}
         self.processes = {}
@@ -142,7 +156,7 @@ class Pod:
         for name in ("lib", "lib64"):
             (root / name).symlink_to(f"usr/{name}")
         search = f"{self.cluster.namespace}.svc.cluster.local svc.cluster.local cluster.local"
-        (root / "etc/resolv.conf").write_text(f"search {search}\nnameserver {self.cluster.network.address(DNS_HOST)}\noptions ndots:5\n")
+        (root / "etc/resolv.conf").write_text(f"search {search}\nnameserver {self.cluster.dns_addresses[self.is_ipv6]}\noptions ndots:5\n")
         (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{self.address} {self.name}\n")
         mounts = [(path, path, True) for path in ("/usr", "/proc", "/dev", *self.cluster.libraries)]
         mounts += [(self.volumes[m["name"]], m["mountPath"], m.get("readOnly", False)) for m in container["volumeMounts"]]
@@ -177,7 +191,7 @@ class Pod:
         container = self.containers["gofer"]
         request = container[kind]["httpGet"]
         port = next(port["containerPort"] for port in container["ports"] if port["name"] == request["port"])
-        text = f"GET {request['path']} HTTP/1.1\r\nHost: {self.address}:{port}\r\nConnection: close\r\n\r\n"
+        text = f"GET {request['path']} HTTP/1.1\r\nHost: {self.url_host}:{port}\r\nConnection: close\r\n\r\n"
         script = f'exec 3<>/dev/tcp/{self.address}/{port} && printf %s "$0" >&3 && head -n 1 <&3'
         command = [*self.cluster.network.inside(DNS_HOST), "bash", "-c", script, text]
         words = subprocess.run(command, capture_output=True, timeout=PATIENCE, check=False).stdout.split()

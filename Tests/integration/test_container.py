@@ -182,7 +182,7 @@ class ImageTests(Case):
         refused = self.place.run(["unshare", "--pid", "--kill-child", "--mount-proc", GOFER, "node", "--config", "/nonexistent"])
         self.assertEqual(refused.end(), 78, refused.text)
 
-    def test_the_services_of_the_compose_file_form_one_cluster(self):
+    def test_the_services_of_the_compose_file_form_one_cluster_and_return_after_a_reboot(self):
         model = compose_model(self.place.folder)
         secrets = self.image.root.path / "run/secrets"
         secrets.mkdir()
@@ -204,3 +204,23 @@ class ImageTests(Case):
             self.assertNotIn("configuration warning", container.process.text)
         self.assertEqual(containers[2].stop(), 0)
         wait_until(lambda: re.search(r"gofer-3 .*left", containers[0].execute("gofer", "members")[1]), "gofer-3 has left")
+
+        self.assertEqual({service["restart"] for _, (_, service) in services}, {"unless-stopped"})
+        self.assertEqual(containers[0].execute("gofer", "set", "group", "key", "kept", "--sync")[0], 0)
+        self.assertEqual(containers[0].stop(), 0)
+        containers[1].process.kill()
+        # Docker starts containers in any order, with new addresses. A name resolves only while its container runs.
+        hosts = "127.0.0.1 localhost\n"
+        containers = []
+        for host, index in ((1, 1), (2, 2), (3, 0)):
+            name, service = services[index][1]
+            hosts += f"{self.network.address(host)} {name}\n"
+            (self.image.root.path / "etc/hosts").write_text(hosts)
+            containers.append(self.start(host, name, command=service["command"], environment=service["environment"]))
+            containers[-1].wait_until_healthy()
+        for container in containers:
+            code, text = container.execute("gofer", "wait", "--members", "3", "--synced", "--timeout", "25s")
+            self.assertEqual(code, 0, text + container.process.text)
+            wait_until(lambda c=container: "kept" in c.execute("gofer", "get", "gofer-1", "group", "key")[1], "the value has arrived")
+        doctor = ("gofer", "doctor")
+        wait_until(lambda: containers[0].execute(*doctor)[0] == 0, lambda: f"doctor finds nothing: {containers[0].execute(*doctor)}")

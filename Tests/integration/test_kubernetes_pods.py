@@ -61,8 +61,8 @@ class PodCase(Case):
 
     def assert_one_cluster(self, group, left=()):
         """Each pod is ready and sees exactly these members, and no node that ever ran has logged a death."""
-        expected = {pod.name: ("alive", f"{pod.address}:8081") for pod in group}
-        expected |= {pod.name: ("left", f"{pod.address}:8081") for pod in left}
+        expected = {pod.name: ("alive", f"{pod.url_host}:8081") for pod in group}
+        expected |= {pod.name: ("left", f"{pod.url_host}:8081") for pod in left}
 
         def view(pod):
             return {member["name"]: (member["status"], member["address"]) for member in self.ask(pod, "members")["members"]}
@@ -144,6 +144,45 @@ class StatefulSet(PodCase):
         self.ask(seed, "set", "limits", "rate", "4711")
         application.expect("rate.*4711")
         self.assert_one_cluster([seed, web])
+
+
+class Addresses(PodCase):
+    def assert_no_alarm(self, group):
+        """The base has no encryption, and says so."""
+        self.assert_one_cluster(group)
+
+        def findings():
+            return {finding["code"] for pod in group for finding in pod.gofer("doctor", "--json").json["findings"]}
+
+        wait_until(lambda: findings() == {"gossip_not_encrypted"}, lambda: f"doctor finds nothing else: {findings()}")
+
+    def check(self, *addresses):
+        self.cluster.addresses = iter(addresses)
+        group = self.form(len(addresses) - 1)
+        group.append(self.cluster.create(pods.read("sidecar/deployment.yaml"), "web-5d9c7-x2k4q"))
+        self.start(group[-1:])
+        self.assert_no_alarm(group)
+
+    def test_ipv4_addresses_of_every_kind(self):
+        self.check("10.1.0.2", "100.64.0.2", "203.0.113.2", "240.10.0.2")
+
+    def test_pods_with_only_ipv6_addresses(self):
+        self.check("2001:db8:1::2", "fd00:1::2", "2001:db8:1::3")
+
+    def test_a_rolling_update_from_the_network_type_private_ends_the_alarm(self):
+        self.cluster.addresses = iter(["240.10.0.2", "10.1.0.2", "240.10.0.3", "240.10.0.4", "203.0.113.2", "10.1.0.3"])
+        (container,) = self.workload["spec"]["template"]["spec"]["containers"]
+        container["args"] = [word.replace("DYNAMIC", "PRIVATE") for word in container["args"]]
+        container["env"] = [variable for variable in container["env"] if variable["name"] != "GOFERBROKE_NETWORK_TYPE"]
+        group = self.form(3)
+        group[1].node.expect("network_type_mismatch")
+        self.workload = pods.read("base/statefulset.yaml")
+        for index in reversed(range(3)):
+            self.replace(group, index)
+        self.assert_no_alarm(group)
+        for pod in group:
+            warnings = [line for line in pod.node.text.splitlines() if " warning " in line]
+            self.assertEqual([line for line in warnings if "gossip_not_encrypted" not in line], [])
 
 
 class Overlays(PodCase):

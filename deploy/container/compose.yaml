@@ -18,7 +18,8 @@ x-node: &node
   pull_policy: never
   environment:
     GOFERBROKE_CLUSTER_NAME: demo
-    GOFERBROKE_CLUSTER_CLUSTER_NETWORK_TYPE: PRIVATE
+    # Docker's address pools need not be private.
+    GOFERBROKE_CLUSTER_CLUSTER_NETWORK_TYPE: DYNAMIC
     GOFERBROKE_DATA_DIRECTORY: /var/lib/gofer
     GOFERBROKE_HOST: 0.0.0.0
     GOFERBROKE_SEEDS: gofer-1,gofer-2,gofer-3

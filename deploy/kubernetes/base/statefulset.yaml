@@ -50,14 +50,15 @@ spec:
             - --name=$(POD_NAME)
             # Pod addresses are reused. With this name, a node never joins the cluster of another namespace.
             - --cluster=$(POD_NAMESPACE)
-            - --cluster-network=PRIVATE
+            # Pod addresses need not be private.
+            - --cluster-network=DYNAMIC
             - --node-ip=$(POD_IP)
             # Do not add --mode=seed: a pod would then start its own cluster and report ready while DNS fails.
             - --seed=gofer.$(POD_NAMESPACE).svc:8081
             # Pods that start together can form separate groups through the Service's name. This seed merges them within seconds.
             - --seed=gofer-0.gofer.$(POD_NAMESPACE).svc:8081
-            # If pods have only IPv6 addresses, use [::]:9081.
-            - --http=0.0.0.0:9081
+            # The brackets are valid for both address families.
+            - --http=[$(POD_IP)]:9081
             - --data-directory=/var/lib/gofer
             - --client-socket=$(GOFER_NODE)
           env:
@@ -69,6 +70,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             # Commands in `kubectl exec` find the node through this variable.
             - {name: GOFER_NODE, value: /run/gofer/gofer.sock}
+            # A cluster that was started as PRIVATE keeps that type in a rolling update. With this, its nodes accept any address too.
+            - {name: GOFERBROKE_NETWORK_TYPE, value: DYNAMIC}
             # Files share the volume with the node's values. The default quota is larger than the volume.
             - {name: GOFERBROKE_FILE_QUOTA, value: 512MiB}
           ports:

@@ -36,10 +36,10 @@ spec:
             - --name=$(POD_NAME)
             - --tag=role=web
             - --cluster=$(POD_NAMESPACE)
-            - --cluster-network=PRIVATE
+            - --cluster-network=DYNAMIC
             - --node-ip=$(POD_IP)
             - --seed=gofer.$(POD_NAMESPACE).svc:8081
-            - --http=0.0.0.0:9081
+            - --http=[$(POD_IP)]:9081
             - --client-socket=$(GOFER_NODE)
           env:
             - name: POD_NAME
@@ -49,6 +49,8 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: GOFER_NODE, value: /run/gofer/gofer.sock}
+            # A cluster that was started as PRIVATE keeps that type in a rolling update. With this, its nodes accept any address too.
+            - {name: GOFERBROKE_NETWORK_TYPE, value: DYNAMIC}
           ports:
             - {name: gossip, containerPort: 8081}
             - {name: gofer-http, containerPort: 9081}

@@ -16,6 +16,8 @@ extension GossipNode {
     /// The cluster's network is known only now: a node that tells the others a loopback address in a cluster of several machines is one
     /// that they can't dial.
     func warnOfNetwork() {
+        // Such a node accepts any address, also in a cluster that was started with another type.
+        guard self.nodeConfiguration.networkType != .dynamic else { return }
         do {
             try self.nodeConfiguration.validate(in: self.configuration)
         } catch {
