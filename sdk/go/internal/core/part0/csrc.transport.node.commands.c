@@ -4,6 +4,7 @@
 /* commands.c: what threads of the host ask of a node. */
 #include "transport/node/node.h"
 
+#include "engine/driver.h"
 #include "platform/alloc.h"
 #include "state/map.h"
 #include "transport/node/test_hooks.h"
@@ -80,9 +81,9 @@ static gb_err post_and_wait(gb_node *node, gb_command_kind kind, gb_awaited awai
     return awaited.result;
 }
 
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value)
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key)
 {
-    return post_and_wait(node, kind, (gb_awaited){.key = key, .value = value});
+    return post_and_wait(node, kind, (gb_awaited){.key = key});
 }
 
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
@@ -415,14 +416,26 @@ gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
     return wake_loop(node, own_put(node, lane, &delta, true, false));
 }
 
+static gb_err change_tags(gb_node *node, void *changes, gb_time_us now)
+{
+    return gb_engine_change_tags(node->engine, now, changes);
+}
+
+gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
+                             const gb_tag *deletes, size_t delete_count)
+{
+    gb_tag_changes changes = {sets, set_count, deletes, delete_count};
+    return gb_command_run(node, change_tags, &changes);
+}
+
 gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value)
 {
-    return gb_command_await(node, GB_COMMAND_SET_TAG, key, value);
+    return gb_bridge_change_tags(node, &(gb_tag){.key = key, .value = value}, 1, NULL, 0);
 }
 
 gb_err gb_node_delete_tag(gb_node *node, gb_slice key)
 {
-    return gb_command_await(node, GB_COMMAND_DELETE_TAG, key, gb_slice_make(NULL, 0));
+    return gb_bridge_change_tags(node, NULL, 0, &(gb_tag){.key = key}, 1);
 }
 
 /* ---- Tests

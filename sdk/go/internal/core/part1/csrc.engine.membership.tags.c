@@ -2,7 +2,7 @@
 #line 1 "csrc/engine/membership/tags.c"
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tags.c: this node's tags, which are strings in its membership lane. */
-#include <goferbroke/messaging.h>
+#include "engine/membership/tags.h"
 
 #include "engine/core/context.h"
 #include "engine/membership/self.h"
@@ -28,19 +28,39 @@ static gb_err check_tag(gb_slice key, gb_slice value)
     return is_valid ? GB_OK : GB_EINVAL;
 }
 
-/* Tombstones have a bound too, because they take the room that suspicion reports need. */
-static bool has_room_for(const gb_engine *e, gb_slice key)
+static const gb_record *find_tag(const gb_engine *e, gb_slice key)
 {
-    uint32_t live_count = 0;
-    uint32_t count = 0;
+    return gb_map_get(e->self, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS), key);
+}
+
+static bool is_live(const gb_record *record)
+{
+    return record != NULL && !gb_record_is_tombstone(record);
+}
+
+/* Tombstones have a bound too, because they take the room that suspicion reports need. */
+static gb_err check_room(const gb_engine *e, const gb_tag_changes *changes)
+{
+    size_t live_count = 0;
+    size_t count = 0;
     for (gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
-        if (gb_slice_equal(gb_record_group(r), gb_slice_from_str(GB_GROUP_TAGS)) &&
-            !gb_slice_equal(gb_record_key(r), key)) {
-            live_count += gb_record_is_tombstone(r) ? 0 : 1;
+        if (gb_slice_equal(gb_record_group(r), gb_slice_from_str(GB_GROUP_TAGS))) {
+            live_count += is_live(r) ? 1 : 0;
             count++;
         }
     }
-    return live_count < GB_TAGS_MAX && count < GB_TAG_KEYS_MAX;
+    for (size_t i = 0; i < changes->delete_count; i++) {
+        if (!is_live(find_tag(e, changes->deletes[i].key))) {
+            return GB_ENOTFOUND;
+        }
+        live_count--;
+    }
+    for (size_t i = 0; i < changes->set_count; i++) {
+        const gb_record *old = find_tag(e, changes->sets[i].key);
+        live_count += is_live(old) ? 0 : 1;
+        count += old != NULL ? 0 : 1;
+    }
+    return live_count <= GB_TAGS_MAX && count <= GB_TAG_KEYS_MAX ? GB_OK : GB_EKEYS;
 }
 
 static gb_err begin_change(gb_engine *e, gb_time_us now)
@@ -49,29 +69,37 @@ static gb_err begin_change(gb_engine *e, gb_time_us now)
     return e->is_stopped || e->is_leaving ? GB_ECLOSED : self_publish_kept(e);
 }
 
+gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
+{
+    gb_err err = GB_OK;
+    for (size_t i = 0; err == GB_OK && i < changes->set_count; i++) {
+        err = check_tag(changes->sets[i].key, changes->sets[i].value);
+    }
+    err = err == GB_OK ? begin_change(e, now) : err;
+    err = err == GB_OK ? check_room(e, changes) : err;
+
+    gb_slice group = gb_slice_from_str(GB_GROUP_TAGS);
+    for (size_t i = 0; err == GB_OK && i < changes->delete_count; i++) {
+        err = self_delete(e, GB_LANE_MEMBERSHIP, group, changes->deletes[i].key);
+    }
+    for (size_t i = 0; err == GB_OK && i < changes->set_count; i++) {
+        const gb_tag *tag = &changes->sets[i];
+        const gb_record *old = find_tag(e, tag->key);
+        if (!is_live(old) || !gb_slice_equal(gb_record_value(old), tag->value)) {
+            err = self_set(e, GB_LANE_MEMBERSHIP, group, tag->key, GB_VALUE_STRING, tag->value, 0);
+        }
+    }
+    return err;
+}
+
 gb_err gb_engine_set_tag(gb_engine *e, gb_time_us now, gb_slice key, gb_slice value)
 {
-    gb_err err = check_tag(key, value);
-    if (err == GB_OK) {
-        err = begin_change(e, now);
-    }
-    if (err != GB_OK) {
-        return err;
-    }
-    gb_slice group = gb_slice_from_str(GB_GROUP_TAGS);
-    const gb_record *old = gb_map_get(e->self, GB_LANE_MEMBERSHIP, group, key);
-    if (old != NULL && !gb_record_is_tombstone(old) &&
-        gb_slice_equal(gb_record_value(old), value)) {
-        return GB_OK;
-    }
-    return has_room_for(e, key)
-               ? self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, value, 0)
-               : GB_EKEYS;
+    const gb_tag tag = {.key = key, .value = value};
+    return gb_engine_change_tags(e, now, &(gb_tag_changes){.sets = &tag, .set_count = 1});
 }
 
 gb_err gb_engine_delete_tag(gb_engine *e, gb_time_us now, gb_slice key)
 {
-    gb_err err = begin_change(e, now);
-    return err != GB_OK ? err
-                        : self_delete(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS), key);
+    const gb_tag tag = {.key = key};
+    return gb_engine_change_tags(e, now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
 }

@@ -23,17 +23,24 @@ static bool reserve(gb_buf *backlog, size_t size, bool is_delete)
     return err == GB_OK;
 }
 
-bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_ms)
+bool gb_backlog_add_deletion(gb_buf *backlog, gb_slice group, gb_slice key)
 {
-    bool is_delete = gb_record_is_tombstone(record);
-    if (!reserve(backlog, gb_journal_entry_size(record), is_delete)) {
+    if (!reserve(backlog, GB_JOURNAL_ENTRY_FIXED_SIZE + group.len + key.len, true)) {
         return false;
     }
-    if (is_delete) {
-        gb_journal_append_delete(backlog, gb_record_group(record), gb_record_key(record));
-    } else {
-        gb_journal_append_set(backlog, record, expires_ms);
+    gb_journal_append_delete(backlog, group, key);
+    return true;
+}
+
+bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_ms)
+{
+    if (gb_record_is_tombstone(record)) {
+        return gb_backlog_add_deletion(backlog, gb_record_group(record), gb_record_key(record));
     }
+    if (!reserve(backlog, gb_journal_entry_size(record), false)) {
+        return false;
+    }
+    gb_journal_append_set(backlog, record, expires_ms);
     return true;
 }
 

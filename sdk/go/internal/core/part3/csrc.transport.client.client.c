@@ -2,6 +2,7 @@
 #line 1 "csrc/transport/client/client.c"
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client.c: a blocking connection to a node's client port or socket. */
+#include <goferbroke/message.h>
 #include <goferbroke/node.h>
 #include <goferbroke_bridge.h>
 
@@ -44,6 +45,18 @@ static gb_err client_write(gb_client *client, gb_slice bytes, uint64_t deadline)
 {
     gb_err err = gb_stream_write(&client->stream, bytes, deadline);
     return err == GB_OK ? GB_OK : client_break(client, err);
+}
+
+/* GB_EPIPE is not sticky here: the answers that the node sent before it closed stay readable. */
+static gb_err client_ping(gb_client *client, uint32_t request_id, uint64_t deadline)
+{
+    gb_err err = gb_empty_encode(&client->out, GB_FRAME_PING, request_id);
+    if (err != GB_OK) {
+        return err;
+    }
+    err = gb_stream_write(&client->stream, gb_slice_make(client->out.base, client->out.len),
+                          deadline);
+    return err == GB_OK || err == GB_EPIPE ? err : client_break(client, err);
 }
 
 /* The next frame. Errors: GB_ETIMEDOUT (not sticky), else it is over. */
@@ -237,6 +250,9 @@ gb_err gb_client_send(gb_client *client, uint8_t frame_type, uint32_t request_id
         return GB_ETOOBIG;
     }
     gb_out_clear(&client->out);
+    if (frame_type == GB_FRAME_PING && payload.len == 0) {
+        return client_ping(client, request_id, gb_deadline_after(timeout_us));
+    }
     gb_err err = gb_client_frame_encode(&client->out, frame_type, request_id, payload);
     if (err != GB_OK) {
         return err;

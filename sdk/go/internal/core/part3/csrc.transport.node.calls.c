@@ -150,8 +150,7 @@ gb_err gb_node_cancel(gb_node *node, uint64_t id)
 
 gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served)
 {
-    return gb_command_await(node, is_served ? GB_COMMAND_SERVE : GB_COMMAND_STOP_SERVING, topic,
-                            gb_slice_make(NULL, 0));
+    return gb_command_await(node, is_served ? GB_COMMAND_SERVE : GB_COMMAND_STOP_SERVING, topic);
 }
 
 gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)

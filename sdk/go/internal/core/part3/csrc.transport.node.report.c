@@ -275,6 +275,10 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     gb_json_put_slice(w, "node", gb_node_name(node));
     gb_json_open(w, "info", '{');
     gb_json_put_slice(w, "cluster", gb_node_cluster(node));
+    char id[GB_BRIDGE_CLUSTER_ID_SIZE];
+    if (gb_bridge_cluster_id(node, id)) {
+        gb_json_put_text(w, "cluster_id", id);
+    }
     gb_json_put_slice(w, "node", gb_node_name(node));
     gb_json_put_uint(w, "generation", gb_node_generation(node));
     gb_json_put_time(w, "started", node->inspection.started_ms);

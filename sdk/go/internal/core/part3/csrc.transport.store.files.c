@@ -25,6 +25,7 @@
 #define ADDRESSES_MAGIC UINT32_C(0x47424144)
 #define IDS_MAGIC UINT32_C(0x47424944)
 #define FORMAT_VERSION 1u
+#define SECTOR_SIZE 512u
 
 /* ---- Directory ------------------------------------------------------------------------------ */
 
@@ -187,6 +188,25 @@ int gb_directory_write(const gb_directory *directory, const char *name, gb_slice
         status = -errno;
     }
     return status;
+}
+
+bool gb_directory_overwrite(const gb_directory *directory, const char *name, gb_slice bytes)
+{
+    int fd = gb_fd_open(directory->fd, name, O_WRONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    struct stat file;
+    bool is_written = bytes.len <= SECTOR_SIZE && fstat(fd, &file) == 0 &&
+                      (uint64_t)file.st_size == bytes.len && gb_write_all(fd, bytes) == 0 &&
+                      gb_os_sync(fd) == 0;
+    (void)gb_fd_close(fd);
+    return is_written;
+}
+
+bool gb_is_disk_full(int status)
+{
+    return status == -ENOSPC || status == -EDQUOT;
 }
 
 /* ---- Small files: magic, version, content, CRC-32C of all before ------------------------------

@@ -8,12 +8,14 @@
 #include "platform/err_info.h"
 #include "transport/loop/os.h"
 #include "transport/store/backlog.h"
+#include "transport/store/compact.h"
 #include "transport/store/job.h"
 #include "transport/loop/fork.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* ---- Opening -------------------------------------------------------------------------------- */
@@ -94,6 +96,42 @@ static gb_err store_new_journal(gb_store *store, gb_err_info *info)
                                          "cannot write the journal: %s", uv_strerror(status));
 }
 
+/* Deals with what a crash or a person has left of the journal, before it is loaded. */
+static gb_err store_recover_journal(gb_store *store, gb_err_info *info)
+{
+    int dir = store->directory.fd;
+    int fd = gb_fd_open(dir, "journal", O_RDWR | O_CLOEXEC);
+    int status = fd < 0 ? -errno : 0;
+    struct stat at;
+    if (fd >= 0) {
+        status = fstat(fd, &at) == 0 ? 0 : -errno;
+        if (status == 0) {
+            const gb_journal_file file = gb_journal_file_of(&fd, (uint64_t)at.st_size);
+            status = gb_compact_recover(store->allocator, &file);
+        }
+        (void)gb_fd_close(fd);
+    } else if (status == -ENOENT) {
+        /* An unfinished rewrite is then the only copy of the values. */
+        bool has_copy = fstatat(dir, "journal.new", &at, 0) == 0 &&
+                        at.st_size > (off_t)GB_JOURNAL_HEADER_SIZE && S_ISREG(at.st_mode);
+        status =
+            has_copy && (renameat(dir, "journal.new", dir, "journal") != 0 || gb_os_sync(dir) != 0)
+                ? -errno
+                : 0;
+        /* A new directory gets its journal before its generation. */
+        if (has_copy || store->generation != 0) {
+            (void)snprintf(store->warning, sizeof store->warning,
+                           "data directory %.100s: the journal is missing; starting %s",
+                           store->path,
+                           has_copy ? "with the values in journal.new, which may be incomplete"
+                                    : "without the stored values");
+        }
+    }
+    return status == 0 ? GB_OK
+                       : gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
+                                         "cannot open the journal: %s", uv_strerror(status));
+}
+
 /* Load through a stream of its own, then cut what was torn. */
 static gb_err store_load_journal(gb_store *store, gb_err_info *info)
 {
@@ -114,6 +152,11 @@ static gb_err store_load_journal(gb_store *store, gb_err_info *info)
     gb_fd_disown(fd);
     (void)fclose(file);
     gb_fork_allow();
+    if (err == GB_OK) {
+        /* The rest of an interrupted rewrite may be what fills the disk. */
+        (void)unlinkat(store->directory.fd, "journal.new", 0);
+    }
+    store->has_gap = store->loaded.has_gap;
     store->journal_size = store->loaded.size;
     store_plan_compaction(store, store->loaded.live_size);
     return err;
@@ -145,6 +188,9 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
     }
     if (err == GB_OK) {
         err = store_load_addresses(store);
+    }
+    if (err == GB_OK) {
+        err = store_recover_journal(store, info);
     }
     if (err == GB_OK) {
         err = store_load_journal(store, info);
@@ -225,6 +271,11 @@ gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_in
     int status = bytes.err == GB_OK
                      ? gb_directory_write(&store->directory, "generation", gb_buf_slice(&bytes))
                      : -ENOMEM;
+    /* A node must start on a full disk, so that values can be deleted. */
+    if (gb_is_disk_full(status) &&
+        gb_directory_overwrite(&store->directory, "generation", gb_buf_slice(&bytes))) {
+        status = 0;
+    }
     gb_buf_deinit(&bytes);
     if (status != 0) {
         return gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
@@ -373,6 +424,7 @@ bool gb_store_is_running(const gb_store *store)
 void gb_store_changed(gb_store *store, const gb_record *record)
 {
     uint64_t expires_ms = gb_record_ttl_ms(record) == 0 ? 0 : wall_ms() + gb_record_ttl_ms(record);
+    store->change_count++;
     if (!gb_backlog_add(&store->buffer, record, expires_ms)) {
         /* No room to note it: the map has it, and the journal will be written from there. */
         store->is_behind = true;

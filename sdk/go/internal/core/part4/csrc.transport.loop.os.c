@@ -200,3 +200,39 @@ int gb_os_sync(int fd)
 #endif
     return fsync(fd);
 }
+
+#if defined(__GLIBC__) && !defined(GB_PORTABLE)
+
+#include <resolv.h>
+
+/* Each thread has its own `_res`. */
+int gb_os_suspend_search(unsigned long *saved)
+{
+    if (res_init() != 0) {
+        return -1;
+    }
+    *saved = _res.options;
+    _res.options &= ~(unsigned long)(RES_DNSRCH | RES_DEFNAMES | RES_NOTLDQUERY);
+    return 0;
+}
+
+void gb_os_resume_search(unsigned long saved)
+{
+    _res.options = saved;
+}
+
+#else
+
+int gb_os_suspend_search(unsigned long *saved)
+{
+    *saved = 0;
+    errno = ENOTSUP;
+    return -1;
+}
+
+void gb_os_resume_search(unsigned long saved)
+{
+    (void)saved;
+}
+
+#endif

@@ -233,6 +233,7 @@ void gb_node_publish_network(gb_node *node)
         node->own.has_changed = false;
         node->checks.are_addresses_due = true;
     }
+    node->cluster_ids = *gb_engine_cluster_ids(node->engine);
     gb_traversal_status traversal;
     gb_engine_read_traversal(node->engine, &traversal);
     gb_network_status *status = &node->network_status;

@@ -115,8 +115,11 @@ static void check_members(gb_node *node, gb_time_us now)
     /* Until then the type is the file's, which the cluster's may replace. */
     if (is_config_settled(node)) {
         const gb_members *members = atomic_load(&node->members);
+        /* A running cluster cannot change its type, so a rollout that allows any address must do
+         * it through the type of each node. */
+        bool allows_any = node->checks.host.own_network_type == GB_BRIDGE_NETWORK_DYNAMIC;
         gb_check_member_addresses(&node->problems, members->members, members->count,
-                                  cluster_type(node));
+                                  allows_any ? GB_BRIDGE_NETWORK_DYNAMIC : cluster_type(node));
     }
     /* The check reads every member, so it runs at most once a second. */
     checks->members_from_us = now + SECOND_US;

@@ -97,6 +97,7 @@ static const struct {
     {"HTTPPort", NULL},
     {"HTTPHost", NULL},
     {"HTTPAllowedHosts", NULL},
+    {"HTTPUseTLS", NULL},
     {"ClientTokenFile", NULL},
     {"ClientSocketUsers", NULL},
     {"Internal.LogOutput", NULL},

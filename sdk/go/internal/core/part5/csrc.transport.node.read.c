@@ -8,6 +8,8 @@
 #include "platform/hash.h"
 #include "state/map.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 uint16_t gb_node_port(const gb_node *node)
@@ -252,6 +254,16 @@ void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
     (void)pthread_mutex_unlock(&node->stats_mutex);
 }
 
+bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE])
+{
+    (void)pthread_mutex_lock(&node->stats_mutex);
+    gb_cluster_ids ids = node->cluster_ids;
+    (void)pthread_mutex_unlock(&node->stats_mutex);
+    /* Merged clusters have several ids, and all members agree on the lowest. */
+    (void)snprintf(out, GB_BRIDGE_CLUSTER_ID_SIZE, "%016" PRIx64, ids.ids[0]);
+    return ids.count > 0;
+}
+
 /* ---- Events
  * -------------------------------------------------------------------------------------- */
 
@@ -264,7 +276,7 @@ void gb_node_watch(gb_node *node, uint64_t bits)
      * function not blocking, so only a node from gb_node_start waits. */
     if (node->owns_loop) {
         const gb_slice none = gb_slice_make(NULL, 0);
-        (void)gb_command_await(node, GB_COMMAND_REFRESH_MEMBERS, none, none);
+        (void)gb_command_await(node, GB_COMMAND_REFRESH_MEMBERS, none);
     }
 }
 

@@ -94,11 +94,7 @@ static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now
 {
     gb_awaited *awaited = command->as.awaited;
     gb_err result;
-    if (command->kind == GB_COMMAND_SET_TAG) {
-        result = gb_engine_set_tag(node->engine, now, awaited->key, awaited->value);
-    } else if (command->kind == GB_COMMAND_DELETE_TAG) {
-        result = gb_engine_delete_tag(node->engine, now, awaited->key);
-    } else if (command->kind == GB_COMMAND_RUN) {
+    if (command->kind == GB_COMMAND_RUN) {
         result = awaited->work(node, awaited->argument, now);
     } else if (command->kind == GB_COMMAND_REFRESH_MEMBERS) {
         /* A host that watches no values cannot miss any. */
@@ -168,8 +164,6 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         break;
     case GB_COMMAND_SERVE:
     case GB_COMMAND_STOP_SERVING:
-    case GB_COMMAND_SET_TAG:
-    case GB_COMMAND_DELETE_TAG:
     case GB_COMMAND_REFRESH_MEMBERS:
     case GB_COMMAND_RUN:
         run_awaited(node, command, now);

@@ -18,13 +18,15 @@
 
 #define JOURNAL_MAGIC UINT32_C(0x4742444a)
 #define JOURNAL_VERSION 1u
-#define JOURNAL_HEADER_SIZE 12u
 #define ENTRY_HEADER_SIZE 12u
 #define BODY_FIXED_SIZE 21u
 #define BODY_SIZE_MAX (BODY_FIXED_SIZE + GB_GROUP_SIZE_MAX + GB_KEY_SIZE_MAX + GB_VALUE_SIZE_MAX)
 #define SEAL_SIZE (ENTRY_HEADER_SIZE + BODY_FIXED_SIZE)
 
 enum { ENTRY_SET = 1, ENTRY_DELETE = 2, ENTRY_SEAL = 3 };
+enum { HEADER_GAP = 2, HEADER_GAP_WITH_DELETION = 3 };
+
+_Static_assert(SEAL_SIZE == GB_JOURNAL_ENTRY_FIXED_SIZE, "a seal has only the fixed fields");
 
 /* ---- Writing -------------------------------------------------------------------------------- */
 
@@ -34,13 +36,50 @@ size_t gb_journal_entry_size(const gb_record *record)
            record->value_size;
 }
 
+static void store_be40(uint8_t *at, uint64_t value)
+{
+    at[0] = (uint8_t)(value >> 32);
+    gb_store_be32(at + 1, (uint32_t)value);
+}
+
+static uint64_t load_be40(const uint8_t *at)
+{
+    return (uint64_t)at[0] << 32 | gb_load_be32(at + 1);
+}
+
+void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], const gb_journal_gap *gap)
+{
+    if (gap == NULL) {
+        gb_store_be32(out, JOURNAL_MAGIC);
+        gb_store_be32(out + 4, JOURNAL_VERSION);
+        gb_store_be32(out + 8, gb_crc32c(0, out, 8));
+        return;
+    }
+    out[0] = gap->has_deletion ? HEADER_GAP_WITH_DELETION : HEADER_GAP;
+    store_be40(out + 1, gap->start);
+    store_be40(out + 6, gap->end);
+    out[11] = (uint8_t)gb_crc32c(0, out, 11);
+}
+
+bool gb_journal_decode_gap(const uint8_t header[GB_JOURNAL_HEADER_SIZE], uint64_t file_size,
+                           gb_journal_gap *gap)
+{
+    const gb_journal_gap found = {load_be40(header + 1), load_be40(header + 6),
+                                  header[0] == HEADER_GAP_WITH_DELETION};
+    if ((header[0] != HEADER_GAP && !found.has_deletion) ||
+        header[11] != (uint8_t)gb_crc32c(0, header, 11) || found.start < GB_JOURNAL_HEADER_SIZE ||
+        found.start > found.end || (found.end > file_size && found.start != file_size)) {
+        return false;
+    }
+    *gap = found;
+    return true;
+}
+
 void gb_journal_append_header(gb_buf *out)
 {
-    uint8_t head[8];
-    gb_store_be32(head, JOURNAL_MAGIC);
-    gb_store_be32(head + 4, JOURNAL_VERSION);
-    gb_buf_append(out, head, sizeof head);
-    gb_buf_append_be32(out, gb_crc32c(0, head, sizeof head));
+    uint8_t header[GB_JOURNAL_HEADER_SIZE];
+    gb_journal_encode_header(header, NULL);
+    gb_buf_append(out, header, sizeof header);
 }
 
 static void append_entry(gb_buf *out, uint8_t kind, const gb_delta *delta, uint64_t expires_ms)
@@ -91,24 +130,33 @@ void gb_journal_append_seal(gb_buf *out, uint64_t at)
     append_entry(out, ENTRY_SEAL, &nothing, at);
 }
 
+bool gb_journal_parse_head(gb_slice head, gb_journal_entry *out)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, head);
+    size_t size = ENTRY_HEADER_SIZE + (size_t)gb_reader_be32(&reader);
+    (void)gb_reader_be64(&reader); /* checksums */
+    uint8_t kind = gb_reader_u8(&reader);
+    out->is_delete = kind == ENTRY_DELETE;
+    out->is_seal = kind == ENTRY_SEAL;
+    (void)gb_reader_u8(&reader); /* value type */
+    out->expires_ms = gb_reader_be64(&reader);
+    (void)gb_reader_be32(&reader); /* TTL */
+    size_t group_size = gb_reader_u8(&reader);
+    size_t key_size = gb_reader_be16(&reader);
+    (void)gb_reader_be32(&reader); /* value size */
+    out->group = gb_reader_bytes(&reader, group_size);
+    out->key = gb_reader_bytes(&reader, key_size);
+    out->bytes = gb_slice_make(head.base, size);
+    return head.len >= GB_JOURNAL_ENTRY_FIXED_SIZE + group_size + key_size;
+}
+
 bool gb_journal_next_entry(gb_slice *entries, gb_journal_entry *out)
 {
-    if (entries->len == 0) {
+    if (!gb_journal_parse_head(*entries, out)) {
         return false;
     }
-    size_t size = ENTRY_HEADER_SIZE + (size_t)gb_load_be32(entries->base);
-    gb_reader body;
-    gb_reader_init(&body,
-                   gb_slice_make(entries->base + ENTRY_HEADER_SIZE, size - ENTRY_HEADER_SIZE));
-    out->is_delete = gb_reader_u8(&body) == ENTRY_DELETE;
-    (void)gb_reader_bytes(&body, 1 + 8 + 4); /* value type, expiry and TTL */
-    size_t group_size = gb_reader_u8(&body);
-    size_t key_size = gb_reader_be16(&body);
-    (void)gb_reader_be32(&body); /* value size */
-    out->group = gb_reader_bytes(&body, group_size);
-    out->key = gb_reader_bytes(&body, key_size);
-    out->bytes = gb_slice_make(entries->base, size);
-    *entries = gb_slice_make(entries->base + size, entries->len - size);
+    *entries = gb_slice_make(entries->base + out->bytes.len, entries->len - out->bytes.len);
     return true;
 }
 
@@ -125,7 +173,10 @@ typedef struct journal_loader {
     FILE *file;
     uint8_t *body; /* BODY_SIZE_MAX would be much for a journal of small values: grows */
     size_t body_capacity;
-    uint64_t at;
+    uint64_t at;        /* offset of the current entry in the file */
+    uint64_t position;  /* of the next byte to read */
+    gb_journal_gap gap; /* the gap if it is still ahead; otherwise all zeros */
+    bool has_gap;
     uint64_t now_ms;
     gb_hash_map table;
     gb_list order;
@@ -259,11 +310,37 @@ static bool is_sealed_after(FILE *file, uint64_t from)
 
 typedef enum entry_state { ENTRY_WHOLE, ENTRY_NONE, ENTRY_BROKEN } entry_state;
 
+/* Moves behind the gap if the next byte is in it. */
+static bool loader_skip_gap(journal_loader *loader)
+{
+    if (loader->position != loader->gap.start) {
+        return true;
+    }
+    loader->position = loader->gap.end;
+    loader->gap = (gb_journal_gap){0};
+    return fseeko(loader->file, (off_t)loader->position, SEEK_SET) == 0;
+}
+
+static bool loader_take(journal_loader *loader, uint8_t *out, size_t size)
+{
+    while (size > 0) {
+        uint64_t before_gap = loader->gap.start == 0 ? size : loader->gap.start - loader->position;
+        size_t part = before_gap < size ? (size_t)before_gap : size;
+        loader->position += part;
+        if (fread(out, 1, part, loader->file) != part || !loader_skip_gap(loader)) {
+            return false;
+        }
+        out += part;
+        size -= part;
+    }
+    return true;
+}
+
 /* Read the entry at loader->at. */
 static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_state *state,
                           size_t *body_size)
 {
-    uint64_t left = file_size - loader->at;
+    uint64_t left = file_size - loader->at - (loader->gap.end - loader->gap.start);
     uint8_t head[ENTRY_HEADER_SIZE];
     *state = ENTRY_BROKEN;
     if (left == 0) {
@@ -273,7 +350,7 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
     if (left < sizeof head) {
         return GB_OK;
     }
-    if (fread(head, 1, sizeof head, loader->file) != sizeof head) {
+    if (!loader_take(loader, head, sizeof head)) {
         return gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
     }
     size_t size = gb_load_be32(head);
@@ -289,7 +366,7 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
         loader->body = body;
         loader->body_capacity = size;
     }
-    if (fread(loader->body, 1, size, loader->file) != size) {
+    if (!loader_take(loader, loader->body, size)) {
         return gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
     }
     if (gb_crc32c(0, loader->body, size) == gb_load_be32(head + 8)) {
@@ -301,9 +378,19 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
 
 static gb_err loader_header(journal_loader *loader, uint64_t file_size)
 {
-    uint8_t head[JOURNAL_HEADER_SIZE];
-    if (file_size < sizeof head || fread(head, 1, sizeof head, loader->file) != sizeof head ||
-        gb_load_be32(head) != JOURNAL_MAGIC || gb_crc32c(0, head, 8) != gb_load_be32(head + 8)) {
+    uint8_t head[GB_JOURNAL_HEADER_SIZE];
+    if (file_size < sizeof head || fread(head, 1, sizeof head, loader->file) != sizeof head) {
+        return loader_damaged(loader, "invalid file header");
+    }
+    loader->position = sizeof head;
+    if (gb_journal_decode_gap(head, file_size, &loader->gap) && !loader->gap.has_deletion) {
+        loader->has_gap = true;
+        loader->gap.end = loader->gap.end < file_size ? loader->gap.end : file_size;
+        return loader_skip_gap(loader)
+                   ? GB_OK
+                   : gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
+    }
+    if (gb_load_be32(head) != JOURNAL_MAGIC || gb_crc32c(0, head, 8) != gb_load_be32(head + 8)) {
         return loader_damaged(loader, "invalid file header");
     }
     if (gb_load_be32(head + 4) != JOURNAL_VERSION) {
@@ -312,7 +399,6 @@ static gb_err loader_header(journal_loader *loader, uint64_t file_size)
             "journal: unsupported format version %u (this release reads version %u)",
             (unsigned)gb_load_be32(head + 4), JOURNAL_VERSION);
     }
-    loader->at = sizeof head;
     return GB_OK;
 }
 
@@ -322,20 +408,22 @@ static gb_err loader_run(journal_loader *loader, uint64_t file_size, gb_journal_
     while (err == GB_OK) {
         entry_state state;
         size_t body_size = 0;
+        loader->at = loader->position;
         err = loader_read(loader, file_size, &state, &body_size);
         if (err != GB_OK) {
             break;
         }
-        if (state == ENTRY_BROKEN && is_sealed_after(loader->file, loader->at)) {
+        if (state == ENTRY_BROKEN &&
+            (loader->has_gap || is_sealed_after(loader->file, loader->at))) {
             return loader_damaged(loader, "wrong checksum");
         }
         if (state != ENTRY_WHOLE) {
+            content->has_gap = loader->has_gap;
             content->size = loader->at;
             content->torn_size = file_size - loader->at;
             return GB_OK;
         }
         err = loader_apply(loader, body_size);
-        loader->at += ENTRY_HEADER_SIZE + body_size;
     }
     return err;
 }

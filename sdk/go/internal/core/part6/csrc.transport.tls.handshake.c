@@ -20,6 +20,7 @@
 static const uint8_t session_context[] = "goferbroke";
 static const uint8_t alpn_list[] = "\x0c" GB_TLS_ALPN;
 _Static_assert(sizeof GB_TLS_ALPN - 1 == 0x0c, "alpn_list begins with the length");
+static const uint8_t http_alpn_list[] = "\x08http/1.1\x08http/1.0";
 
 __attribute__((format(printf, 3, 4))) static bool refuse(gb_tls_failure *failure, uint8_t reason,
                                                          const char *format, ...)
@@ -60,7 +61,7 @@ static bool is_gossip(gb_tls_side side)
 /* Whether nothing but a shared key can authenticate the peer. */
 static bool needs_key(const gb_security *security, gb_tls_side side)
 {
-    return security->credentials->shared.count > 0 &&
+    return security->credentials->shared.count > 0 && side != GB_TLS_ACCEPT_HTTP &&
            (side != GB_TLS_ACCEPT_CLIENT || !security->settings.policy.has_certificate);
 }
 
@@ -179,6 +180,14 @@ static int on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
                    const unsigned char *offered, unsigned len, void *user)
 {
     (void)user;
+    gb_handshake *handshake = SSL_get_app_data(ssl);
+    if (handshake->side == GB_TLS_ACCEPT_HTTP) {
+        unsigned char *chosen = NULL;
+        int result = SSL_select_next_proto(&chosen, out_len, http_alpn_list,
+                                           sizeof http_alpn_list - 1, offered, len);
+        *out = chosen;
+        return result == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL;
+    }
     size_t size = sizeof alpn_list - 1;
     for (size_t at = 0; at + size <= len; at += 1 + (size_t)offered[at]) {
         if (memcmp(offered + at, alpn_list, size) == 0) {
@@ -187,7 +196,6 @@ static int on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
             return SSL_TLSEXT_ERR_OK;
         }
     }
-    gb_handshake *handshake = SSL_get_app_data(ssl);
     (void)refuse(&handshake->failure, GB_REFUSAL_PROTOCOL,
                  "the peer offered another application protocol (ALPN) than " GB_TLS_ALPN);
     return SSL_TLSEXT_ERR_ALERT_FATAL;
@@ -234,7 +242,12 @@ bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *sec
         }
     } else {
         SSL_set_accept_state(ssl);
-        SSL_set_psk_find_session_callback(ssl, on_find_key);
+        if (side == GB_TLS_ACCEPT_HTTP) {
+            /* A request for a certificate would make a browser ask its user for one. */
+            SSL_set_verify(ssl, SSL_VERIFY_NONE, NULL);
+        } else {
+            SSL_set_psk_find_session_callback(ssl, on_find_key);
+        }
         /* OpenSSL allocates a message's announced size before the message arrives, and decodes
          * every certificate in it before any is checked. */
         (void)SSL_set_max_cert_list(ssl, security->settings.policy.handshake_size_max / 2);
@@ -267,6 +280,9 @@ static bool refuse_missing_certificate(gb_handshake *handshake)
 
 bool gb_handshake_finish(gb_handshake *handshake)
 {
+    if (handshake->side == GB_TLS_ACCEPT_HTTP) {
+        return true;
+    }
     if (handshake->key != NULL && SSL_session_reused(handshake->ssl) == 1) {
         handshake->access = GB_ACCESS_READ_WRITE;
     } else if (handshake->key != NULL || needs_key(handshake->security, handshake->side)) {

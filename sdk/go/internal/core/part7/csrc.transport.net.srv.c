@@ -7,6 +7,7 @@
 #include "platform/rng.h"
 #include "transport/loop/descriptors.h"
 #include "transport/loop/loop.h"
+#include "transport/loop/os.h"
 #include "transport/net/address.h"
 #include "transport/loop/fork.h"
 
@@ -304,6 +305,13 @@ static int target_lookup(const struct ares_srv_reply *record, address_list *list
     struct sockaddr_in numeric;
     if (gb_host_query(record->host) == NULL || uv_ip4_addr(record->host, 0, &numeric) == 0) {
         return host_lookup(record->host, record->port, list);
+    }
+    /* A target is absolute, but with a final dot it would not match its line in /etc/hosts. */
+    unsigned long saved;
+    if (gb_os_suspend_search(&saved) == 0) {
+        int status = host_lookup(record->host, record->port, list);
+        gb_os_resume_search(saved);
+        return status;
     }
     char absolute[GB_HOST_SIZE_MAX + 2];
     return make_absolute(record->host, absolute, sizeof absolute)

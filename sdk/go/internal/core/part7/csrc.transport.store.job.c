@@ -7,6 +7,7 @@
 #include "platform/alloc.h"
 #include "transport/loop/os.h"
 #include "transport/store/backlog.h"
+#include "transport/store/compact.h"
 #include "transport/loop/fork.h"
 
 #include <errno.h>
@@ -25,7 +26,7 @@ bool gb_store_journal_is_gone(const gb_store *store)
 
 static bool is_out_of_room(int status)
 {
-    return status == -ENOSPC || status == -EDQUOT || status == -EFBIG;
+    return gb_is_disk_full(status) || status == -EFBIG;
 }
 
 /* Without a seal, a later load cannot tell damage from a torn write, so failing is harmless. */
@@ -167,25 +168,120 @@ static int job_rewrite(gb_store *store, store_job *job)
     return gb_os_sync(dir) == 0 ? 0 : -errno;
 }
 
+/* Opens the journal a second time, because `journal_fd` can only append. Returns it or -errno. */
+static int journal_reopen(const gb_store *store)
+{
+    int fd = gb_fd_open(store->directory.fd, "journal", O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (gb_store_journal_is_gone(store)) {
+        (void)gb_fd_close(fd);
+        return -ENOENT;
+    }
+    return fd;
+}
+
+/* Shrinks the journal in place. Returns -ENOSPC if it has nothing to remove. */
+static int job_compact(gb_store *store, store_job *job)
+{
+    const store_contents before = {job->journal_size, job->change_count, job->delta_count};
+    const store_contents *tried = &store->incompressible;
+    /* The retries on a full disk must not read the whole journal every second. */
+    if (!store->has_gap && before.journal_size == tried->journal_size &&
+        before.change_count == tried->change_count && before.value_count == tried->value_count) {
+        return -ENOSPC;
+    }
+    int status = journal_truncate(store, job->journal_size);
+    int fd = status == 0 ? journal_reopen(store) : status;
+    if (fd < 0) {
+        return fd;
+    }
+    bool had_gap = store->has_gap;
+    gb_journal_file file = gb_journal_file_of(&fd, job->journal_size);
+    status = gb_compact(store->allocator, &file, job->deltas, job->delta_count, &store->has_gap);
+    (void)gb_fd_close(fd);
+    job->journal_size = file.size;
+    if (status == 0 && !had_gap && file.size == before.journal_size) {
+        store->incompressible = before;
+        return -ENOSPC;
+    }
+    if (status == 0) {
+        job_seal(store, job);
+        status = journal_truncate(store, job->journal_size);
+    }
+    return status;
+}
+
+/* Appends the changes that the backlog had no room for. */
+static int job_catch_up(gb_store *store, store_job *job)
+{
+    int fd = journal_reopen(store);
+    if (fd < 0) {
+        return fd;
+    }
+    const gb_journal_file file = gb_journal_file_of(&fd, job->journal_size);
+    gb_inventory inventory;
+    int status =
+        gb_inventory_take(&inventory, store->allocator, &file, job->deltas, job->delta_count);
+    if (status == 0) {
+        status = gb_inventory_add_missing(&inventory, &job->bytes);
+    }
+    gb_inventory_deinit(&inventory);
+    (void)gb_fd_close(fd);
+    int appended = job_append(store, job);
+    job->has_caught_up = status == 0 && appended == 0;
+    /* After -ENOBUFS the next job continues, and until then the full disk remains the cause. */
+    return appended != 0 ? appended : status == -ENOBUFS ? -ENOSPC : status;
+}
+
+static int job_write_small_files(gb_store *store, const store_job *job)
+{
+    int status = 0;
+    /* The ids come first, because addresses without them are trusted like configured seeds. */
+    if (job->ids.len > 0) {
+        status = gb_directory_write(&store->directory, "cluster-id", gb_buf_slice(&job->ids));
+    }
+    if (job->addresses.len > 0 && status == 0) {
+        status = gb_directory_write(&store->directory, "addresses", gb_buf_slice(&job->addresses));
+    }
+    return status;
+}
+
+/* Writes to the present journal, since there is no new one. `rewrite_status` says why not. */
+static void job_write_in_place(gb_store *store, store_job *job, int rewrite_status)
+{
+    int status = store->has_gap && job->is_rewrite ? job_compact(store, job) : 0;
+    if (store->has_gap) {
+        job->status = status != 0 ? status : rewrite_status;
+        job->addresses_status = job_write_small_files(store, job);
+        return;
+    }
+    bool is_tight = gb_is_disk_full(rewrite_status);
+    do {
+        /* What was said lately fits where a whole journal does not. */
+        job->status = job_append(store, job);
+        if (job->status == 0 && job->was_behind) {
+            job->status = is_tight ? job_catch_up(store, job) : rewrite_status;
+        }
+        job->addresses_status = job_write_small_files(store, job);
+        /* Each further round follows a compaction that has made the journal smaller. */
+    } while (is_tight && (gb_is_disk_full(job->status) || gb_is_disk_full(job->addresses_status)) &&
+             job_compact(store, job) == 0);
+    job->needs_rewrite =
+        !job->wants_rewrite && (job->status == -ENOENT || gb_is_disk_full(job->status));
+}
+
 void gb_store_job_run(void *user)
 {
     gb_store *store = user;
     store_job *job = &store->job;
     job->status = job->is_rewrite ? job_rewrite(store, job) : -ENOMEM;
-    if (job->new_fd < 0) {
-        /* What was said lately fits where a whole journal does not. */
-        int status = job_append(store, job);
-        job->needs_rewrite = status == -ENOENT && !job->is_rewrite;
-        job->status = status != 0 || !job->was_behind ? status : job->status;
-    }
-    /* The ids come first, because addresses without them are trusted like configured seeds. */
-    if (job->ids.len > 0) {
-        job->addresses_status =
-            gb_directory_write(&store->directory, "cluster-id", gb_buf_slice(&job->ids));
-    }
-    if (job->addresses.len > 0 && job->addresses_status == 0) {
-        job->addresses_status =
-            gb_directory_write(&store->directory, "addresses", gb_buf_slice(&job->addresses));
+    if (job->new_fd >= 0) {
+        store->has_gap = false;
+        job->addresses_status = job_write_small_files(store, job);
+    } else {
+        job_write_in_place(store, job, job->status);
     }
 }
 
@@ -236,7 +332,8 @@ static gb_err store_snapshot(gb_store *store, store_job *job)
 /* Is the journal to be written anew? Before the loop has it there is no map to write from. */
 static bool store_wants_rewrite(const gb_store *store)
 {
-    return store->map != NULL && (store->is_behind || store->journal_size >= store->compact_at);
+    return store->map != NULL &&
+           (store->is_behind || store->has_gap || store->journal_size >= store->compact_at);
 }
 
 bool gb_store_has_work(const gb_store *store)
@@ -252,7 +349,9 @@ void gb_store_job_prepare(gb_store *store)
     memset(job, 0, sizeof *job);
     job->new_fd = -1;
     job->journal_size = store->journal_size;
-    job->is_rewrite = store_wants_rewrite(store) && store_snapshot(store, job) == GB_OK;
+    job->wants_rewrite = store_wants_rewrite(store);
+    job->is_rewrite = job->wants_rewrite && store_snapshot(store, job) == GB_OK;
+    job->change_count = store->change_count;
     job->is_retry = atomic_load(&store->status) != 0;
     job->is_sync = store->is_sync_due;
     store->is_sync_due = false;
@@ -315,8 +414,13 @@ void gb_store_job_finish(gb_store *store)
         store->is_behind = store->is_behind || job->was_behind;
         store_take_back(store, job);
         store->compact_at = 0; /* written anew it may take less */
+    } else if (gb_is_disk_full(job->addresses_status)) {
+        store->compact_at = 0; /* a smaller journal would make room for them */
     } else if (job->is_rewrite) {
         store->compact_at = store->journal_size + store->journal_size / 2; /* no room for it now */
+    }
+    if (job->has_caught_up && job->status == 0 && !store->is_behind) {
+        store->omitted = (gb_key_filter){0};
     }
     if (job->addresses_status != 0 && store->new_addresses.len == 0) {
         gb_buf none = store->new_addresses;

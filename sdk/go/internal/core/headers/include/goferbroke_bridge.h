@@ -6,6 +6,7 @@
 #ifndef GB_BRIDGE_H
 #define GB_BRIDGE_H
 
+#include <goferbroke/message.h>
 #include <goferbroke/monitoring.h>
 
 /* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns
@@ -32,6 +33,17 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change);
  * gb_node_read_config has the change on return. Further errors: GB_ECLOSED, GB_EBUSY, GB_EFULL. */
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
 gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
+
+/* Sets and deletes tags in one step: after an error other than GB_ENOMEM, none has changed. No key
+ * may appear twice, and the values of `deletes` are ignored. It waits for the loop. Errors: as
+ * gb_node_set_tag and gb_node_delete_tag. */
+gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
+                             const gb_tag *deletes, size_t delete_count);
+
+#define GB_BRIDGE_CLUSTER_ID_SIZE 17
+/* Writes the id of an unnamed cluster as 16 hexadecimal digits. It is as recent as the statistics.
+ * False in a named cluster, and until the node has met a member. */
+bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 
 /* Describes the problem code with this index, without `detail` and `since_ms`. Its texts are
  * static. False beyond the last code. */
@@ -117,6 +129,25 @@ typedef struct gb_bridge_host_state {
 /* As gb_node_metrics, with the host's state, which may be NULL. */
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size);
+
+/* The server's side of one HTTPS connection, without I/O. One thread at a time. */
+struct gb_tls_session;
+
+/* Opens a session with the certificate that the node has now. It asks for no client certificate,
+ * and may outlive the node. Errors: GB_ETLS (the node has no certificate), GB_ENOMEM. */
+gb_err gb_bridge_https_open(gb_node *node, struct gb_tls_session **out);
+void gb_bridge_https_close(struct gb_tls_session *session);
+
+/* Takes bytes from the client. Appends the decrypted data to `plain`, and the handshake's messages
+ * or an alert to `wire`; both are valid after an error too. Errors: GB_EAGAIN (the handshake needs
+ * more bytes), GB_EOF (the client sends no more), GB_ETLS, GB_ENOMEM. */
+gb_err gb_bridge_https_receive(struct gb_tls_session *session, gb_slice bytes, gb_out *plain,
+                               gb_out *wire);
+/* Appends `plain` to `wire` in encrypted form. Errors: GB_EAGAIN (the handshake is not complete),
+ * GB_ETLS, GB_ENOMEM. */
+gb_err gb_bridge_https_send(struct gb_tls_session *session, gb_slice plain, gb_out *wire);
+/* Appends close_notify to `wire`, unless the session has failed or has already sent it. */
+void gb_bridge_https_shutdown(struct gb_tls_session *session, gb_out *wire);
 
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */

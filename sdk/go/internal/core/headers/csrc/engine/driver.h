@@ -8,6 +8,7 @@
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/reserved.h"
+#include "engine/membership/tags.h"
 #include "engine/traversal/tunnel.h"
 
 /* Without an authorizer, every peer is accepted. */

@@ -45,6 +45,11 @@ int gb_os_sync(int fd);
 /* Like gb_os_sync, but may skip metadata that is not needed to read the data back. */
 int gb_os_sync_data(int fd);
 
+/* Stops getaddrinfo on the calling thread from trying the search domains of resolv.conf, until
+ * gb_os_resume_search gets `*saved`. Fails with ENOTSUP where only a final dot can do that. */
+int gb_os_suspend_search(unsigned long *saved);
+void gb_os_resume_search(unsigned long saved);
+
 /* How many of the machine's `core_count` cores this process may run on. */
 uint32_t gb_os_usable_cores(uint32_t core_count);
 

@@ -72,8 +72,6 @@ typedef enum gb_command_kind {
     GB_COMMAND_ANSWER,
     GB_COMMAND_SERVE,
     GB_COMMAND_STOP_SERVING,
-    GB_COMMAND_SET_TAG,
-    GB_COMMAND_DELETE_TAG,
     GB_COMMAND_REFRESH_MEMBERS,
     GB_COMMAND_RUN,
     GB_COMMAND_DROP_LINK, /* test_hooks.h */
@@ -84,8 +82,7 @@ typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
 
 /* A command whose thread waits for the result. It lies on that thread's stack. */
 typedef struct gb_awaited {
-    gb_slice key; /* of a tag, or a topic */
-    gb_slice value;
+    gb_slice key;          /* a topic */
     gb_command_work *work; /* of GB_COMMAND_RUN */
     void *argument;
     /* under loop->mutex */
@@ -288,6 +285,7 @@ struct gb_node {
     pthread_mutex_t stats_mutex; /* `stats`; the loop only tries it */
     gb_engine_stats stats;
     gb_network_status network_status; /* also under `stats_mutex` */
+    gb_cluster_ids cluster_ids;       /* also under `stats_mutex` */
     gb_client_slot *clients;          /* client_count_max of them */
     gb_sync_state sync;
     gb_node_calls calls;
@@ -371,7 +369,7 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
 gb_err gb_command_post(gb_node *node, gb_command *command);
 /* Posts a command that uses gb_awaited, and returns its result.
  * Further errors: GB_ECLOSED, GB_EBUSY (the loop's thread), GB_EFULL, GB_ENOMEM. */
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key, gb_slice value);
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key);
 /* Runs `work` on the loop, and returns its result. Further errors: as gb_command_await. */
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 /* Checks a user change and leaves it for the loop, without waking that. A change of type
@@ -523,7 +521,8 @@ gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_addre
                          gb_err_info *info);
 /* Loop thread. New seeds may change which address a wildcard listener advertises first. */
 void gb_node_note_seeds(gb_node *node, const gb_address *seeds, uint32_t count, gb_time_us now);
-/* Loop thread, with `stats_mutex` held. Updates what gb_node_read_network returns. */
+/* Loop thread, with `stats_mutex` held. Updates what gb_node_read_network and gb_bridge_cluster_id
+ * return. */
 void gb_node_publish_network(gb_node *node);
 /* Sets `is_own[i]` to whether this node listens on `addresses[i]`. Loop thread. */
 void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,

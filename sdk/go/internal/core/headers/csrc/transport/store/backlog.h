@@ -13,6 +13,7 @@
 
 /* Appends the entry for a value or a tombstone. Returns false if there is no room or memory. */
 bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_ms);
+bool gb_backlog_add_deletion(gb_buf *backlog, gb_slice group, gb_slice key);
 /* Appends the entries of another backlog. Returns false if any was left out, and adds the keys of
  * those to `omitted`. */
 bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries, gb_key_filter *omitted);

@@ -27,6 +27,11 @@ gb_err gb_directory_read(const gb_directory *directory, const char *name, gb_buf
                          bool *is_there, gb_err_info *info);
 /* Replace a file as a whole: written beside it, synced, renamed, directory synced. 0 or -errno. */
 int gb_directory_write(const gb_directory *directory, const char *name, gb_slice bytes);
+/* Overwrites a file that has the same size and fits into one sector. That is atomic too, and needs
+ * no free space. Returns false for any other file, and if it fails. */
+bool gb_directory_overwrite(const gb_directory *directory, const char *name, gb_slice bytes);
+/* Whether a status of 0 or -errno says that the disk or the user's quota is full. */
+bool gb_is_disk_full(int status);
 /* Write everything. 0 or -errno. */
 int gb_write_all(int fd, gb_slice bytes);
 

@@ -17,22 +17,32 @@
 /* What the worker is given to write; nobody else touches it until it is done. */
 typedef struct store_job {
     gb_buf bytes; /* to append; where the journal can be written anew they are part of that */
-    bool is_rewrite;
+    bool wants_rewrite;
+    bool is_rewrite;          /* it is wanted, and there was memory for `deltas` */
     bool is_sync;             /* gb_store_sync waits for the result */
     bool is_retry;            /* the previous job failed, so room is probably short */
     bool was_behind;          /* the journal was, before this */
     gb_journal_delta *deltas; /* rewrite: all there is */
     size_t delta_count;
     uint64_t delta_size;
-    gb_buf addresses; /* the whole file; empty: leave it */
-    gb_buf ids;       /* the whole `cluster-id` file; empty: leave it */
+    uint64_t change_count; /* the store's, when `deltas` were taken */
+    gb_buf addresses;      /* the whole file; empty: leave it */
+    gb_buf ids;            /* the whole `cluster-id` file; empty: leave it */
     /* out */
     int status;           /* of the journal */
     int addresses_status; /* of `cluster-id` and `addresses` */
-    bool needs_rewrite;   /* the journal was removed, and no new one was attempted */
+    bool needs_rewrite;   /* the journal was removed or the disk is full, and none was attempted */
     int new_fd;           /* the journal written anew; -1: there is none */
     uint64_t journal_size;
+    bool has_caught_up; /* `was_behind`, and what the journal lacked has been appended */
 } store_job;
+
+/* What decides whether a compaction in place finds anything to remove. */
+typedef struct store_contents {
+    uint64_t journal_size;
+    uint64_t change_count;
+    size_t value_count;
+} store_contents;
 
 struct gb_store {
     const gb_allocator *allocator;
@@ -46,6 +56,9 @@ struct gb_store {
     int journal_fd;
     uint64_t journal_size;
     uint64_t compact_at; /* size from which the journal is written anew */
+    /* Only the job uses these two while it runs. */
+    bool has_gap;                  /* a compaction in place is unfinished */
+    store_contents incompressible; /* when the latest one found nothing to remove */
     gb_journal_content loaded;
     gb_buf addresses; /* the file as it stands */
     uint32_t address_count;
@@ -63,6 +76,7 @@ struct gb_store {
     gb_buf new_addresses;
     bool is_behind;        /* the journal lacks what no longer waits: only writing it anew helps */
     gb_key_filter omitted; /* the keys for which it is behind */
+    uint64_t change_count;
     bool is_stopped;
     bool is_sync_due;
     _Atomic int status; /* of the latest job: 0 or -errno; any thread may read it */

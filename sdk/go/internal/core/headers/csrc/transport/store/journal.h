@@ -11,7 +11,11 @@
  * Numbers are big-endian. A seal has its own place in the file for an expiry and nothing else: it
  * is written when all before it is on the disk. So what does not check behind the last seal was
  * being written when the power went, whichever of its pages came first: the journal ends there, and
- * the rest is cut off. Before a seal it is damage, and refused. */
+ * the rest is cut off. Before a seal it is damage, and refused.
+ *
+ * While the journal is compacted in place (compact.h), its header is a gap header: u8 2 or 3, u40
+ * start and u40 end of the gap, and the low byte of the CRC-32C of these 11 bytes. The entries are
+ * then the file without the gap, which may lie inside an entry. Such a file has no torn end. */
 #ifndef GB_TRANSPORT_STORE_JOURNAL_H
 #define GB_TRANSPORT_STORE_JOURNAL_H
 
@@ -19,6 +23,27 @@
 #include "state/record.h"
 
 #include <stdio.h>
+
+#define GB_JOURNAL_HEADER_SIZE 12u
+/* The size of an entry without its group, key and value. */
+#define GB_JOURNAL_ENTRY_FIXED_SIZE 33u
+/* The largest offset that a gap header can hold. */
+#define GB_JOURNAL_GAP_END_MAX ((UINT64_C(1) << 40) - 1)
+
+/* Bytes of the file that are not part of the journal. */
+typedef struct gb_journal_gap {
+    uint64_t start;
+    uint64_t end; /* beyond the file if that was already cut at `start` */
+    /* Header 3: the gap begins with the head of a set entry, which is being overwritten by the
+     * deletion of its key. gb_compact_recover must finish that before the journal is loaded. */
+    bool has_deletion;
+} gb_journal_gap;
+
+/* With NULL, encodes the ordinary header. */
+void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], const gb_journal_gap *gap);
+/* Returns false if this is not a gap header that fits a file of this size. */
+bool gb_journal_decode_gap(const uint8_t header[GB_JOURNAL_HEADER_SIZE], uint64_t file_size,
+                           gb_journal_gap *gap);
 
 /* One delta that the journal holds. */
 typedef struct gb_journal_delta {
@@ -32,6 +57,7 @@ typedef struct gb_journal_content {
     uint64_t size;      /* of the file up to the last whole entry */
     uint64_t live_size; /* of the entries of `deltas` */
     uint64_t torn_size; /* bytes after `size` that are to be cut off */
+    bool has_gap;       /* a compaction is unfinished, and nothing may be appended */
 } gb_journal_content;
 
 /* Bytes that a delta's entry takes. */
@@ -47,8 +73,14 @@ typedef struct gb_journal_entry {
     gb_slice bytes; /* the whole entry */
     gb_slice group;
     gb_slice key;
+    uint64_t expires_ms;
     bool is_delete;
+    bool is_seal;
 } gb_journal_entry;
+
+/* Parses the entry that `head` begins. It needs the bytes up to the end of the key, and sets
+ * `bytes.len` to the entry's whole size. It checks no CRC. Returns false if `head` is too short. */
+bool gb_journal_parse_head(gb_slice head, gb_journal_entry *out);
 
 /* Takes the first entry off `entries`, which must hold only what the functions above appended.
  * Returns false if it is empty. */

@@ -14,7 +14,7 @@
  * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
  * full disk the changes that fit are written (backlog.h), and the rest is retried. The journal is
  * written anew from the map when it has grown to twice what it was then, or when more waited than
- * GB_JOURNAL_BUFFER_MAX. */
+ * GB_JOURNAL_BUFFER_MAX. If the disk is full, it is compacted in place instead (compact.h). */
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
 

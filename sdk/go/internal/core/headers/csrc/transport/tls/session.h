@@ -19,6 +19,7 @@ typedef enum gb_tls_side {
     GB_TLS_ACCEPT_MEMBER, /* a node serves its gossip port */
     GB_TLS_ACCEPT_CLIENT, /* a node serves its client port; the client's certificate is optional */
     GB_TLS_DIAL_NODE,     /* a client dials a client port */
+    GB_TLS_ACCEPT_HTTP,   /* a node serves HTTPS with its certificate; the client proves nothing */
 } gb_tls_side;
 
 /* Why a session or its peer was refused. */
