@@ -125,7 +125,9 @@ public final class HTTPServer: Service {
             return .failure(self.error(.invalidArgument, "HTTPS needs a certificate, and the node has none"))
         }
         let host = options.host.lowercased() == "localhost" ? "127.0.0.1" : options.host
-        guard let address = try? SocketAddress.makeAddressResolvingHost(host, port: Int(options.port)) else {
+        // The resolver refuses an IPv6 address on a host that has none, but `::` also takes IPv4 connections.
+        let literal = try? SocketAddress(ipAddress: host == "::" && !SystemLimits.hasIPv6 ? "0.0.0.0" : host, port: Int(options.port))
+        guard let address = literal ?? (try? SocketAddress.makeAddressResolvingHost(host, port: Int(options.port))) else {
             return .failure(self.error(.invalidArgument, "the host name does not resolve"))
         }
         let site = Site(node: self.node, options: options, isLoopback: address.isLoopback)

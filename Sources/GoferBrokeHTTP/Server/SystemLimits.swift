@@ -13,6 +13,18 @@ internal import NIOCore
 #endif
 
 enum SystemLimits {
+    /// False if the kernel was built or started without IPv6.
+    static var hasIPv6: Bool {
+        #if canImport(Glibc)
+            let descriptor = socket(AF_INET6, Int32(SOCK_DGRAM.rawValue), 0)
+        #else
+            let descriptor = socket(AF_INET6, SOCK_DGRAM, 0)
+        #endif
+        guard descriptor >= 0 else { return errno != EAFNOSUPPORT }
+        close(descriptor)
+        return true
+    }
+
     static let addressInUse = EADDRINUSE
     static let addressNotAvailable = EADDRNOTAVAIL
     static let accessDenied = EACCES

@@ -57,8 +57,8 @@ spec:
             - --seed=gofer.$(POD_NAMESPACE).svc:8081
             # Pods that start together can form separate groups through the Service's name. This seed merges them within seconds.
             - --seed=gofer-0.gofer.$(POD_NAMESPACE).svc:8081
-            # The brackets are valid for both address families.
-            - --http=[$(POD_IP)]:9081
+            # This listens on all IPv4 and IPv6 addresses.
+            - --http=[::]:9081
             - --data-directory=/var/lib/gofer
             - --client-socket=$(GOFER_NODE)
           env:

@@ -39,7 +39,7 @@ spec:
             - --cluster-network=DYNAMIC
             - --node-ip=$(POD_IP)
             - --seed=gofer.$(POD_NAMESPACE).svc:8081
-            - --http=[$(POD_IP)]:9081
+            - --http=[::]:9081
             - --client-socket=$(GOFER_NODE)
           env:
             - name: POD_NAME
