@@ -4,7 +4,7 @@
 import PackageDescription
 
 // The examples of docs/USES.md. Their targets have a suffix, because a module named Shards would hide the type of that name.
-let uses = ["Shards", "Balancer", "Cache", "Files"]
+let uses = ["Shards", "Counter", "Balancer", "Cache", "Files"]
 
 let useTargets: [Target] = uses.map { name in
     .executableTarget(

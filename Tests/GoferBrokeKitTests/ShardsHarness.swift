@@ -14,13 +14,17 @@ final class ShardsHarness: Sendable {
         var owned: Set<Int> = []
         var led: Set<Int> = []
         var changes: [ShardChange] = []
+        var task: Task<Void, Never>?
+        /// Its loop has ended, because the shards have stopped or the loop was cancelled.
+        var hasEnded = false
 
-        var isRunning: Bool { self.node.isRunning && self.node.generation == self.generation }
+        var isRunning: Bool { self.node.isRunning && self.node.generation == self.generation && !self.hasEnded }
     }
 
     private struct State {
         var processes: [Process] = []
         var overlaps: [String] = []
+        var epochs: [Int: [UInt64]] = [:]
     }
 
     let cluster: SimulatedCluster
@@ -34,12 +38,15 @@ final class ShardsHarness: Sendable {
 
     var running: [Process] { self.state.withLock { $0.processes }.filter(\.isRunning) }
     var changes: [ShardChange] { self.state.withLock { $0.processes.flatMap(\.changes) } }
+    /// By shard, the epochs of its gains and promotions, in their order.
+    var epochs: [Int: [UInt64]] { self.state.withLock { $0.epochs } }
     var overlaps: [String] { self.state.withLock { $0.overlaps } }
 
     /// Whether every node has the table of the present members, and exactly its owners are active in their roles.
     var isSettled: Bool {
         let running = self.running
-        let members = running.first?.node.members(matching: self.options.filter) ?? []
+        let names = running.map(\.node.name)
+        let members = running.first?.node.members(matching: self.options.filter).filter { names.contains($0.name) } ?? []
         guard self.cluster.isAgreed,
             let table = try? ShardTable(members: members, count: self.options.count, replicas: self.options.replicas)
         else { return false }
@@ -80,13 +87,15 @@ final class ShardsHarness: Sendable {
             state.processes.append(process)
             return state.processes.count - 1
         }
-        runtime.spawn { [weak self] in
+        let task = runtime.spawn { [weak self] in
             let changes = shards.changes.makeAsyncIterator()
             while let change = try? await changes.next() {
                 if !change.lost.isEmpty || !change.demoted.isEmpty { try? await runtime.sleep(for: release) }
                 self?.apply(change, to: index)
             }
+            self?.state.withLock { $0.processes[index].hasEnded = true }
         }
+        self.state.withLock { $0.processes[index].task = task }
     }
 
     private func apply(_ change: ShardChange, to index: Int) {
@@ -101,6 +110,7 @@ final class ShardsHarness: Sendable {
             // A node that leaves counts until it has stopped its shards; only a kill ends them at once.
             let active = state.processes.filter(\.isRunning)
             for shard in Set(change.gained + change.promoted).sorted() {
+                state.epochs[shard, default: []].append(own.shards.epoch(of: shard) ?? 0)
                 let owners = active.filter { $0.owned.contains(shard) }
                 if owners.count > self.options.replicas || owners.count(where: { $0.led.contains(shard) }) > 1 {
                     state.overlaps.append("shard \(shard) on \(owners.map(\.node.name)) at \(self.cluster.now)")

@@ -29,6 +29,8 @@ import Testing
         #expect(test.changes.flatMap(\.timedOut) == [])
         #expect(test.running.flatMap(\.owned).sorted() == Array(0..<64))
         #expect(test.running.allSatisfy { !$0.owned.isEmpty })
+        #expect(test.epochs.values.allSatisfy { zip([0] + $0, $0).allSatisfy(<) })
+        #expect(!test.cluster.trace.contains { $0.contains("has the problem") })
     }
 
     @Test(arguments: [130, 133]) func aNodeThatRestartsWithoutSeedsWaitsToBeFound(downtime: Int) async throws {
@@ -83,6 +85,7 @@ import Testing
         try await test.settle()
         #expect(test.overlaps == [])
         #expect(test.changes.flatMap(\.timedOut) == [])
+        #expect(test.changes.flatMap(\.takenOver) == [])
     }
 
     @Test func closeFailuresCauseOneReassignment() async throws {
@@ -206,7 +209,7 @@ import Testing
         var ledger = ShardLedger(count: 2)
         for shard in 0..<2 {
             ledger.want(.primary, of: shard, now: .zero)
-            ledger.grant(shard, isForced: false)
+            ledger.grant(shard, epoch: 1, isForced: false)
         }
         ledger.want(.unowned, of: 1, now: .zero)
         #expect(ledger.takeChange() == ShardChange(gained: [0], promoted: [0]))
@@ -223,6 +226,16 @@ import Testing
         #expect(ShardMessage(bytes + [9]) == message)
         #expect(bytes.indices.allSatisfy { ShardMessage(Array(bytes[..<$0])) == nil })
         #expect(ShardMessage([71, 83, 1, 1] + Array(repeating: 255, count: 20)) == nil)
+
+        var second = message
+        (second.epoch, second.isEstablished, second.history) = (259, true, [259, 0, 0, 259, 0])
+        let epoch: [UInt8] = [0, 0, 0, 0, 0, 0, 1, 3]
+        let parts: [[UInt8]] = [[71, 83, 2], Array(bytes[3...]), [3], epoch, [0, 0, 0, 2], Array(repeating: 0, count: 8), epoch]
+        let longer: [UInt8] = Array(parts.joined()) + [0, 1, 0, 0, 0, 0, 0, 1, 0, 0]
+        #expect(second.bytes == longer)
+        #expect(ShardMessage(longer + [9]) == second)
+        #expect(longer.indices.allSatisfy { ShardMessage(Array(longer[..<$0])) == nil })
+        #expect(ShardMessage(longer.dropLast() + [2]) == nil)
     }
 
     @Test func misuseIsRefused() async throws {

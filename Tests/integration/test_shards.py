@@ -24,6 +24,13 @@ class ShardsTests(Case):
         wait_until(lambda: owners(node, *arguments) == expected, lambda: f"{expected} is shown: {owners(node, *arguments)}")
         return expected
 
+    def test_only_members_that_serve_the_shards_are_in_the_table(self):
+        first = self.place.found("looks")
+        self.place.join("serves", first, arguments=("--tag", "jobs.shards=4/1"))
+        self.place.join("stalled", first, arguments=("--tag", "jobs.shards=4/1 stalled"))
+        wait_until(lambda: owners(first, "--count", 4, "--name", "jobs") == [["serves"]] * 4, "one member has all shards")
+        self.assertIn("with --count 4 --replicas 1", first.ask("shards", "--name", "jobs").error)
+
     def test_the_table_follows_the_live_members_and_their_tags(self):
         first = self.place.found("web-1", "--tag", "role=web", "--tag", "zone=y")
         tags = {2: ("role=web", "zone=x"), 3: ("role=web", "zone=y"), 4: ("role=db", "zone=x")}

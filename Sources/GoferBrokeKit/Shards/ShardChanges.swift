@@ -15,6 +15,9 @@ public struct ShardChange: Sendable, Hashable {
     public internal(set) var demoted: [Int] = []
     /// The gained or promoted shards whose handoff reached a time limit. The old owner may still be active.
     public internal(set) var timedOut: [Int] = []
+    /// The lost shards that another member had meanwhile, for example during a partition or a pause of this process. What this node
+    /// has in memory for them may be out of date, so do not save it over the other owner's data.
+    public internal(set) var takenOver: [Int] = []
 }
 
 /// The changes of the shards that this node owns; see ``Shards/changes``.
@@ -44,7 +47,7 @@ public struct ShardChanges: AsyncSequence, Sendable {
 
         /// Releases the losses of the previous change, and waits for the next one.
         ///
-        /// - Returns: Nil if the task is cancelled, or if the node has stopped and all shards were reported as lost.
+        /// - Returns: Nil if the task is cancelled, or if the node or the shards have stopped and all shards were reported as lost.
         /// - Throws: ``/GoferBroke/GoferBrokeError``: `busy` if another iterator is in use.
         public func next() async throws(GoferBrokeError) -> ShardChange? {
             self.isConsumer =

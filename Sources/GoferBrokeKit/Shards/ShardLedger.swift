@@ -4,12 +4,10 @@
 /// The local state of all shards. Changes are computed from it instead of being queued, so they are bounded and none is dropped.
 struct ShardLedger {
     /// An acquisition in progress.
-    struct Wait {
+    struct Wait: Equatable {
         /// Only answers from later rounds count, because only those were given after the claim was visible.
         let round: UInt64
         let since: Duration
-        /// Members that left while they still claimed the shard.
-        var abandonedBy: [String] = []
     }
 
     struct Entry {
@@ -24,9 +22,20 @@ struct ShardLedger {
         /// Another member owned the shard meanwhile, so the application must lose it even if the table still assigns it here.
         var isRevoked = false
         var isForced = false
-        /// The round of the last grant.
+        /// The application has finished starting the shard as its primary.
+        var isStarted = false
+        var handlerCount = 0
+        /// The rounds of the last grant and of the last release.
         var grantRound: UInt64 = 0
+        var releaseRound: UInt64 = 0
+        var grantedEpoch: UInt64 = 0
+        var announcedEpoch: UInt64 = 0
+        /// The greatest epoch of any owner, and the one that it replaced. An epoch between them is an ownership that was missed.
+        var knownEpoch: UInt64 = 0
+        var previousEpoch: UInt64 = 0
         var wait: Wait?
+
+        var takesRequests: Bool { self.isStarted && self.granted == .primary }
     }
 
     private(set) var entries: [Entry]
@@ -41,6 +50,8 @@ struct ShardLedger {
     var claims: [ShardLevel] { self.entries.map { max($0.wanted, $0.held) } }
     var waiting: [Int] { self.entries.indices.filter { self.entries[$0].wait != nil } }
     var holdsNothing: Bool { self.entries.allSatisfy { $0.held == .unowned } }
+    /// Whether a gain or a release waits for the application.
+    var needsReader: Bool { self.entries.contains { $0.granted != $0.announced || $0.held != $0.announced } }
 
     mutating func want(_ level: ShardLevel, of shard: Int, now: Duration) {
         let entry = self.entries[shard]
@@ -54,35 +65,76 @@ struct ShardLedger {
     mutating func revoke(_ shard: Int, now: Duration) {
         self.entries[shard].granted = .unowned
         self.entries[shard].isRevoked = self.entries[shard].held != .unowned
-        self.restartWait(shard, now: now)
+        self.restartWait(shard, now: self.entries[shard].wait?.since ?? now)
     }
 
-    mutating func grant(_ shard: Int, isForced: Bool) {
+    /// Makes the answers so far, and the time that has passed, count for nothing.
+    mutating func restartWaits(now: Duration) {
+        for shard in self.waiting { self.restartWait(shard, now: now) }
+    }
+
+    mutating func grant(_ shard: Int, epoch: UInt64, isForced: Bool) {
         self.entries[shard].granted = self.entries[shard].wanted
         self.entries[shard].isForced = isForced
         self.entries[shard].grantRound = self.round
+        self.entries[shard].grantedEpoch = epoch
         self.entries[shard].wait = nil
     }
 
-    mutating func noteAbandoned(_ shard: Int, by name: String) {
-        self.entries[shard].wait?.abandonedBy.append(name)
+    /// Records an ownership of any member.
+    mutating func note(_ epoch: UInt64, of shard: Int) {
+        let entry = self.entries[shard]
+        guard epoch != entry.knownEpoch else { return }
+        self.entries[shard].knownEpoch = max(entry.knownEpoch, epoch)
+        self.entries[shard].previousEpoch = max(entry.previousEpoch, min(entry.knownEpoch, epoch))
+    }
+
+    /// Takes another member's knowledge, and revokes each shard that had an owner of which this node did not know.
+    mutating func merge(_ history: [UInt64], now: Duration, isExpected: (UInt64) -> Bool) {
+        for (shard, epoch) in zip(self.entries.indices, history) {
+            let entry = self.entries[shard]
+            guard epoch > entry.previousEpoch, epoch != entry.knownEpoch, entry.held == .unowned || !isExpected(epoch) else { continue }
+            self.note(epoch, of: shard)
+            if max(entry.held, entry.granted) != .unowned { self.revoke(shard, now: now) }
+        }
+    }
+
+    /// Returns false if the shard takes no requests.
+    mutating func beginHandler(of shard: Int) -> Bool {
+        guard self.entries[shard].takesRequests else { return false }
+        self.entries[shard].handlerCount += 1
+        return true
+    }
+
+    /// Returns whether a loss was waiting for this handler.
+    mutating func endHandler(of shard: Int) -> Bool {
+        self.entries[shard].handlerCount -= 1
+        return self.entries[shard].handlerCount == 0 && !self.entries[shard].takesRequests
     }
 
     /// The application has finished with the last change. Returns whether that released anything.
     mutating func release(now: Duration) -> Bool {
-        let shards = self.entries.indices.filter { self.entries[$0].held > self.entries[$0].announced }
-        for shard in shards {
-            self.entries[shard].held = self.entries[shard].announced
-            if self.entries[shard].held == .unowned { self.entries[shard].isRevoked = false }
+        var hasReleased = false
+        for shard in self.entries.indices {
+            let entry = self.entries[shard]
+            self.entries[shard].isStarted = entry.announced == .primary
+            guard entry.held > entry.announced else { continue }
+            self.entries[shard].held = entry.announced
+            self.entries[shard].releaseRound = self.round
+            if entry.announced == .unowned { self.entries[shard].isRevoked = false }
             self.restartWait(shard, now: now)
+            hasReleased = true
         }
-        return !shards.isEmpty
+        return hasReleased
     }
 
-    /// The next change for the application. Losses come first and alone, so that slow gains do not delay their release.
-    mutating func takeChange() -> ShardChange? {
-        var shards = self.entries.indices.filter { self.entries[$0].granted < self.entries[$0].announced }
-        if shards.isEmpty { shards = self.entries.indices.filter { self.entries[$0].granted > self.entries[$0].announced } }
+    /// The next change for the application. Losses come first and alone, so that slow gains do not delay their release. A loss waits
+    /// for the shard's running handlers.
+    mutating func takeChange(withGains: Bool = true) -> ShardChange? {
+        var shards = self.entries.indices.filter {
+            self.entries[$0].granted < self.entries[$0].announced && self.entries[$0].handlerCount == 0
+        }
+        if shards.isEmpty, withGains { shards = self.entries.indices.filter { self.entries[$0].granted > self.entries[$0].announced } }
         guard !shards.isEmpty else { return nil }
         var change = ShardChange()
         for shard in shards {
@@ -91,9 +143,14 @@ struct ShardLedger {
             if entry.granted == .unowned { change.lost.append(shard) }
             if entry.granted == .primary { change.promoted.append(shard) }
             if entry.announced == .primary { change.demoted.append(shard) }
-            if entry.isForced, entry.granted > entry.announced { change.timedOut.append(shard) }
+            if entry.isRevoked { change.takenOver.append(shard) }
+            if entry.granted > entry.announced {
+                if entry.isForced { change.timedOut.append(shard) }
+                self.entries[shard].announcedEpoch = entry.grantedEpoch
+            }
             self.entries[shard].announced = entry.granted
             self.entries[shard].held = max(entry.held, entry.granted)
+            self.entries[shard].isStarted = false
         }
         return change
     }

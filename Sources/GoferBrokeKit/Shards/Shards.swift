@@ -13,35 +13,47 @@ public import GoferBroke
 /// }
 /// ```
 ///
+/// Members that read ``changes`` get shards, and ``request(_:key:_:timeout:)`` finds a key's owner.
+///
 /// A new owner starts only after a live old owner has released the shard, or after a time limit, which is reported. So a shard has at
 /// most one active primary and at most ``Options/replicas`` active owners.
 ///
 /// **A partition can give a shard two owners**, and so can a pause that gets a node declared dead. This is not consensus: protect data
-/// that must never have two writers with a lease or a conditional write in the store that holds it.
+/// that must never have two writers with a lease, or with a conditional write that checks ``epoch(of:)``.
 ///
-/// It runs until the node stops. When the node leaves, it sets the tag `draining` and releases its shards first.
+/// It runs until the node stops or ``stop()`` is called. When the node leaves, it sets the tag `draining` and releases its shards first.
 public final class Shards: Sendable {
     /// The settings. `name`, `count`, `replicas` and `filter` must be the same on all nodes.
     public struct Options: Sendable {
-        /// Keeps independent sets of shards apart. The request name is this name followed by `.shards`.
+        /// Keeps independent sets of shards apart. The request name and the tag are this name followed by `.shards`.
         public var name: String
         /// The number of shards: 1 to 65,536.
         public var count: Int
         /// The number of owners of each shard, including the primary: 1 to 16.
         public var replicas: Int
-        /// Selects the owners among the live members. A selected member that does not run `Shards` leaves its shards unserved.
+        /// Selects the owners among the live members that read their changes.
         public var filter: MemberFilter
         /// How long the members must stay unchanged before shards are reassigned: 0 to 24 hours.
         public var settleTime: Duration
         /// The longest that further changes can postpone a reassignment: `settleTime` to 24 hours.
         public var settleTimeLimit: Duration
         /// How long a new owner waits for a release: above `settleTimeLimit`, for which the old owner may lag, and at most 24 hours.
+        ///
+        /// It is also how long a change may wait for the application before this node gets no more shards.
         public var handoffTimeout: Duration
         /// How long a node that starts without any other live member waits before it takes shards: 0 to 24 hours.
         ///
         /// A node whose only seed is itself is alone after a restart until the others dial it, which they do about every
         /// `Cluster.ReconnectInterval`. Use 0 only if that cannot happen, as with a single node.
         public var aloneTime: Duration
+        /// How long nodes that start together wait before they take shards, unless they meet one that is past this wait: 0 to 24 hours.
+        /// No node waits longer than `aloneTime`.
+        ///
+        /// Seeds that restart together know only each other until the other members dial them. Use at least 0.6 times
+        /// `Cluster.ReconnectInterval`.
+        public var foundingTime = Duration.seconds(6)
+        /// How many requests by key may wait on this node for an owner: 0 to 1,000,000. Their inputs stay in memory meanwhile.
+        public var waitingRequestLimit = 10_000
 
         /// Makes settings. ``Shards/init(on:options:)`` checks them.
         public init(
@@ -68,28 +80,17 @@ public final class Shards: Sendable {
         case replica
     }
 
-    struct State {
-        var table: ShardTable
-        var handoff: ShardHandoff
-        /// The input of the next table, and the part of it that affects the result.
-        var members: [Member] = []
-        var candidates: [CorePlacement.Candidate] = []
-        /// The times of the first and the last change of `candidates` since the last reassignment.
-        var unsettled: (first: Duration, last: Duration)?
-        var hasConsumer = false
-        /// The node is leaving or has stopped, and wants no shards.
-        var isRetiring = false
-    }
-
     /// The settings in use.
     public let options: Options
     let node: any ClusterNode
     let runtime: any NodeRuntime
-    let state: Lock<State>
+    let state: Lock<ShardState>
     /// One for each task that waits.
-    let signals = (settle: NodeSignal(), acquire: NodeSignal(), mismatch: NodeSignal(), consumer: NodeSignal(), leave: NodeSignal())
+    let signals = (review: NodeSignal(), acquire: NodeSignal(), consumer: NodeSignal(), router: NodeSignal())
+    /// Fulfilled when everything is released and the tag is gone, or the node has stopped.
+    let ended = NodePromise<Void>()
 
-    /// Starts to take part. The node takes no shard before it is synced and the members have settled.
+    /// Starts to take part. The node takes no shard before it is synced, ``changes`` is read, and the members have settled.
     ///
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `invalidArgument`, `invalidName`, `busy` if the node already has shards of this name,
     ///   `closed`, `notSupported`.
@@ -99,15 +100,23 @@ public final class Shards: Sendable {
             let reason = "expected 0 <= settleTime <= settleTimeLimit < handoffTimeout <= 24 hours, found \(settle), \(limit), \(timeout)"
             throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
         }
-        guard (.zero ... .seconds(86_400)).contains(options.aloneTime) else {
-            let reason = "expected 0 <= aloneTime <= 24 hours, found \(options.aloneTime)"
+        for (name, time) in [("aloneTime", options.aloneTime), ("foundingTime", options.foundingTime)]
+        where time < .zero || time > .seconds(86_400) {
+            throw GoferBrokeError(
+                code: .invalidArgument,
+                operation: "start shards",
+                reason: "expected 0 <= \(name) <= 24 hours, found \(time)"
+            )
+        }
+        guard (0...1_000_000).contains(options.waitingRequestLimit) else {
+            let reason = "expected 0 <= waitingRequestLimit <= 1000000, found \(options.waitingRequestLimit)"
             throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
         }
         let table = try ShardTable(members: [], count: options.count, replicas: options.replicas)
         self.options = options
         self.node = node
         self.runtime = try node.requireRuntime(for: "start shards")
-        self.state = Lock(State(table: table, handoff: ShardHandoff(options: options)))
+        self.state = Lock(ShardState(options: options, node: node.name, table: table, now: self.runtime.now))
         try self.start()
     }
 
@@ -123,16 +132,18 @@ public final class Shards: Sendable {
     /// **Asking for the next change releases the losses of the previous one**, so finish stopping them inside the loop's body.
     /// A slow reader gets merged changes: a gain and a loss of the same shard that it has not seen cancel each other. When the node
     /// stops, all remaining shards are reported as lost and the sequence ends.
+    ///
+    /// A node gets no shards while a change has waited for longer than ``Options/handoffTimeout``, or no loop has existed for that long.
     public var changes: ShardChanges {
         ShardChanges(shards: self)
     }
 
     /// The shard that a key belongs to.
     public func shard(of key: String) -> Int {
-        self.table.shard(of: key)
+        CorePlacement.shard(of: Array(key.utf8), count: self.options.count)
     }
 
-    /// The owners of a key in ``table``, the primary first. Use it to route requests.
+    /// The owners of a key in ``table``, the primary first.
     public func owners(of key: String) -> [String] {
         self.table.owners(of: key)
     }
@@ -147,25 +158,50 @@ public final class Shards: Sendable {
         }
     }
 
+    /// The epoch of this node's ownership of a shard, from its gain until its release; otherwise nil. A promotion gives a new one.
+    ///
+    /// It is greater than the epoch of every earlier ownership that this node knows of, and fits in an `Int64`. Store it with the shard's
+    /// data when you start the shard, and let the store refuse writes with a lower one. The two sides of a partition do not know each
+    /// other's later epochs, so the newer owner may have the lower one.
+    public func epoch(of shard: Int) -> UInt64? {
+        guard (0..<self.options.count).contains(shard) else { return nil }
+        let entry = self.state.withLock { $0.handoff.ledger.entries[shard] }
+        return entry.held == .unowned ? nil : entry.announcedEpoch
+    }
+
+    /// Hands this node's shards to the others and stops, while the node keeps running. The name is then free for new shards.
+    ///
+    /// The loop over ``changes`` gets the losses and ends, so do not wait for this call inside that loop. If there is no loop, the
+    /// shards count as stopped. It returns after ``Options/handoffTimeout`` at the latest, or when the task is cancelled; the handoff
+    /// then continues.
+    public func stop() async {
+        self.beginHandOver(isLeaving: false)
+        _ = await self.runtime.withTimeout(self.options.handoffTimeout) { await self.ended.value() }
+    }
+
     func nextChange() async -> ShardChange? {
-        let now = self.runtime.now
-        if self.state.withLock({ $0.handoff.ledger.release(now: now) }) {
+        if self.update({ $0.readerAsks(now: $1) }) {
             self.signals.acquire.raise()
-            self.signals.leave.raise()
+            self.signals.review.raise()
         }
-        var isRunning = true
+        defer { self.update { $0.reader = .away(since: $1) } }
         while !Task.isCancelled {
-            if let change = self.state.withLock({ $0.handoff.ledger.takeChange() }) { return change }
-            guard isRunning else { break }
-            isRunning = await self.signals.consumer.wait()
+            let (change, isOver) = self.update { state, _ in (state.takeChange(), state.hasEnded && state.handoff.ledger.holdsNothing) }
+            if let change {
+                if !change.takenOver.isEmpty { self.reportTakeover(of: change.takenOver.count) }
+                return change
+            }
+            guard !isOver, await self.signals.consumer.wait() else { break }
         }
         return nil
     }
-}
 
-extension Problem.Code {
-    /// This node started shards that their old owner had not released within the time limit.
-    public static let shardHandoffTimedOut = Self(rawValue: "shard_handoff_timed_out")
-    /// A live member uses another shard count or number of replicas under the same name.
-    public static let shardSettingsDiffer = Self(rawValue: "shard_settings_differ")
+    /// Runs `body` with the time. A pause of the process is noticed first, so that nothing is decided on what was true before it.
+    func update<Value: Sendable>(_ body: (inout ShardState, _ now: Duration) -> Value) -> Value {
+        self.state.withLock { state in
+            let now = self.runtime.now
+            if state.advance(to: now) { self.signals.acquire.raise() }
+            return body(&state, now)
+        }
+    }
 }

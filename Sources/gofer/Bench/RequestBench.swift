@@ -6,6 +6,7 @@ internal import CGoferBrokeBench
 internal import Dispatch
 internal import GoferBroke
 internal import GoferBrokeConfiguration
+internal import GoferBrokeKit
 
 /// `gofer bench request`
 struct BenchRequest: AsyncParsableCommand {
@@ -14,7 +15,8 @@ struct BenchRequest: AsyncParsableCommand {
         abstract: "Measures the round trip of a request to another process.",
         discussion: """
             One process sends 100 bytes and waits until another has returned them: over a bare TCP connection, as a request through \
-            the C API, and as a request through the Swift API. The three take turns, so the ratios compare figures of the same moment.
+            the C API, as a request through the Swift API, and as a request by key to the owner of a shard. The four take turns, \
+            so the ratios compare figures of the same moment.
             """
     )
 
@@ -24,6 +26,7 @@ struct BenchRequest: AsyncParsableCommand {
 
     static let key = RequestKey<[UInt8], [UInt8]>("echo")
     static let responder = "responder"
+    static let shardOptions = Shards.Options(filter: MemberFilter(names: [Self.responder]), settleTime: .zero, aloneTime: .zero)
     /// Round trips of one kind before the next kind has its turn.
     private static let batch = 250
     private static let patience = Duration.seconds(30)
@@ -53,19 +56,27 @@ struct BenchRequest: AsyncParsableCommand {
         guard socket >= 0 else { throw Self.failure }
         defer { gb_bench_tcp_close(socket) }
         try await Self.waitForResponder(host, node)
+        let shards = try Shards(on: node, options: Self.shardOptions)
+        _ = try await Self.request(shards, key: "first")
 
-        var (bare, throughC, throughSwift) = ([UInt64](), [UInt64](), [UInt64]())
+        var (bare, throughC, throughSwift, byKey) = ([UInt64](), [UInt64](), [UInt64](), [UInt64]())
         while bare.count < self.trials {
             let count = min(Self.batch, self.trials - bare.count)
             bare += try await Self.times(count) { gb_bench_tcp_round_trip(socket) }
             throughC += try await Self.times(count) { host.request(to: Self.responder) }
             for _ in 0..<count { throughSwift.append(try await Self.request(node)) }
+            for number in 0..<count { byKey.append(try await Self.request(shards, key: "user:\(number)")) }
         }
         await node.shutdown()
-        try self.report(bare: BenchTimes(bare), throughC: BenchTimes(throughC), throughSwift: BenchTimes(throughSwift))
+        try self.report(
+            bare: BenchTimes(bare),
+            throughC: BenchTimes(throughC),
+            throughSwift: BenchTimes(throughSwift),
+            byKey: BenchTimes(byKey)
+        )
     }
 
-    private func report(bare: BenchTimes, throughC: BenchTimes, throughSwift: BenchTimes) throws {
+    private func report(bare: BenchTimes, throughC: BenchTimes, throughSwift: BenchTimes, byKey: BenchTimes) throws {
         var report = BenchReport(bench: "request", title: "\(self.trials) round trips of \(GB_BENCH_REQUEST_SIZE) bytes, two processes")
         report.add("trials", Double(self.trials))
         report.add("tcp_median_us", bare.median, beside: "blocking sockets alone")
@@ -75,6 +86,8 @@ struct BenchRequest: AsyncParsableCommand {
         report.add("swift_median_us", throughSwift.median)
         report.add("swift_p99_us", throughSwift.microseconds(atPercentile: 99))
         report.add("swift_ratio", throughSwift.median / bare.median, beside: "to bare TCP; target: at most 12")
+        report.add("key_median_us", byKey.median)
+        report.add("key_ratio", byKey.median / throughSwift.median, beside: "to a plain request through Swift; target: at most 1.2")
         try report.show(isJSON: self.json)
     }
 
@@ -90,11 +103,19 @@ struct BenchRequest: AsyncParsableCommand {
         }
     }
 
-    /// Returns nanoseconds.
     private static func request(_ node: GossipNode) async throws -> UInt64 {
+        try await Self.time { try await node.request(Self.key, $0, to: Self.responder, timeout: Self.patience) }
+    }
+
+    private static func request(_ shards: Shards, key: String) async throws -> UInt64 {
+        try await Self.time { try await shards.request(Self.key, key: key, $0, timeout: Self.patience) }
+    }
+
+    /// Returns nanoseconds.
+    private static func time(_ echo: ([UInt8]) async throws -> [UInt8]) async throws -> UInt64 {
         let message = [UInt8](repeating: 0, count: Int(GB_BENCH_REQUEST_SIZE))
         let begin = ContinuousClock.now
-        let answer = try await node.request(Self.key, message, to: Self.responder, timeout: Self.patience)
+        let answer = try await echo(message)
         let time = ContinuousClock.now - begin
         guard answer == message else { throw Self.failure }
         return UInt64(time / .nanoseconds(1))
@@ -132,10 +153,12 @@ struct BenchResponder: AsyncParsableCommand {
         let node = try BenchRequest.startNode(BenchRequest.responder, seedPort: self.nodePort)
         defer { withExtendedLifetime(node) {} }
         try node.serve(BenchRequest.key) { message, _ in message }
+        let shards = try Shards(on: node, options: BenchRequest.shardOptions)
+        try shards.serve(BenchRequest.key) { _, message in message }
         let port = self.tcpPort
         DispatchQueue(label: "gofer.bench.tcp").async { gb_bench_tcp_echo(port) }
         DispatchQueue(label: "gofer.bench.echo").async { host.echo() }
-        while true { try await Task.sleep(for: .seconds(3_600)) }
+        for try await _ in shards.changes {}
     }
 }
 

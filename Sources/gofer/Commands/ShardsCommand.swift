@@ -12,8 +12,8 @@ struct ShardsCommand: ParsableCommand {
         abstract: "Shows which live members own each shard.",
         discussion: """
             The table is computed from the members that the node sees as alive or suspect, and from their tags zone, weight and \
-            draining. It is the table that an application computes with the same count, replicas and tags. It does not show \
-            handoffs that are in progress. The first owner of a shard is its primary.
+            draining. If members run the Swift type Shards with this name, count and replicas, it has only those that take shards. \
+            It does not show handoffs that are in progress. The first owner of a shard is its primary.
 
             Examples:
 
@@ -31,12 +31,20 @@ struct ShardsCommand: ParsableCommand {
     var tag: [String] = []
     @Option(name: .long, parsing: .unconditional, help: "Show only the shard of this key.")
     var key: String?
+    @Option(name: .long, help: "The name of the application's shards.")
+    var name = "kit"
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let count = try Self.number(self.count, "--count", atMost: CorePlacement.shardCountMax)
         let replicas = try Self.number(self.replicas, "--replicas", atMost: CorePlacement.replicaCountMax)
-        let members = try self.members()
+        let (selected, key) = (try self.members(), ShardTag.key(for: self.name))
+        let serving = ShardTag.owners(among: selected, key: key, count: count, replicas: replicas)
+        let members = serving.isEmpty ? selected : serving
+        if serving.isEmpty, let tag = selected.lazy.compactMap({ ShardTag(of: $0, key: key) }).first, !self.client.json {
+            let settings = "--count \(tag.count) --replicas \(tag.replicas)"
+            Console.complain("note: this is not the table in use; members run the shards \(self.name.quoted) with \(settings)")
+        }
         let table = try ShardTable(members: members, count: count, replicas: replicas)
         guard table.owners.contains(where: { !$0.isEmpty }) else {
             let message = "every matching member has the tag weight=0 or draining=true, so no shard has an owner; see gofer members"

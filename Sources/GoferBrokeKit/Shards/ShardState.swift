@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides whether this node takes shards, and which ones it wants. It does no I/O.
+
+internal import GoferBroke
+
+struct ShardState {
+    /// Where the application's loop over the changes is.
+    enum Reader: Equatable {
+        case notStarted
+        case waiting
+        case away(since: Duration)
+    }
+
+    struct Counts {
+        var gained = 0
+        var timedOut = 0
+        var takenOver = 0
+        var requests = 0
+        var retries = 0
+    }
+
+    /// ``review(_:now:)`` must run at least this often.
+    static let tick = Duration.seconds(1)
+    /// The failure detector needs longer than this to declare a silent member dead.
+    private static let pauseTime = Duration.seconds(3)
+
+    let options: Shards.Options
+    var handoff: ShardHandoff
+    var router = ShardRouter()
+    var counts = Counts()
+    var reader = Reader.notStarted
+    var hasConsumer = false
+    /// When the node was synced.
+    var syncTime: Duration?
+    /// When the node began to leave or the shards began to stop, and until when it keeps its shards.
+    var handOver: (isLeaving: Bool, until: Duration)?
+    var hasEnded = false
+    /// The handlers of requests by key, by name.
+    var services: [String: RequestService] = [:]
+    private(set) var table: ShardTable
+    private(set) var tag: ShardTag
+    /// Since when shards in the table lack an owner that serves them, with the reason.
+    private(set) var unserved: (since: Duration, reason: String)?
+
+    private let node: String
+    private let tagKey: String
+    /// The input of the next table, and the part of it that affects the result.
+    private var members: [Member] = []
+    private var candidates: [CorePlacement.Candidate] = []
+    /// The times of the first and the last change of `candidates` since the last reassignment.
+    private var unsettled: (first: Duration, last: Duration)?
+    /// Whether the ledger wants the table's shards (true) or none (false). Nil if the table has changed since.
+    private var wantsTable: Bool? = false
+    private var liveNames: [String] = []
+    /// Since when something waits for a reader that is away.
+    private var readerNeededSince: Duration?
+    private var lastTime: Duration
+
+    init(options: Shards.Options, node: String, table: ShardTable, now: Duration) {
+        (self.options, self.node, self.table, self.lastTime) = (options, node, table, now)
+        self.handoff = ShardHandoff(options: options, node: node)
+        self.tagKey = ShardTag.key(for: options.name)
+        self.tag = ShardTag(count: options.count, replicas: options.replicas, state: .idle)
+    }
+
+    /// Returns true if the process was paused since the last call.
+    mutating func advance(to now: Duration) -> Bool {
+        let gap = now - self.lastTime
+        self.lastTime = now
+        guard gap > Self.pauseTime else { return false }
+        self.handoff.notePause(now: now)
+        if case .away = self.reader { self.reader = .away(since: now) }
+        if self.tag.state != .stalled { self.readerNeededSince = nil }
+        self.unserved = nil
+        self.syncTime = self.syncTime.map { $0 + gap }
+        return true
+    }
+
+    // MARK: The reader
+
+    /// The application asks for the next change. Returns whether that has released shards, or changes what this node can take.
+    mutating func readerAsks(now: Duration) -> Bool {
+        (self.reader, self.readerNeededSince) = (.waiting, nil)
+        return self.handoff.ledger.release(now: now) || self.tag.state == .idle || self.tag.state == .stalled
+    }
+
+    mutating func takeChange() -> ShardChange? {
+        guard let change = self.handoff.ledger.takeChange(withGains: !self.handoff.isInDoubt) else { return nil }
+        self.counts.gained += change.gained.count
+        self.counts.timedOut += change.timedOut.count
+        self.counts.takenOver += change.takenOver.count
+        return change
+    }
+
+    // MARK: The table
+
+    /// Brings everything up to date with the members and the time. Returns when it must run again.
+    mutating func review(_ all: [Member], now: Duration) -> Duration {
+        self.handoff.observe(all, now: now)
+        let live = all.filter(MemberFilter.live.matches)
+        self.tag.state = self.ownState(among: live, now: now)
+        var due = now + Self.tick
+        if let syncTime = self.syncTime {
+            let end = syncTime + (live.count > 1 ? min(self.options.foundingTime, self.options.aloneTime) : self.options.aloneTime)
+            if now >= end { self.handoff.isEstablished = true } else { due = min(due, end) }
+            due = min(due, self.updateTable(live, now: now) ?? due)
+            self.updateUnserved(now: now)
+        }
+        if let until = self.handOver?.until, until > now { due = min(due, until) }
+        self.updateWants(now: now)
+        if self.handOver?.isLeaving == false, !self.hasConsumer {
+            while self.takeChange() != nil {}
+            _ = self.handoff.ledger.release(now: now)
+        }
+        return due
+    }
+
+    /// Whether a leave or a stop has released everything.
+    func isHandedOver(now: Duration) -> Bool {
+        self.handOver.map { now >= $0.until } == true && self.handoff.ledger.holdsNothing
+    }
+
+    private mutating func ownState(among live: [Member], now: Duration) -> ShardTag.State {
+        // A leave sets the tag `draining` instead, which members of release 0.2 know too.
+        if self.handOver?.isLeaving == false { return .stopping }
+        guard self.syncTime != nil, self.reader != .notStarted else { return .idle }
+        if case .away = self.reader, !self.hasConsumer || self.handoff.ledger.needsReader {
+            self.readerNeededSince = self.readerNeededSince ?? now
+        }
+        if let since = self.readerNeededSince, now - since >= self.options.handoffTimeout { return .stalled }
+        return self.isExcluded(among: live) ? .excluded : .serving
+    }
+
+    /// A node stays out while members with other settings serve. If both began at once, the older process wins.
+    private func isExcluded(among live: [Member]) -> Bool {
+        let own = live.first(where: \.isSelf).map { ($0.generation, $0.name) } ?? (.max, "")
+        return self.handoff.mismatches.contains { peer, tag in
+            guard tag.state == .serving, live.contains(where: { $0.name == peer.name && self.options.filter.matches($0) }) else {
+                return false
+            }
+            return self.tag.state != .serving || (peer.generation, peer.name) < own
+        }
+    }
+
+    /// Returns when the members will have settled, if they have not.
+    private mutating func updateTable(_ live: [Member], now: Duration) -> Duration? {
+        var members = live.filter(self.options.filter.matches)
+        // Tables must agree, so the old rule holds for as long as a member follows it.
+        if !self.handoff.speaksVersion1, self.handoff.legacyPeers.isEmpty {
+            members = ShardTag.owners(among: members, key: self.tagKey, count: self.options.count, replicas: self.options.replicas)
+        }
+        let candidates = members.filter { $0.weight > 0 }.map {
+            CorePlacement.Candidate(name: $0.name, zone: $0.tags["zone"] ?? "", weight: $0.weight)
+        }
+        self.members = members
+        if candidates != self.candidates { (self.candidates, self.unsettled) = (candidates, (self.unsettled?.first ?? now, now)) }
+        let due = self.unsettled.map { min($0.last + self.options.settleTime, $0.first + self.options.settleTimeLimit) }
+        let isSettled = due.map { $0 <= now } == true
+        // Routing need not wait for the first settle time. Only a lack of memory gives no table.
+        let isNew = isSettled || (self.table.owners[0].isEmpty && !candidates.isEmpty)
+        if isNew, let table = try? ShardTable(members: members, count: self.options.count, replicas: self.options.replicas) {
+            self.table = table
+        }
+        if isSettled { (self.unsettled, self.wantsTable) = (nil, nil) }
+        let names = live.map(\.name)
+        if isNew || names != self.liveNames {
+            self.liveNames = names
+            let present = Set(names)
+            self.router.routes = self.table.owners.map { $0.first.flatMap { present.contains($0) ? $0 : nil } }
+        }
+        return isSettled ? nil : due
+    }
+
+    private mutating func updateWants(now: Duration) {
+        let isRetiring = self.hasEnded || self.handOver.map { now >= $0.until } == true
+        let takesShards = self.handoff.isEstablished && !isRetiring && [.serving, .stopping].contains(self.tag.state)
+        guard takesShards != self.wantsTable, !takesShards || self.wantsTable == nil || self.unsettled == nil else { return }
+        self.wantsTable = takesShards
+        for (shard, owners) in self.table.owners.enumerated() {
+            let rank = takesShards ? owners.firstIndex { $0.utf8.elementsEqual(self.node.utf8) } : nil
+            self.handoff.ledger.want(rank.map { $0 == 0 ? .primary : .replica } ?? .unowned, of: shard, now: now)
+        }
+    }
+
+    private mutating func updateUnserved(now: Duration) {
+        let legacy = Set(self.handoff.legacyPeers.map(\.name))
+        let idle = self.members.filter { member in
+            member.weight > 0 && !member.isSelf && !legacy.contains(member.name)
+                && ShardTag(of: member, key: self.tagKey)?.state != .serving
+        }
+        var reason: String?
+        if self.candidates.isEmpty {
+            reason = "no live member that matches the filter and has a weight reads the changes"
+        } else if self.reader != .notStarted, !idle.isEmpty {
+            reason = "the table has members that do not read the changes: \(Shards.list(idle.map(\.name)))"
+        }
+        // An excluded node has its own problem, and so has a stalled one.
+        if self.tag.state == .excluded || self.tag.state == .stalled { reason = nil }
+        self.unserved = reason.map { (self.unserved?.since ?? now, $0) }
+    }
+
+    /// The node or the shards have stopped.
+    mutating func end(now: Duration) {
+        self.hasEnded = true
+        self.updateWants(now: now)
+    }
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+// The problems and metrics of a set of shards.
+
+public import GoferBroke
+
+extension Problem.Code {
+    /// This node started shards that their old owner had not released within the time limit.
+    public static let shardHandoffTimedOut = Self(rawValue: "shard_handoff_timed_out")
+    /// A live member uses another shard count or number of replicas under the same name.
+    public static let shardSettingsDiffer = Self(rawValue: "shard_settings_differ")
+    /// Another member had shards while this node had them too.
+    public static let shardsTakenOver = Self(rawValue: "shards_taken_over")
+    /// The application has not asked for the next change of shards within the time limit.
+    public static let shardChangesNotRead = Self(rawValue: "shard_changes_not_read")
+    /// Shards have had no owner that serves them for longer than the time limit.
+    public static let shardsUnserved = Self(rawValue: "shards_unserved")
+    /// The epochs of all shards do not fit in `Cluster.MaxValueSize`.
+    public static let shardHistoryTooLarge = Self(rawValue: "shard_history_too_large")
+}
+
+extension Shards {
+    private typealias Condition = (code: Problem.Code, message: String, detail: String, advice: String)
+
+    private static let renewalInterval = Duration.seconds(10)
+
+    private var quotedName: String { "\"\(self.options.name)\"" }
+
+    /// Reports each condition that holds, unless that was done recently.
+    func reportConditions(last reported: inout [Problem.Code: Duration]) {
+        let (conditions, now) = self.update { (self.conditions(of: $0, now: $1), $1) }
+        for (code, message, detail, advice) in conditions where reported[code].map({ now - $0 >= Self.renewalInterval }) != false {
+            reported[code] = now
+            self.runtime.report(code, message: message, detail: detail, advice: advice, quietTime: Self.renewalInterval * 2)
+        }
+    }
+
+    private func conditions(of state: ShardState, now: Duration) -> [Condition] {
+        var found: [Condition] = []
+        let limit = self.options.handoffTimeout
+        if case let mismatches = state.handoff.mismatches, !mismatches.isEmpty {
+            let others = Self.list(mismatches.map { "\($0.peer.name) has count \($0.tag.count) and replicas \($0.tag.replicas)" })
+            let own = "count \(self.options.count) and replicas \(self.options.replicas)"
+            let effect = state.tag.state == .excluded ? "; this node takes no shards" : ""
+            found.append(
+                (
+                    .shardSettingsDiffer, "Members use different shard settings, so only those that came first get shards.",
+                    "\(self.quotedName) has \(own) on this node, but \(others)\(effect)",
+                    "Use the same count and replicas on all nodes. New settings take effect when the last node with the old ones has stopped."
+                )
+            )
+        }
+        if case .away(let since) = state.reader, now - since >= limit {
+            let effect = state.tag.state == .stalled ? ", so this node takes no shards" : ""
+            found.append(
+                (
+                    .shardChangesNotRead, "The application has stopped reading the changes of its shards.",
+                    "\(self.quotedName) has \(state.hasConsumer ? "been in its loop's body" : "had no loop") for over \(limit)\(effect)",
+                    "Check that the loop over `changes` still runs. If starting or stopping shards takes this long, raise handoffTimeout."
+                )
+            )
+        }
+        if let (since, reason) = state.unserved, now - since >= limit {
+            found.append(
+                (
+                    .shardsUnserved, "Shards have no owner.", "\(self.quotedName): \(reason)",
+                    "Start a member that matches the filter and reads `changes`. Until all run release 0.3, select only such members."
+                )
+            )
+        }
+        if state.handoff.omitsHistory {
+            found.append(
+                (
+                    .shardHistoryTooLarge, "Members cannot exchange the epochs of their shards, so an owner may miss a takeover.",
+                    "\(self.quotedName) has \(self.options.count) shards",
+                    "Raise Cluster.MaxValueSize to 11 bytes for each shard plus 32, and restart the node."
+                )
+            )
+        }
+        return found
+    }
+
+    func reportUnreleased(_ count: Int, by members: [String]) {
+        self.runtime.report(
+            .shardHandoffTimedOut,
+            message: "This node started shards that were not released in time, so they may have two owners.",
+            detail: "\(count) shards of \(self.quotedName) waited for \(Self.list(members))",
+            advice: "Check that the named members are reachable and release shards promptly, or raise handoffTimeout and LeaveTimeout.",
+            quietTime: .seconds(300)
+        )
+    }
+
+    func reportTakeover(of count: Int) {
+        self.runtime.report(
+            .shardsTakenOver,
+            message: "Another member may have worked on shards while this node had them.",
+            detail: "\(count) shards of \(self.quotedName)",
+            advice: "Look for a partition or a pause of a process, and check the shards' data unless its writes are fenced by epochs.",
+            quietTime: .seconds(300)
+        )
+    }
+
+    var metrics: [MetricFamily] {
+        let (entries, counts, waiting) = self.state.withLock { ($0.handoff.ledger.entries, $0.counts, $0.router.waitingCount) }
+        let figures: [(name: String, kind: MetricFamily.Kind, help: String, value: Int)] = [
+            ("owned", .gauge, "Shards that this node has gained and not released.", entries.count { $0.held != .unowned }),
+            ("awaited", .gauge, "Shards that this node should own and cannot start yet.", entries.count { $0.wait != nil }),
+            ("gained_total", .counter, "Shards that this node has gained.", counts.gained),
+            ("timed_out_total", .counter, "Shards that this node started without a release.", counts.timedOut),
+            ("taken_over_total", .counter, "Shards that this node lost because another member had them meanwhile.", counts.takenOver),
+            ("requests_total", .counter, "Requests by key that this node has made.", counts.requests),
+            ("request_retries_total", .counter, "Attempts of requests by key that were refused before they ran.", counts.retries),
+            ("requests_waiting", .gauge, "Requests by key that wait on this node for an owner.", waiting),
+        ]
+        return figures.map { name, kind, help, value in
+            let sample = MetricFamily.Sample(Double(value), labels: ["name": self.options.name])
+            return MetricFamily(name: "goferbroke_shards_\(name)", kind: kind, help: help, samples: [sample])
+        }
+    }
+
+    static func list(_ items: [String]) -> String {
+        items.prefix(5).joined(separator: ", ") + (items.count > 5 ? " and \(items.count - 5) more" : "")
+    }
+}

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests that go to the owner of a key's shard.
+
+public import GoferBroke
+
+/// The payload of a request by key: the key's size in 4 bytes, big-endian, its UTF-8, and the input.
+private struct Keyed<Input: DeltaValue>: DeltaValue {
+    static var deltaValueType: DeltaValueType { .bytes }
+
+    let key: String
+    let input: Input
+
+    func deltaBytes() throws(GoferBrokeError) -> [UInt8] {
+        let (input, size) = (try self.input.deltaBytes(), self.key.utf8.count)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(4 + size + input.count)
+        withUnsafeBytes(of: UInt32(clamping: size).bigEndian) { bytes += $0 }
+        bytes += self.key.utf8
+        bytes += input
+        return bytes
+    }
+}
+
+extension Keyed {
+    init?(deltaBytes bytes: [UInt8]) {
+        let end = 4 + bytes.prefix(4).reduce(0) { $0 << 8 | Int($1) }
+        guard end <= bytes.count, let key = String(validating: bytes[4..<end], as: UTF8.self),
+            let input = Input(deltaBytes: Array(bytes[end...]))
+        else { return nil }
+        self.init(key: key, input: input)
+    }
+}
+
+extension Shards {
+    private static let probeDelays = Duration.milliseconds(10)...Duration.milliseconds(100)
+    /// After these errors, the handler is known not to have run.
+    private static let refusals: [GoferBrokeError.Code] = [.noHandler, .overloaded, .unknownNode, .peerTooOld]
+
+    /// Answers ``request(_:key:_:timeout:)`` for the shards of which this node is the primary, until the service is cancelled or the
+    /// shards stop.
+    ///
+    /// A handler runs only after the loop over ``changes`` has finished starting the key's shard. The loss of a shard is reported only
+    /// when its handlers have returned. Handlers run concurrently, also for one key. Their errors reach the caller as those of a plain
+    /// request do.
+    ///
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: as the node's `serve`. The request name is `NAME.shards.` followed by the key's name.
+    @discardableResult
+    public func serve<Input: DeltaValue, Output: DeltaValue>(
+        _ request: RequestKey<Input, Output>,
+        handler: @escaping @Sendable (_ key: String, _ input: Input) async throws -> Output
+    ) throws(GoferBrokeError) -> RequestService {
+        let service = try self.node.serve(self.keyed(request)) { call, _ in
+            let shard = self.shard(of: call.key)
+            guard self.update({ state, _ in !state.handoff.isInDoubt && state.handoff.ledger.beginHandler(of: shard) }) else {
+                throw GoferBrokeError(code: .noHandler, operation: "", reason: "this node does not serve the shard")
+            }
+            defer { if self.state.withLock({ $0.handoff.ledger.endHandler(of: shard) }) { self.signals.consumer.raise() } }
+            return try await handler(call.key, call.input)
+        }
+        let hasEnded = self.state.withLock { state in
+            if !state.hasEnded { state.services[request.name] = service }
+            return state.hasEnded
+        }
+        guard hasEnded else { return service }
+        service.cancel()
+        throw GoferBrokeError(code: .closed, operation: "serve \(request)", reason: "the shards have stopped")
+    }
+
+    /// Asks the primary of a key's shard, which may be this node. The handler runs at most once.
+    ///
+    /// While the shard has no active owner, the request waits on this node and then goes to the new owner. It is sent again only after
+    /// a refusal, which includes `overloaded`. Concurrent requests may arrive in any order. A node that never reads ``changes`` can
+    /// make requests without getting shards. The timeout includes the wait; it must be positive and at most 24 hours.
+    ///
+    /// - Throws: ``/GoferBroke/GoferBrokeError``. The handler has not run after `unreachable` (no owner took the request in time),
+    ///   `queueFull` (``Options/waitingRequestLimit``), `valueSize`, `invalidName` and `invalidArgument`. It may have run after
+    ///   `handlerFailed`, `memberDied`, `timedOut`, `answerLost`, `cancelled` and `closed`.
+    public func request<Input: DeltaValue, Output: DeltaValue>(
+        _ request: RequestKey<Input, Output>,
+        key: String,
+        _ input: Input,
+        timeout: Duration = .seconds(10)
+    ) async throws(GoferBrokeError) -> Output {
+        let shard = self.shard(of: key)
+        func failure(_ code: GoferBrokeError.Code, _ reason: String) -> GoferBrokeError {
+            GoferBrokeError(code: code, operation: "request \(request) for shard \(shard) of \(self.options.name)", reason: reason)
+        }
+        guard timeout > .zero, timeout <= .seconds(86_400) else {
+            throw failure(.invalidArgument, "the timeout must be positive and at most 24 hours, but is \(timeout)")
+        }
+        let deadline = self.runtime.now + timeout
+        var (remaining, attempt, refusal): (Duration, Int, GoferBrokeError?) = (timeout, 0, nil)
+        while true {
+            let (owner, hasEnded) = self.state.withLock { state in
+                if attempt == 0 { state.counts.requests += 1 }
+                return (state.router.route(to: shard), state.hasEnded)
+            }
+            guard !hasEnded else { throw failure(.closed, "the shards have stopped") }
+            var isOverloaded = false
+            if let owner {
+                do {
+                    return try await self.node.request(self.keyed(request), Keyed(key: key, input: input), to: owner, timeout: remaining)
+                } catch {
+                    guard Self.refusals.contains(error.code) else { throw error }
+                    self.state.withLock { $0.counts.retries += 1 }
+                    (refusal, isOverloaded) = (error, error.code == .overloaded)
+                }
+            }
+            guard self.state.withLock({ $0.router.beginWaiting(limit: self.options.waitingRequestLimit) }) else {
+                throw failure(.queueFull, "\(self.options.waitingRequestLimit) requests already wait for an owner (waitingRequestLimit)")
+            }
+            // An overloaded owner has its shard, and so has one that keeps refusing because it lacks the handler.
+            if isOverloaded || attempt > 1 { await self.backOff(attempt: attempt, until: deadline) }
+            if !isOverloaded { await self.waitForOwner(of: shard, until: deadline) }
+            self.state.withLock { $0.router.endWaiting() }
+            (remaining, attempt) = (deadline - self.runtime.now, attempt + 1)
+            guard !Task.isCancelled else { throw failure(.cancelled, "the task was cancelled") }
+            guard remaining >= .milliseconds(1) else {
+                let owner = self.state.withLock { $0.router.owner(of: shard) }
+                let cause = refusal?.description ?? owner.map { "\($0) has not started the shard" } ?? "the shard has no live owner"
+                throw failure(.unreachable, "no owner took it within \(timeout), so it has not run; \(cause)")
+            }
+        }
+    }
+
+    private func keyed<Input, Output>(_ request: RequestKey<Input, Output>) -> RequestKey<Keyed<Input>, Output> {
+        RequestKey(self.options.name + ".shards." + request.name)
+    }
+
+    private func backOff(attempt: Int, until deadline: Duration) async {
+        let longest = 10 << min(attempt, 6)
+        let delay = Duration.milliseconds(longest / 2 + Int(self.runtime.random() % UInt64(longest / 2)))
+        _ = await self.pause(max(.zero, min(delay, deadline - self.runtime.now)))
+    }
+
+    private func waitForOwner(of shard: Int, until deadline: Duration) async {
+        guard let gate = self.state.withLock({ $0.hasEnded ? nil : $0.router.enterGate(of: shard) }) else { return }
+        self.signals.router.raise()
+        _ = await self.runtime.withTimeout(max(.zero, deadline - self.runtime.now)) { await gate.value() }
+        self.state.withLock { $0.router.leave(gate, of: shard) }
+    }
+
+    /// While requests wait, asks their owners which shards are ready. One request for each owner does that for any number of them.
+    func probeOwners() async {
+        while await self.signals.router.wait() {
+            var delay = Self.probeDelays.lowerBound
+            while self.state.withLock({ $0.router.hasGates }) {
+                for owner in self.state.withLock({ $0.router.beginProbes() }) { self.runtime.spawn { await self.probe(owner) } }
+                guard await self.pause(delay) else { return }
+                delay = min(delay * 2, Self.probeDelays.upperBound)
+            }
+        }
+    }
+
+    private func probe(_ owner: String) async {
+        let question = self.state.withLock { $0.handoff.message(.ready) }.bytes
+        let answer = (try? await self.node.request(self.key, question, to: owner, timeout: Self.requestTimeout)).flatMap(ShardMessage.init)
+        for gate in self.state.withLock({ $0.router.endProbe(of: owner, ready: answer?.shards ?? []) }) { gate.fulfill(()) }
+    }
+}
