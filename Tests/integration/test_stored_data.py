@@ -77,6 +77,8 @@ class MissingFileTests(StoredCase):
             node = self.start()
             node.expect(r"\.data\.unlisted .*file_damaged")
             self.assertEqual("the journal is missing" in node.text, start == 0)
+            codes = [problem["code"] for problem in node.ask("info", "--json").json["problems"]]
+            self.assertEqual("data_directory_incomplete" in codes, start == 0)
             node.kill()
         (saved,) = self.files.glob("*.data.unlisted")
         node = self.start()

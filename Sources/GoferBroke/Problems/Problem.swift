@@ -50,6 +50,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let revocationListOutdated = Self(rawValue: "revocation_list_outdated")
         /// The node has revocation lists, but none from a CA that it knows.
         public static let revocationListUnmatched = Self(rawValue: "revocation_list_unmatched")
+        /// The data directory had been used before, but had no journal when the node started.
+        public static let dataDirectoryIncomplete = Self(rawValue: "data_directory_incomplete")
         /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.
         public static let tlsFilesUnusable = Self(rawValue: "tls_files_unusable")
         /// The node advertises a loopback address, and its network type is not `LOCAL`.

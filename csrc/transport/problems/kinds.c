@@ -63,6 +63,14 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice =
                 "check the directory's permissions and its file system before you stop this node",
         },
+    [GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the data directory had no journal; stored values may be lost",
+            .advice = "set this node's values again, or stop it and restore the journal",
+            .quiet_us = SECONDS(3600),
+        },
     /* Some refusals are repeated only once a minute, so a shorter quiet time would flap. */
     [GB_PROBLEM_LIMIT_REACHED] =
         {

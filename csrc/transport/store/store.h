@@ -41,6 +41,8 @@ void gb_store_forget_loaded(gb_store *store);
 /* A sentence where something was amiss that did not stand against opening; empty: nothing. Lent for
  * the store's life. */
 const char *gb_store_warning(const gb_store *store);
+/* Whether the directory had been used before, but its journal was missing at the start. */
+bool gb_store_has_lost_journal(const gb_store *store);
 /* Known addresses, lent; false: no more. */
 bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
 

@@ -466,6 +466,9 @@ static gb_err node_restore(gb_node *node, const gb_node_options *options, gb_err
                        loaded->torn_size, loaded->size);
         gb_node_notify_limit(node, GB_ESTORE, text);
     }
+    if (gb_store_has_lost_journal(node->store)) {
+        gb_problems_observe(&node->problems, GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE, "", "");
+    }
     if (gb_store_warning(node->store)[0] != '\0') {
         gb_node_notify_limit(node, GB_ESTORE, gb_store_warning(node->store));
     }

@@ -119,7 +119,8 @@ static gb_err store_recover_journal(gb_store *store, gb_err_info *info)
                 ? -errno
                 : 0;
         /* A new directory gets its journal before its generation. */
-        if (has_copy || store->generation != 0) {
+        store->has_lost_journal = has_copy || store->generation != 0;
+        if (store->has_lost_journal) {
             (void)snprintf(store->warning, sizeof store->warning,
                            "data directory %.100s: the journal is missing; starting %s",
                            store->path,
@@ -294,6 +295,11 @@ const gb_journal_content *gb_store_loaded(const gb_store *store)
 const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store)
 {
     return &store->ids;
+}
+
+bool gb_store_has_lost_journal(const gb_store *store)
+{
+    return store->has_lost_journal;
 }
 
 const char *gb_store_warning(const gb_store *store)

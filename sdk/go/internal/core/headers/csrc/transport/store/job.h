@@ -65,6 +65,7 @@ struct gb_store {
     gb_slice address_list;
     gb_cluster_ids ids;
     bool are_ids_unwritten;
+    bool has_lost_journal;
     char warning[GB_ERROR_TEXT_MAX + 1]; /* of the loading; empty: none */
     /* loop */
     gb_map *map;
