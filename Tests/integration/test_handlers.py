@@ -268,6 +268,24 @@ class LimitTests(HandlerCase):
         self.assertIn('goferbroke_script_failures_total{handler="2"} 1\n', metrics)
         self.assertIn("a handler's script failed", a.ask("doctor").output)
 
+    def test_an_interrupted_member_event_or_change_is_repeated_and_holds_up_nothing(self):
+        self.place.environment["GOFERBROKE_HANDLER_TIMEOUT"] = "300ms"
+        script = '[ -e $DIR/go ] || [ "$GOFER_CHANGE_KEY" = fine ] || { echo x >>$DIR/tries; exec sleep 9; }; '
+        a = self.start("member-join,change:g=" + script + 'echo "$GOFER_EVENT $GOFER_CHANGE_KEY" >>$DIR/log')
+        for key in ("slow", "fine"):
+            self.assert_exit(a.ask("set", "g", key, "1"), 0)
+        self.assertEqual(self.lines("log", 1), ["change fine"])
+        self.lines("tries", 2)
+        self.place.file("go", "")
+        self.assertEqual(sorted(self.lines("log", 3)), ["change fine", "change slow", "member-join "])
+
+    def test_a_script_can_make_its_node_leave(self):
+        self.place.environment["GOFERBROKE_LEAVE_TIMEOUT"] = "60s"
+        a = self.start('user="$PROGRAM" leave')
+        a.ask("event", "bye")
+        self.assertEqual(a.end(), 0)
+        self.assertIsNone(a.find("handler failed|problem="), a.text)
+
     def test_a_script_that_exits_has_finished_and_its_background_process_lives_on(self):
         a = self.start(f"query=({WAIT_FOR_GO}; echo late; echo alive >>$DIR/log) & echo started")
         self.assertEqual(self.answer(a, "start").output, "started\n")

@@ -243,6 +243,10 @@ struct LeaveCommand: ParsableCommand {
     func run() throws {
         let session = try self.client.session()
         let (answer, payload) = try session.ask(ClientRequestMessage(.leave), LeaveAnswer.self)
+        // A node waits for its handlers, so a handler must not wait for its node.
+        if Environment.all["GOFER_EVENT"] != nil, Environment.all["GOFER_SELF_NAME"] == answer.node {
+            return try self.client.print(payload) { _ in "\(answer.node.shown()) is leaving\n" }
+        }
         // The node itself gives up after its LeaveTimeout.
         let patience = try self.client.patience(.seconds(30))
         guard session.waitForEnd(within: patience) else {

@@ -10,6 +10,7 @@ actor EventDispatcher {
     private static let absenceTime = Duration.seconds(5)
     /// The same for a node that is alone. It may be a restarted seed that its cluster has yet to find.
     private static let absenceTimeAlone = Duration.seconds(30)
+    private static let retryDelays = Duration.seconds(1)...Duration.seconds(30)
 
     private let node: GossipNode
     private let runners: [ScriptRunner]
@@ -17,6 +18,8 @@ actor EventDispatcher {
     private var ledger: HandlerLedger
     private var writer: HandlerStateWriter?
     private var workers: [Int: Task<Void, Never>] = [:]
+    /// By handler: the latest delay before interrupted runs are repeated, and whether it is still passing.
+    private var retries: [Int: (delay: Duration, isPending: Bool)] = [:]
     /// Set when the node begins to stop. Only member events start after `lastStart`, since a later run would likely be cut short.
     private var stopTimes: (lastStart: ContinuousClock.Instant, deadline: ContinuousClock.Instant)?
     /// The node is about to unlock its data directory, so nothing that would have to be stored may start.
@@ -147,16 +150,32 @@ actor EventDispatcher {
         let isStored = event.kind != "user"
         // The subject is stored first, so that its end is reported even if the node is killed during this run.
         if isStored { await self.store() }
-        var outcome = await self.runners[index].run(event)
-        // The system can be out of processes or descriptors for a while.
-        while isStored, case .failure(let failure) = outcome, failure.progress == .notStarted, self.stopTimes == nil {
-            guard (try? await Task.sleep(for: .seconds(1))) != nil else { break }
-            outcome = await self.runners[index].run(event)
-        }
+        let outcome = await self.runners[index].run(event)
         let isComplete = if case .failure(let failure) = outcome { failure.progress == .exited } else { true }
         self.ledger.finishRun(of: index, isComplete: isComplete)
         if isStored { await self.store() }
         self.workers[index] = nil
+        if self.ledger.backlogs[index].hasInterrupted {
+            self.scheduleRetry(of: index)
+        } else if isStored, self.retries[index]?.isPending == false {
+            self.retries[index] = nil
+        }
+        self.startWorkers()
+    }
+
+    private func scheduleRetry(of index: Int) {
+        guard self.retries[index]?.isPending != true else { return }
+        let delay = self.retries[index].map { min($0.delay * 2, Self.retryDelays.upperBound) } ?? Self.retryDelays.lowerBound
+        self.retries[index] = (delay, true)
+        self.node.runtime?.spawn {
+            if (try? await Task.sleep(for: delay)) != nil { await self.retry(index) }
+        }
+    }
+
+    private func retry(_ index: Int) {
+        guard self.stopTimes == nil else { return }
+        self.retries[index]?.isPending = false
+        self.ledger.backlogs[index].retry()
         self.startWorkers()
     }
 

@@ -14,18 +14,23 @@ struct HandlerBacklog {
     private static let memberRunsMax = 8
     /// Above this many waiting keys, a key that came and went unseen is left out, so that short-lived keys cannot fill the memory.
     static let transientCountMax = 65_536
-    /// The most subjects of interrupted runs that are kept for the next start.
-    private static let interruptedCountMax = 4_096
+
+    private typealias WaitingMember = (number: UInt64, events: [MemberRecord.Event], record: MemberRecord)
 
     let filters: Set<ScriptHandler.Filter>
     private let lengthMax: Int
-    private var members: [[UInt8]: (number: UInt64, events: [MemberRecord.Event], record: MemberRecord)] = [:]
+    private var members: [[UInt8]: WaitingMember] = [:]
     private var lastNumber: UInt64 = 0
+    private var numberAtStart: UInt64 = 0
     private var changes: [ValueID: (change: DeltaChange, isNew: Bool)] = [:]
     private var changeOrder: ArraySlice<ValueID> = []
     private var userEvents: ArraySlice<ScriptEvent> = []
     private var userEventSize = 0
     private var running: Set<HandlerSubject> = []
+    /// What would wait if the current run had not begun.
+    private var runningMembers: [[UInt8]: WaitingMember] = [:]
+    private var runningChange: DeltaChange?
+    /// The subjects of interrupted runs. They wait for ``retry()`` or a newer event, so that they cannot hold up the others.
     private var interrupted: Set<HandlerSubject> = []
     private var memberRuns = 0
     private var isTurnOfChanges = false
@@ -37,6 +42,7 @@ struct HandlerBacklog {
     /// The members, keys and user events that wait.
     var count: Int { self.members.count + self.changes.count + self.userEvents.count }
     var userEventCount: Int { self.userEvents.count }
+    var hasInterrupted: Bool { !self.interrupted.isEmpty }
 
     func watches(_ id: ValueID) -> Bool {
         (id.lane == .user && self.filters.contains(.change(nil)))
@@ -45,7 +51,7 @@ struct HandlerBacklog {
 
     /// Whether the script has yet to finish a run about the subject.
     func owes(_ subject: HandlerSubject) -> Bool {
-        if self.running.contains(subject) || self.interrupted.contains(subject) { return true }
+        if self.running.contains(subject) { return true }
         switch subject {
         case .member(let id): return self.members[id] != nil
         case .value(let id): return self.changes[id] != nil
@@ -54,23 +60,27 @@ struct HandlerBacklog {
 
     /// An event that the handler does not take still cancels the waiting ones that it contradicts.
     mutating func add(_ events: [MemberRecord.Event], of record: MemberRecord) {
-        if events.contains(.join) { self.interrupted.remove(.member(record.id)) }
-        let merged = MemberRecord.merge(self.members[record.id]?.events ?? [], events).filter { self.filters.contains(.member($0)) }
+        self.interrupted.remove(.member(record.id))
         self.lastNumber += 1
-        self.members[record.id] = merged.isEmpty ? nil : (self.lastNumber, merged, record)
+        func merged(_ earlier: WaitingMember?) -> WaitingMember? {
+            let merged = MemberRecord.merge(earlier?.events ?? [], events).filter { self.filters.contains(.member($0)) }
+            return merged.isEmpty ? nil : (self.lastNumber, merged, record)
+        }
+        self.members[record.id] = merged(self.members[record.id])
+        if let running = self.runningMembers[record.id] { self.runningMembers[record.id] = merged(running) }
     }
 
     /// `isNew` means that no script can have seen the key.
     mutating func add(_ change: DeltaChange, of id: ValueID, isNew: Bool) {
         guard self.watches(id) else { return }
-        self.interrupted.remove(.value(id))
+        let wasInterrupted = self.interrupted.remove(.value(id)) != nil
         let waiting = self.changes[id]
         if change.delta == nil, waiting?.isNew == true, self.changes.count > Self.transientCountMax {
             self.changes[id] = nil
             if let index = self.changeOrder.lastIndex(of: id) { self.changeOrder.remove(at: index) }
             return
         }
-        if waiting == nil { self.changeOrder.append(id) }
+        if waiting == nil || wasInterrupted { self.changeOrder.append(id) }
         self.changes[id] = (change, waiting?.isNew ?? isNew)
     }
 
@@ -85,7 +95,7 @@ struct HandlerBacklog {
 
     /// Begins the next run among the given kinds. ``finish(isComplete:)`` must follow before the next call.
     mutating func take(members: Bool = true, changes: Bool = true, userEvents: Bool = true) -> ScriptEvent? {
-        let (hasChanges, hasUserEvents) = (changes && !self.changes.isEmpty, userEvents && !self.userEvents.isEmpty)
+        let (hasChanges, hasUserEvents) = (changes && !self.changeOrder.isEmpty, userEvents && !self.userEvents.isEmpty)
         if members, self.memberRuns < Self.memberRunsMax || !(hasChanges || hasUserEvents), let event = self.takeMembers() {
             self.memberRuns += 1
             return event
@@ -94,7 +104,8 @@ struct HandlerBacklog {
         self.isTurnOfChanges.toggle()
         if hasChanges, self.isTurnOfChanges || !hasUserEvents, let id = self.changeOrder.popFirst() {
             self.running = [.value(id)]
-            return self.changes.removeValue(forKey: id).map { ScriptEvent($0.change) }
+            self.runningChange = self.changes.removeValue(forKey: id)?.change
+            return self.runningChange.map { ScriptEvent($0) }
         }
         guard hasUserEvents, let event = self.userEvents.popFirst() else { return nil }
         self.userEventSize -= event.input.count
@@ -103,20 +114,37 @@ struct HandlerBacklog {
         return event
     }
 
-    /// Ends the current run, and returns its subjects.
+    /// Ends the current run, and returns its subjects. Those of an incomplete run wait again.
     mutating func finish(isComplete: Bool) -> Set<HandlerSubject> {
-        defer { self.running = [] }
-        if !isComplete, self.interrupted.count < Self.interruptedCountMax { self.interrupted.formUnion(self.running) }
+        defer { (self.running, self.runningMembers, self.runningChange) = ([], [:], nil) }
+        // A script that never completes must not fill the memory with short-lived keys.
+        guard !isComplete, self.interrupted.count < Self.transientCountMax else { return self.running }
+        for (id, member) in self.runningMembers {
+            self.members[id] = member
+            if member.number <= self.numberAtStart { self.interrupted.insert(.member(id)) }
+        }
+        if let change = self.runningChange, case .value(let id)? = self.running.first, self.changes[id] == nil {
+            self.changes[id] = (change, false)
+            self.interrupted.insert(.value(id))
+        }
         return self.running
     }
 
+    /// Lets the subjects of interrupted runs run again.
+    mutating func retry() {
+        for case .value(let id) in self.interrupted { self.changeOrder.append(id) }
+        self.interrupted = []
+    }
+
     private mutating func takeMembers() -> ScriptEvent? {
-        let waiting = self.members.values.sorted { $0.number < $1.number }
+        let waiting = self.members.values.filter { !self.interrupted.contains(.member($0.record.id)) }.sorted { $0.number < $1.number }
+        self.numberAtStart = self.lastNumber
         guard let kind = waiting.first?.events.first else { return nil }
         let batch = waiting.prefix(Self.batchCountMax).prefix { $0.events.first == kind }
         for (number, events, record) in batch {
             self.members[record.id] = events.count > 1 ? (number, Array(events.dropFirst()), record) : nil
             self.running.insert(.member(record.id))
+            self.runningMembers[record.id] = (number, events, record)
         }
         return ScriptEvent(kind, members: batch.map(\.record))
     }

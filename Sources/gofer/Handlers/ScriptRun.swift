@@ -16,8 +16,7 @@ internal import GoferBrokeConfiguration
 struct ScriptFailure: Error, CustomStringConvertible {
     /// How far the script got.
     enum Progress {
-        case notStarted
-        /// It was killed, or the shell could not run it.
+        /// It could not be started, or was killed.
         case interrupted
         case exited
     }
@@ -66,7 +65,7 @@ struct ScriptRun {
         do {
             run = try ScriptRun(command, environment: environment, input: input)
         } catch {
-            return .failure(ScriptFailure(reason: "\(error)", progress: .notStarted))
+            return .failure(ScriptFailure(reason: "\(error)", progress: .interrupted))
         }
         let deadline = ContinuousClock.now + timeout
         var interval = self.pollIntervals.lowerBound
