@@ -45,7 +45,7 @@ class ScriptingTests(Case):
         self.assert_exit(self.place.gofer("members", "--node", f"http://{address}/"), 69, "is a URL", "--client-port")
         node.send(signal.SIGSTOP)
         for choice in (("--node", "a"), ()):
-            self.assert_exit(self.place.gofer("members", *choice, "--timeout", "100ms"), 69, "is running but did not answer")
+            self.assert_exit(self.place.gofer("members", *choice, "--timeout", "100ms"), 69, "did not answer in time", "stopped, hung")
 
     def test_info_shows_the_id_of_an_unnamed_cluster(self):
         first, other = self.place.found("a", cluster="default"), self.place.found("c", cluster="default")

@@ -100,7 +100,9 @@ struct DoorFinder<Connection: NodeConnection> {
             let count = live.count == 1 ? "one node answers" : "\(live.count) nodes answer"
             throw .usage("\(count): \(list)\(others); choose one with --node NAME or GOFER_NODE")
         }
-        if let path = frozen.first, silent.count == 1 { throw Self.frozen("the node at \(path)") }
+        if !frozen.isEmpty, frozen.count == silent.count {
+            throw Self.frozen("the node at \(frozen.joined(separator: " and the node at "))")
+        }
         let advice = "start one with gofer node, or give --node a socket path or HOST:PORT"
         // A node may be running behind a silent socket, or in a folder that was not searched.
         guard unusable.isEmpty, silent.isEmpty else {
@@ -112,8 +114,8 @@ struct DoorFinder<Connection: NodeConnection> {
 
     /// The kernel accepts a connection to a socket for as long as its process exists.
     private static func frozen(_ node: String) -> CommandFailure {
-        let advice = "its process is stopped, hung or overloaded; resume or restart it, or give a longer --timeout"
-        return CommandFailure(.noNode, .noNode, "\(node) is running but did not answer in time: \(advice)")
+        let advice = "the process exists, but is stopped, hung or overloaded; resume or restart it"
+        return CommandFailure(.noNode, .noNode, "\(node) did not answer in time: \(advice)")
     }
 
     private static func unanswered(_ error: GoferBrokeError, at address: String) -> CommandFailure {
@@ -123,8 +125,14 @@ struct DoorFinder<Connection: NodeConnection> {
             return CommandFailure(.noNode, .noNode, "\(address.quoted) is a URL; \(hint); \(forms)")
         }
         if error.code == .timedOut, address.contains("/") { return self.frozen("the node at \(address)") }
-        if error.code == .protocolViolation {
+        // The core has no code for a TLS server that refuses our application protocol.
+        if error.code == .protocolViolation || (error.code == .tls && error.reason.contains("not a GoferBroke node")) {
             let cause = "another protocol answers there, for example the node's HTTP API, which gofer does not use"
+            if error.code == .tls {
+                return CommandFailure(
+                    ClientFailure(ClientFailure(error).code, "\(address) is not a GoferBroke node's client port: \(cause); \(forms)")
+                )
+            }
             return CommandFailure(.noNode, .noNode, "\(address) is not a client port: \(cause); \(forms)")
         }
         if error.code == .invalidArgument { return .usage(error.description) }

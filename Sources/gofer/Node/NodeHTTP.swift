@@ -4,6 +4,7 @@
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
+internal import Logging
 
 enum NodeHTTP {
     /// The keys that a value of `--http` sets.
@@ -32,15 +33,20 @@ enum NodeHTTP {
 
     /// Starts the server if it is configured. Shuts the node down if that fails.
     static func start(on node: GossipNode) async throws(CommandFailure) -> HTTPServer? {
-        guard let options = self.options(node.nodeConfiguration) else { return nil }
+        guard let options = self.options(node.nodeConfiguration) else {
+            if node.nodeConfiguration.http.usesTLS { node.logger.warning("--http-tls has no effect without --http") }
+            return nil
+        }
         let server = HTTPServer(node: node, options: options)
         do {
             try await server.start()
             return server
         } catch {
             var explained = error
+            let lacksCertificate = options.usesTLS && node.security.certificate == nil
+            if lacksCertificate { explained.code = .configuration }
             explained.reason +=
-                options.usesTLS && node.security.certificate == nil
+                lacksCertificate
                 ? "; give it one with --tls-ca, --tls-cert and --tls-key (see `gofer cert`), or omit --http-tls"
                 : "; choose another address with --http"
             await node.shutdown()
