@@ -31,6 +31,9 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
         case receipt(Receipt)
         /// The core reported this `noHandler` or `overloaded`; the application did not make it.
         case refusedCall
+        /// This node's own limits caused this `overloaded`.
+        case localOverload
+        case handlerError(EncodedError)
     }
 
     /// Whether a handler that throws this refuses its call. The error of a call that the handler made does not: by then it has run.
@@ -41,6 +44,27 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
     /// Records that the core reported this error, so that it is never a refusal.
     mutating func markAsReported() {
         if self.isRefusal { self.detail = .refusedCall }
+    }
+
+    /// Whether this is an `overloaded` with which this node itself refused the call at once, because it has too many calls open or
+    /// too many bytes queued. The member is not the cause then.
+    public var isLocalOverload: Bool { self.detail == .localOverload }
+
+    /// Records that this node could not start the call.
+    mutating func markAsLocal() {
+        if self.code == .overloaded { self.detail = .localOverload }
+    }
+
+    var encodedHandlerError: EncodedError? {
+        guard case .handlerError(let error)? = self.detail else { return nil }
+        return error
+    }
+
+    /// The error for the message of a handler that failed.
+    init(handlerMessage message: String) {
+        let (description, error) = EncodedError.split(message)
+        self.init(code: .handlerFailed, operation: "", reason: "the handler failed: \(description)")
+        self.detail = error.map(Detail.handlerError)
     }
 
     /// For `notVisible`, which members confirmed the value and which did not. Nil for other errors.
@@ -159,6 +183,7 @@ extension GoferBrokeError.Code {
     /// The member has no handler for this request or query, or is leaving.
     public static let noHandler = Self("no-handler")
     /// The handler threw an error, or its input or output was not of the key's type. The reason has the message.
+    /// ``GoferBrokeError/handlerError(as:)`` returns a `Codable` error itself.
     public static let handlerFailed = Self("handler-failed")
     /// This node or the member has too many calls or bytes in flight. The handler has not run.
     public static let overloaded = Self("overloaded")

@@ -185,11 +185,11 @@ package struct CallOutcome: Sendable {
         self.generation = event.generation
         if event.code == GB_OK.rawValue {
             self.result = .success(event.payload.bytes)
+        } else if event.code == GB_EHANDLER.rawValue, event.payload.len > 0 {
+            self.result = .failure(GoferBrokeError(handlerMessage: event.payload.text))
         } else {
-            let hasMessage = event.code == GB_EHANDLER.rawValue && event.payload.len > 0
             // The timeout of a wait for the first sync says what is missing.
-            let cause = event.code == GB_ETIMEDOUT.rawValue ? event.payload.text : ""
-            let reason = hasMessage ? "the handler failed: \(event.payload.text)" : cause
+            let reason = event.code == GB_ETIMEDOUT.rawValue ? event.payload.text : ""
             self.result = .failure(GoferBrokeError(code: event.code, operation: "", reason: reason))
         }
     }

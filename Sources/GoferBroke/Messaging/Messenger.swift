@@ -36,8 +36,6 @@ public final class Messenger: Sendable {
         var isStopped = false
     }
 
-    private static let messageSizeMax = 1_024
-
     private let node: String
     private let backend: any CallBackend
     private let state = Mutex(State())
@@ -122,6 +120,8 @@ public final class Messenger: Sendable {
             guard let openID else { throw GoferBrokeError.closed(call.operation) }
             return OpenCall(call, id: openID, queue: queue, span: span, messenger: self)
         } catch {
+            var error = error
+            error.markAsLocal()
             span?.end(error)
             throw error
         }
@@ -207,7 +207,7 @@ public final class Messenger: Sendable {
         } catch let error as GoferBrokeError where error.isRefusal {
             return error.code == .noHandler ? .noHandler : .overloaded
         } catch {
-            return .failed(message: String(decoding: "\(error)".utf8.prefix(Self.messageSizeMax), as: UTF8.self))
+            return .failed(message: EncodedError.message(for: error))
         }
     }
 
