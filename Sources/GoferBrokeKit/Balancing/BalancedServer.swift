@@ -11,13 +11,21 @@ public import GoferBroke
 ///
 /// The drain of a leave must fit into the node's `LeaveTimeout`. If requests take longer, raise that, or call ``drain(timeout:)`` first.
 /// A node whose callers use ``LoadBalancer/withMember(key:idempotent:timeout:_:)`` needs only to make the server, and a leave then
-/// waits for their work. The server lasts until the node stops, even if it is released.
+/// waits for their work. The server lasts until ``stop()`` or until the node stops, even if it is released.
 public final class BalancedServer: Sendable {
     private struct State {
         var runningCount = 0
         var startedCount: UInt64 = 0
-        /// Exists while a drain waits for the running handlers.
+        /// Exists while a drain or a stop waits for the running handlers.
         var idle: NodePromise<Void>?
+        var failedCount = 0
+        var services: [String: RequestService] = [:]
+        /// Whether this server, and not the application or another server, set the tag `draining`.
+        var ownsTag = false
+        var isLeaving = false
+        var isStopped = false
+        /// The node's leave hook owns it, and through it the server. A hook cannot be removed, so `stop` empties it.
+        weak var leaveTarget: Lock<BalancedServer?>?
     }
 
     private let node: any ClusterNode
@@ -25,6 +33,8 @@ public final class BalancedServer: Sendable {
     private let drainKey: RequestKey<[UInt8], [UInt8]>
     private let quietTime: Duration
     private let state = Lock(State())
+    private let metrics: MetricsRegistration
+    private let stopped = NodePromise<Void>()
 
     /// Makes a server, and makes the node drain before it leaves.
     ///
@@ -41,23 +51,72 @@ public final class BalancedServer: Sendable {
         self.runtime = try node.requireRuntime(for: operation)
         self.drainKey = try DrainResponder.key(name: name, operation: operation)
         self.quietTime = quietTime
-        self.runtime.beforeLeaving { await self.drainForLeave() }
+        self.metrics = self.runtime.addMetrics { [state = self.state] in
+            let (running, started, failed) = state.withLock { ($0.runningCount, Int(clamping: $0.startedCount), $0.failedCount) }
+            return [
+                MetricFamily(balancer: name, "server_running", .gauge, running, "Handlers of a balanced server that are running."),
+                MetricFamily(balancer: name, "server_requests", .counter, started, "Handlers that a balanced server has started."),
+                MetricFamily(balancer: name, "server_failures", .counter, failed, "Handlers of a balanced server that threw an error."),
+            ]
+        }
+        let target = Lock<BalancedServer?>(self)
+        self.state.withLock { $0.leaveTarget = target }
+        self.runtime.beforeLeaving { await target.withLock { $0 }?.drainForLeave() }
     }
 
     /// As the node's `serve`, but a drain waits for this handler. It keeps serving during and after a drain.
+    ///
+    /// - Throws: ``/GoferBroke/GoferBrokeError``: as the node's `serve`, and `closed` after ``stop()``.
     @discardableResult
     public func serve<Input: DeltaValue, Output: DeltaValue>(
         _ key: RequestKey<Input, Output>,
         handler: @escaping @Sendable (Input, CallSender) async throws -> Output
     ) throws(GoferBrokeError) -> RequestService {
-        try self.node.serve(key) { input, sender in
-            self.state.withLock { state in
-                state.runningCount += 1
-                state.startedCount &+= 1
-            }
-            defer { self.handlerEnded() }
-            return try await handler(input, sender)
+        try self.checkRunning("serve \(key)")
+        let service = try self.node.serve(key) { input, sender in
+            try self.beginHandler()
+            var hasFailed = true
+            defer { self.endHandler(hasFailed: hasFailed) }
+            let output = try await handler(input, sender)
+            hasFailed = false
+            return output
         }
+        let isStopped = self.state.withLock { state in
+            if !state.isStopped { state.services[key.name] = service }
+            return state.isStopped
+        }
+        guard isStopped else { return service }
+        service.cancel()
+        throw Self.closed("serve \(key)")
+    }
+
+    /// Stops the server, while the node keeps running. Its request names are free at once, and later calls throw `closed`.
+    ///
+    /// It returns when the running handlers have answered, so do not wait for it inside one. It removes the server's metrics, and the tag
+    /// `draining` if this server set it. If the task is cancelled, it returns at once and the rest still happens. Calling it again does
+    /// no harm.
+    ///
+    /// It does not drain, because that would affect the whole node. Later requests get `noHandler`. To fail none, first delete the tag
+    /// that the callers select, and call ``drain(timeout:)``.
+    public func stop() async {
+        let last = self.state.withLock { state -> (services: [RequestService], target: Lock<BalancedServer?>?)? in
+            guard !state.isStopped else { return nil }
+            defer { (state.isStopped, state.services) = (true, [:]) }
+            return (state.services.values.sorted { $0.name < $1.name }, state.leaveTarget)
+        }
+        if let last {
+            for service in last.services {
+                service.cancel()
+            }
+            last.target?.withLock { $0 = nil }
+            self.runtime.spawn {
+                await self.whenIdle()?.value()
+                await self.removeOwnTag()
+                self.metrics.remove()
+                self.stopped.fulfill(())
+            }
+        }
+        await self.stopped.value()
     }
 
     /// Sets the tag `draining=true`. Then it waits until every balancer has seen the tag and has all its answers from this node, and
@@ -66,11 +125,21 @@ public final class BalancedServer: Sendable {
     /// The tag applies to the whole node, so the node also gives up its shards. It stays set after an error.
     ///
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `timedOut`, whose reason says what is missing; `invalidArgument` unless the timeout is
-    ///   positive and at most 24 hours; and as the node's `setTag` and `query`.
+    ///   positive and at most 24 hours; `closed` after ``stop()``; and as the node's `setTag` and `query`.
     public func drain(timeout: Duration = .seconds(30)) async throws(GoferBrokeError) {
         try timeout.checkAsBalancingTime("the timeout", operation: "drain")
         let deadline = self.runtime.now + timeout
+        try self.checkRunning("drain")
+        let wasDraining = self.node.members(matching: .tag("draining", "true")).contains(where: \.isSelf)
         try await self.node.setTag("draining", to: "true")
+        let isStopped = self.state.withLock { state in
+            if !wasDraining { state.ownsTag = true }
+            return state.isStopped
+        }
+        guard !isStopped else {
+            await self.removeOwnTag()
+            throw Self.closed("drain")
+        }
         var missing: [String] = []
         for try await answer in try self.node.query(self.drainKey, [], timeout: timeout) {
             // A member that has no balancer or has died sends no requests.
@@ -92,14 +161,35 @@ public final class BalancedServer: Sendable {
     ///
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `closed`, `cancelled`.
     public func resume() async throws(GoferBrokeError) {
+        try self.checkRunning("resume")
         do throws(GoferBrokeError) {
             try await self.node.deleteTag("draining")
         } catch {
             guard error.code == .notFound else { throw error }
         }
+        self.state.withLock { $0.ownsTag = false }
+    }
+
+    private static func closed(_ operation: String) -> GoferBrokeError {
+        GoferBrokeError(code: .closed, operation: operation, reason: "the balanced server has stopped")
+    }
+
+    private func checkRunning(_ operation: String) throws(GoferBrokeError) {
+        if self.state.withLock({ $0.isStopped }) { throw Self.closed(operation) }
+    }
+
+    /// A node that is leaving keeps the tag, so that balancers do not choose it again.
+    private func removeOwnTag() async {
+        let isOwn = self.state.withLock { state in
+            defer { state.ownsTag = false }
+            return state.ownsTag && !state.isLeaving
+        }
+        // This fails only if the tag or the node is gone already.
+        if isOwn { try? await self.node.deleteTag("draining") }
     }
 
     private func drainForLeave() async {
+        self.state.withLock { $0.isLeaving = true }
         do throws(GoferBrokeError) {
             // The node leaves after its LeaveTimeout, which ends this.
             try await self.drain(timeout: .seconds(3_600))
@@ -115,22 +205,36 @@ public final class BalancedServer: Sendable {
         }
     }
 
-    private func handlerEnded() {
+    private func beginHandler() throws(GoferBrokeError) {
+        try self.state.withLock { state throws(GoferBrokeError) in
+            guard !state.isStopped else { throw GoferBrokeError(code: .noHandler, operation: "", reason: "the server has stopped") }
+            state.runningCount += 1
+            state.startedCount &+= 1
+        }
+    }
+
+    private func endHandler(hasFailed: Bool) {
         let idle = self.state.withLock { state -> NodePromise<Void>? in
             state.runningCount -= 1
+            if hasFailed { state.failedCount += 1 }
             return state.runningCount == 0 ? state.idle.take() : nil
         }
         idle?.fulfill(())
     }
 
+    /// Nil if no handler runs.
+    private func whenIdle() -> NodePromise<Void>? {
+        self.state.withLock { state in
+            if state.runningCount > 0, state.idle == nil { state.idle = NodePromise() }
+            return state.idle
+        }
+    }
+
     /// Returns nil if the task is cancelled.
     private func waitUntilQuiet() async -> Bool? {
         while !Task.isCancelled {
-            let (idle, startedCount) = self.state.withLock { state in
-                if state.runningCount > 0, state.idle == nil { state.idle = NodePromise() }
-                return (state.idle, state.startedCount)
-            }
-            await idle?.value()
+            let startedCount = self.state.withLock { $0.startedCount }
+            await self.whenIdle()?.value()
             guard (try? await self.runtime.sleep(for: self.quietTime)) != nil else { return nil }
             if self.state.withLock({ $0.startedCount == startedCount }) { return true }
         }

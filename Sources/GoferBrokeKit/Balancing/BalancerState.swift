@@ -18,6 +18,12 @@ final class BalancerState: Sendable {
         /// Each belongs to a running request handler, and the node limits their number.
         var drains: [Drain] = []
         var isClosed = false
+        /// Runs once the balancer is closed and has no request in flight.
+        var onEnd: (@Sendable () -> Void)?
+        var nextReport = Duration.zero
+        var attemptCount = 0
+        var retryCount = 0
+        var failureCount = 0
 
         mutating func takeFinishedDrains() -> [Drain] {
             guard !self.drains.isEmpty else { return [] }
@@ -29,6 +35,8 @@ final class BalancerState: Sendable {
         }
     }
 
+    static let reportInterval = Duration.seconds(10)
+
     private let state: Lock<State>
 
     init(_ picker: MemberPicker) {
@@ -36,6 +44,27 @@ final class BalancerState: Sendable {
     }
 
     var picker: MemberPicker { self.state.withLock { $0.picker } }
+
+    func ejectedMembers(now: Duration) -> [Member] {
+        self.state.withLock { state in
+            state.picker.advance(to: now)
+            return state.picker.candidates.filter(state.picker.isEjected).map(\.member)
+        }
+    }
+
+    func metrics(name: String, now: Duration) -> [MetricFamily] {
+        let ejectedCount = self.ejectedMembers(now: now).count
+        let (picker, attempts, retries, failures) = self.state.withLock { ($0.picker, $0.attemptCount, $0.retryCount, $0.failureCount) }
+        return [
+            MetricFamily(balancer: name, "members", .gauge, picker.candidates.count, "Usable members, including ejected ones."),
+            MetricFamily(balancer: name, "ejected_members", .gauge, ejectedCount, "Members that are ejected now."),
+            MetricFamily(balancer: name, "ejections", .counter, picker.outliers?.ejectionCount ?? 0, "Ejections of failing members."),
+            MetricFamily(balancer: name, "in_flight", .gauge, picker.inFlightCount, "Attempts that have not ended."),
+            MetricFamily(balancer: name, "attempts", .counter, attempts, "Attempts of requests, including retries."),
+            MetricFamily(balancer: name, "retries", .counter, retries, "Attempts after the first of a request."),
+            MetricFamily(balancer: name, "failures", .counter, failures, "Attempts that ended with any error."),
+        ]
+    }
 
     func update(live: [Member]) {
         let draining = live.filter { $0.tags["draining"] == "true" }.map { (Array($0.name.utf8), $0.generation) }
@@ -45,14 +74,26 @@ final class BalancerState: Sendable {
         }
     }
 
-    func close() {
-        self.change { $0.isClosed = true }
+    /// Refuses later requests. The first call's `onEnd` runs when the open ones have ended.
+    func close(onEnd: @escaping @Sendable () -> Void) {
+        self.change { state in
+            if !state.isClosed { (state.isClosed, state.onEnd) = (true, onEnd) }
+        }
     }
 
-    func acquire(key: String?, excluding tried: [[UInt8]], operation: String) throws(GoferBrokeError) -> MemberPicker.Candidate {
+    func acquire(key: String?, excluding tried: [[UInt8]], now: Duration, operation: String) throws(GoferBrokeError)
+        -> MemberPicker.Candidate
+    {
         try self.state.withLock { state throws(GoferBrokeError) in
-            guard !state.isClosed else { throw GoferBrokeError(code: .closed, operation: operation, reason: "the node has stopped") }
-            if let candidate = state.picker.acquire(key: key, excluding: tried) { return candidate }
+            guard !state.isClosed else {
+                throw GoferBrokeError(code: .closed, operation: operation, reason: "the balancer or its node has stopped")
+            }
+            state.picker.advance(to: now)
+            if let candidate = state.picker.acquire(key: key, excluding: tried) {
+                state.attemptCount += 1
+                if !tried.isEmpty { state.retryCount += 1 }
+                return candidate
+            }
             let reason =
                 state.picker.matchCount == 0
                 ? "no live member matches the balancer's filter; start a server, or check its tags"
@@ -61,8 +102,17 @@ final class BalancerState: Sendable {
         }
     }
 
-    func release(_ candidate: MemberPicker.Candidate) {
-        self.change { $0.picker.release(candidate) }
+    /// Ends an attempt that lasted `time`. Returns the names of the members to report as failing, at most once in ``reportInterval``.
+    func release(_ candidate: MemberPicker.Candidate, _ outcome: AttemptOutcome, key: String?, time: Duration, now: Duration) -> [String] {
+        self.change { state in
+            state.picker.release(candidate)
+            state.picker.advance(to: now)
+            state.picker.record(outcome, of: candidate, key: key, time: time)
+            if outcome != .success { state.failureCount += 1 }
+            guard now >= state.nextReport, let failing = state.picker.outliers?.lastinglyEjected, !failing.isEmpty else { return [] }
+            state.nextReport = now + Self.reportInterval
+            return failing.map { String(decoding: $0, as: UTF8.self) }.sorted()
+        }
     }
 
     /// Waits until the balancer has seen that `member` drains and has no request in flight to it, or until the task is cancelled.
@@ -73,13 +123,15 @@ final class BalancerState: Sendable {
         self.change { state in state.drains.removeAll { $0.done === done } }
     }
 
-    private func change(_ body: @Sendable (inout State) -> Void) {
-        let finished = self.state.withLock { state in
-            body(&state)
-            return state.takeFinishedDrains()
+    private func change<Value: Sendable>(_ body: @Sendable (inout State) -> Value) -> Value {
+        let (value, finished, onEnd) = self.state.withLock { state in
+            let value = body(&state)
+            return (value, state.takeFinishedDrains(), state.picker.inFlightCount == 0 ? state.onEnd.take() : nil)
         }
         for drain in finished {
             drain.done.fulfill(())
         }
+        onEnd?()
+        return value
     }
 }

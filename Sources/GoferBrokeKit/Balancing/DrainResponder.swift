@@ -11,9 +11,10 @@ internal import GoferBroke
 final class DrainResponder: Sendable {
     private struct Registration {
         weak var messenger: Messenger?
-        /// The node's handler owns it, until the node stops.
+        /// The node's handler owns it, until the node or the last balancer stops.
         weak var responder: DrainResponder?
         let name: [UInt8]
+        let service: RequestService
     }
 
     private static let registrations = Lock<[Registration]>([])
@@ -29,30 +30,37 @@ final class DrainResponder: Sendable {
         return RequestKey("\(name).balancer.drain")
     }
 
-    /// The responder of the node's present process. The first call starts it.
-    static func shared(on node: any ClusterNode, key: RequestKey<[UInt8], [UInt8]>) throws(GoferBrokeError) -> DrainResponder {
+    /// Adds a balancer to the responder of the node's present process. The first balancer starts it.
+    static func add(_ balancer: BalancerState, on node: any ClusterNode, key: RequestKey<[UInt8], [UInt8]>) throws(GoferBrokeError) {
         let (messenger, name) = (node.messenger, Array(key.name.utf8))
-        return try Self.registrations.withLock { registrations throws(GoferBrokeError) in
+        try Self.registrations.withLock { registrations throws(GoferBrokeError) in
             registrations.removeAll { $0.messenger == nil || $0.responder == nil }
-            if let known = registrations.first(where: { $0.messenger === messenger && $0.name == name })?.responder { return known }
-            let responder = DrainResponder()
-            try node.serve(key) { _, sender in
+            let known = registrations.first { $0.messenger === messenger && $0.name == name }?.responder
+            let responder = known ?? DrainResponder()
+            responder.balancers.withLock { $0.append(balancer) }
+            guard known == nil else { return }
+            let service = try node.serve(key) { _, sender in
                 for balancer in responder.balancers.withLock({ $0 }) {
                     await balancer.waitUntilDrained(sender)
                 }
                 try Task.checkCancellation()
                 return []
             }
-            registrations.append(Registration(messenger: messenger, responder: responder, name: name))
-            return responder
+            registrations.append(Registration(messenger: messenger, responder: responder, name: name, service: service))
         }
     }
 
-    func add(_ balancer: BalancerState) {
-        self.balancers.withLock { $0.append(balancer) }
-    }
-
-    func remove(_ balancer: BalancerState) {
-        self.balancers.withLock { balancers in balancers.removeAll { $0 === balancer } }
+    /// Removes a balancer. The last one of a responder frees the request name.
+    static func remove(_ balancer: BalancerState) {
+        Self.registrations.withLock { registrations in
+            registrations.removeAll { registration in
+                let isUnused = registration.responder?.balancers.withLock { balancers in
+                    balancers.removeAll { $0 === balancer }
+                    return balancers.isEmpty
+                }
+                if isUnused == true { registration.service.cancel() }
+                return isUnused ?? true
+            }
+        }
     }
 }

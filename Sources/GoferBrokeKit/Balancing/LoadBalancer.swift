@@ -12,13 +12,16 @@ public import GoferBroke
 /// that call a service. It follows three tags: `weight` (0 to 10,000; 1 by default), `zone` and `draining`. A member that drains or has
 /// weight 0 gets no requests. A suspect member gets requests only if no other is alive.
 ///
-/// Serve the requests with a ``BalancedServer``, so that a graceful leave fails none. The balancer ends when the node stops or when it
-/// is released.
+/// A member that has just failed counts as busy. One that fails far more often than the others is ejected for a growing time, but at
+/// most half of the members are. Errors that all members have, such as those of bad input, eject none.
+///
+/// Serve the requests with a ``BalancedServer``, so that a graceful leave fails none. The balancer ends with ``stop()``, when the node
+/// stops, or when it is released.
 public final class LoadBalancer: Sendable {
     /// The settings of a balancer.
     public struct Options: Sendable, Hashable {
         /// The prefix of the drain query's name: 1 to 200 bytes. It must equal the name of the ``BalancedServer``s. Any number of
-        /// balancers on a node can share it.
+        /// balancers on a node can share it. It is also the label `name` of the metrics.
         public var name = "kit"
         /// How many members an idempotent request may try: 1 to 16.
         public var attempts = 3
@@ -30,6 +33,11 @@ public final class LoadBalancer: Sendable {
         /// A request with a key passes over a member that has this many times its share of the requests in flight, and at least 8.
         /// It is at least 1. Nil sets no bound.
         public var stickyLoadFactor: Double? = 1.25
+        /// How long a failing member is ejected the first time: positive, and at most ``maxEjectionTime``. The time doubles with each
+        /// further ejection, until the member has served for a minute. With nil, failures do not affect the choice of a member.
+        public var ejectionTime: Duration? = .seconds(5)
+        /// The longest ejection, and so the longest wait of a member that has recovered: positive, and at most 24 hours.
+        public var maxEjectionTime = Duration.seconds(60)
 
         /// Makes the default options.
         public init() {}
@@ -43,6 +51,11 @@ public final class LoadBalancer: Sendable {
                 if let factor, !(factor >= 1) { throw refusal("\(name) must be at least 1, but is \(factor)") }
             }
             try self.attemptTimeout?.checkAsBalancingTime("attemptTimeout", operation: operation)
+            try self.ejectionTime?.checkAsBalancingTime("ejectionTime", operation: operation)
+            try self.maxEjectionTime.checkAsBalancingTime("maxEjectionTime", operation: operation)
+            if let time = self.ejectionTime, time > self.maxEjectionTime {
+                throw refusal("ejectionTime must be at most maxEjectionTime (\(self.maxEjectionTime)), but is \(time)")
+            }
         }
     }
 
@@ -55,6 +68,8 @@ public final class LoadBalancer: Sendable {
     private let runtime: any NodeRuntime
     private let options: Options
     private let watcher: Task<Void, Never>
+    private let close: @Sendable () -> Void
+    private let ended: NodePromise<Void>
     let state: BalancerState
 
     /// Makes a balancer, which can be used at once.
@@ -64,10 +79,22 @@ public final class LoadBalancer: Sendable {
         let operation = "make a load balancer"
         try options.check(operation)
         let runtime = try node.requireRuntime(for: operation)
-        let responder = try DrainResponder.shared(on: node, key: DrainResponder.key(name: options.name, operation: operation))
+        let drainKey = try DrainResponder.key(name: options.name, operation: operation)
         let state = BalancerState(MemberPicker(filter: filter, options: options, seed: runtime.random()))
-        responder.add(state)
+        try DrainResponder.add(state, on: node, key: drainKey)
         state.update(live: node.members(matching: .live))
+        let metrics = runtime.addMetrics { state.metrics(name: options.name, now: runtime.now) }
+        let ended = NodePromise<Void>()
+        let close: @Sendable () -> Void = {
+            // Servers that drain must still wait for the open requests, so the responder is kept until those have ended.
+            state.close {
+                DrainResponder.remove(state)
+                metrics.remove()
+                ended.fulfill(())
+            }
+        }
+        self.close = close
+        self.ended = ended
         self.node = node
         self.runtime = runtime
         self.options = options
@@ -76,8 +103,7 @@ public final class LoadBalancer: Sendable {
             for await members in node.liveMembers() {
                 state.update(live: members)
             }
-            state.close()
-            responder.remove(state)
+            close()
         }
     }
 
@@ -85,7 +111,24 @@ public final class LoadBalancer: Sendable {
         self.watcher.cancel()
     }
 
-    /// The live members that match the filter, do not drain and have a positive weight, in the order of their names.
+    /// Stops the balancer, while the node keeps running. Later requests throw `closed`, and open ones are not retried.
+    ///
+    /// It returns when the open requests have ended and the balancer's metrics and drain handler are removed, so do not wait for it
+    /// inside ``withMember(key:idempotent:timeout:_:)``. If the task is cancelled, it returns at once and the rest still happens.
+    /// Calling it again does no harm.
+    public func stop() async {
+        self.close()
+        self.watcher.cancel()
+        await self.ended.value()
+    }
+
+    /// The ``members`` that get no requests for now, because they failed far more often than the others.
+    public var ejectedMembers: [Member] {
+        self.state.ejectedMembers(now: self.runtime.now)
+    }
+
+    /// The live members that match the filter, do not drain and have a positive weight, in the order of their names. They include the
+    /// ``ejectedMembers``.
     public var members: [Member] {
         self.state.picker.candidates.map(\.member)
     }
@@ -95,7 +138,8 @@ public final class LoadBalancer: Sendable {
     /// - Parameters:
     ///   - request: The name and types of the request.
     ///   - input: What the handler gets.
-    ///   - key: Requests with the same key go to the same member from every caller, in any zone, unless that member is too busy.
+    ///   - key: Requests with the same key go to the same member from every caller, in any zone, unless that member is too busy or
+    ///     failing.
     ///   - idempotent: Whether the request may run more than once. Only then is it sent to another member if one dies, refuses it or
     ///     does not answer. An error of the handler itself is never retried.
     ///   - timeout: The time for all attempts together: positive, and at most 24 hours.
@@ -119,7 +163,27 @@ public final class LoadBalancer: Sendable {
         }.get()
     }
 
-    /// Chooses a member and runs `body`, which does its own work with it, such as an HTTP call. It counts as in flight meanwhile.
+    /// As ``request(_:_:key:idempotent:timeout:)``, but a `Failure` that the handler throws is thrown as itself.
+    ///
+    /// - Throws: A `Failure` if ``/GoferBroke/GoferBrokeError/handlerError(as:)`` finds one, and otherwise the
+    ///   ``/GoferBroke/GoferBrokeError``.
+    public func request<Input: DeltaValue, Output: DeltaValue, Failure: Error & Codable>(
+        _ request: RequestKey<Input, Output>,
+        _ input: Input,
+        key: String? = nil,
+        idempotent: Bool = false,
+        timeout: Duration = .seconds(10),
+        throwing failure: Failure.Type
+    ) async throws -> Output {
+        do {
+            return try await self.request(request, input, key: key, idempotent: idempotent, timeout: timeout)
+        } catch {
+            throw error.handlerError(as: failure) ?? error
+        }
+    }
+
+    /// Chooses a member and runs `body`, which does its own work with it, such as an HTTP call. It counts as in flight meanwhile, and
+    /// an error that it throws counts as a failure of the member.
     ///
     /// - Parameters:
     ///   - key: As for ``request(_:_:key:idempotent:timeout:)``.
@@ -158,19 +222,27 @@ public final class LoadBalancer: Sendable {
     ) async throws(GoferBrokeError) -> Result<Value, Failure> {
         try timeout.checkAsBalancingTime("the timeout", operation: operation)
         guard !Task.isCancelled else { throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled") }
-        let deadline = self.runtime.now + timeout
-        let attemptTimeout = isIdempotent ? self.options.attemptTimeout ?? timeout : timeout
-        var remaining = timeout
+        var now = self.runtime.now
+        let deadline = now + timeout
+        let attemptTimeout = isIdempotent ? min(self.options.attemptTimeout ?? timeout, timeout) : timeout
         var tried: [[UInt8]] = []
-        var candidate = try self.state.acquire(key: key, excluding: tried, operation: operation)
+        var candidate = try self.state.acquire(key: key, excluding: tried, now: now, operation: operation)
         while true {
-            let result = await send(candidate.member, min(remaining, attemptTimeout))
-            self.state.release(candidate)
+            let (start, time) = (now, min(deadline - now, attemptTimeout))
+            let result = await send(candidate.member, time)
+            now = self.runtime.now
+            var outcome = AttemptOutcome.success
+            if case .failure(let error) = result {
+                // A member is not to blame if earlier attempts have used up most of the time.
+                let hadNoTime = time < attemptTimeout / 2 && (error as? GoferBrokeError)?.code == .timedOut
+                outcome = Task.isCancelled || hadNoTime ? .unrelated : AttemptOutcome(error)
+            }
+            let failing = self.state.release(candidate, outcome, key: key, time: now - start, now: now)
+            if !failing.isEmpty { self.runtime.reportFailing(failing, balancer: self.options.name) }
             guard isIdempotent, case .failure(let error) = result, isRetried(error), !Task.isCancelled else { return result }
             tried.append(candidate.id)
-            remaining = deadline - self.runtime.now
-            guard tried.count < self.options.attempts, remaining >= .milliseconds(1),
-                let next = try? self.state.acquire(key: key, excluding: tried, operation: operation)
+            guard tried.count < self.options.attempts, deadline - now >= .milliseconds(1),
+                let next = try? self.state.acquire(key: key, excluding: tried, now: now, operation: operation)
             else { return result }
             candidate = next
         }

@@ -3,7 +3,7 @@
 
 internal import GoferBroke
 
-/// Chooses among members by the requests that are in flight to each.
+/// Chooses among members by the requests that are in flight to each, and by their recent failures.
 struct MemberPicker: Sendable {
     struct Candidate: Sendable {
         let member: Member
@@ -58,7 +58,12 @@ struct MemberPicker: Sendable {
     private let options: LoadBalancer.Options
     private var randomState: UInt64
     private var pools = Pools([])
+    private var generations: [[UInt8]: UInt64] = [:]
+    /// Nil if failures are ignored.
+    private(set) var outliers: OutlierDetector?
+    /// They include the ejected members, which the pools do not.
     private(set) var candidates: [Candidate] = []
+    private(set) var inFlightCount = 0
     /// The members that match the filter, including those that take no requests.
     private(set) var matchCount = 0
     /// It has only positive counts, so nothing remains of a member that has gone.
@@ -68,6 +73,7 @@ struct MemberPicker: Sendable {
         self.filter = filter
         self.options = options
         self.randomState = seed
+        self.outliers = options.ejectionTime.map { OutlierDetector(ejectionTime: $0, maxEjectionTime: options.maxEjectionTime) }
     }
 
     /// Takes all live members, because this node gives the own zone even if it does not match the filter.
@@ -81,30 +87,69 @@ struct MemberPicker: Sendable {
             let isInOwnZone = hasZone && zone.utf8.elementsEqual((member.tags["zone"] ?? "").utf8)
             return weight > 0 ? Candidate(member: member, id: Array(member.name.utf8), weight: weight, isInOwnZone: isInOwnZone) : nil
         }
-        self.pools = Pools(self.candidates)
+        // A restarted member starts with a clean record.
+        let unchanged = self.candidates.filter { self.generations[$0.id] == $0.member.generation }
+        self.generations = Dictionary(self.candidates.map { ($0.id, $0.member.generation) }, uniquingKeysWith: max)
+        self.outliers?.keep(Set(unchanged.map(\.id)), ejectionLimit: self.candidates.count { $0.member.status == .alive } / 2)
+        self.pools = self.pools(excluding: [])
+    }
+
+    /// Sets the time, which ends ejections.
+    mutating func advance(to now: Duration) {
+        self.changeOutliers { $0?.advance(to: now) }
     }
 
     /// Chooses a member that is not in `tried`, and counts a request to it until ``release(_:)``.
     mutating func acquire(key: String?, excluding tried: [[UInt8]]) -> Candidate? {
-        let pools = tried.isEmpty ? self.pools : Pools(self.candidates.filter { !tried.contains($0.id) })
+        let pools = tried.isEmpty ? self.pools : self.pools(excluding: tried)
         guard let chosen = if let key { self.pick(from: pools, key: key) } else { self.pick(from: pools) } else { return nil }
         self.inFlight[chosen.id, default: 0] += 1
+        self.inFlightCount += 1
         return chosen
     }
 
     mutating func release(_ candidate: Candidate) {
         let count = self.load(candidate) - 1
         self.inFlight[candidate.id] = count > 0 ? count : nil
+        self.inFlightCount -= 1
+    }
+
+    /// Takes the outcome of an attempt that lasted `time`.
+    mutating func record(_ outcome: AttemptOutcome, of candidate: Candidate, key: String?, time: Duration) {
+        guard self.outliers != nil, self.generations[candidate.id] == candidate.member.generation else { return }
+        let inFlight = self.inFlightCount
+        self.changeOutliers { $0?.record(outcome, of: candidate.id, key: key, time: time, inFlight: inFlight) }
+    }
+
+    func isEjected(_ candidate: Candidate) -> Bool {
+        self.outliers?.ejected.contains(candidate.id) ?? false
+    }
+
+    private mutating func changeOutliers(_ body: (inout OutlierDetector?) -> Void) {
+        let before = self.outliers?.ejected
+        body(&self.outliers)
+        if self.outliers?.ejected != before { self.pools = self.pools(excluding: []) }
+    }
+
+    /// An ejected member is the last resort of a request that has tried all others.
+    private func pools(excluding tried: [[UInt8]]) -> Pools {
+        let untried = self.candidates.filter { !tried.contains($0.id) }
+        let admitted = untried.filter { !self.isEjected($0) }
+        return Pools(admitted.isEmpty ? untried : admitted)
     }
 
     private func load(_ candidate: Candidate) -> Int {
         self.inFlight[candidate.id] ?? 0
     }
 
+    private func isFailing(_ candidate: Candidate) -> Bool {
+        self.outliers?.isFailing(candidate.id) ?? false
+    }
+
     private mutating func pick(from pools: Pools) -> Candidate? {
         let (near, far) = (self.lessBusyOfTwo(in: pools.near), self.lessBusyOfTwo(in: pools.far))
         guard let near, let far else { return near ?? far }
-        return self.isBusier(near, than: far, by: self.options.zoneSpillFactor ?? 1) ? far : near
+        return self.isWorse(near, than: far, by: self.options.zoneSpillFactor ?? 1) ? far : near
     }
 
     private mutating func lessBusyOfTwo(in pool: Pool) -> Candidate? {
@@ -115,25 +160,41 @@ struct MemberPicker: Sendable {
         var point = self.random(below: pool.totalWeight - first.weight)
         if point >= pool.ends[position] - first.weight { point += first.weight }
         let second = pool.candidates[pool.position(at: point)]
-        return self.isBusier(first, than: second, by: 1) ? second : first
+        return self.isWorse(first, than: second, by: 1) ? second : first
     }
 
     /// Compares the loads per weight. It counts the new request for `other`, so an idle member of low weight does not always win.
-    private func isBusier(_ candidate: Candidate, than other: Candidate, by factor: Double) -> Bool {
-        Double(self.load(candidate) * other.weight) >= factor * Double((self.load(other) + 1) * candidate.weight)
+    private func isWorse(_ candidate: Candidate, than other: Candidate, by factor: Double) -> Bool {
+        let isFailing = self.isFailing(candidate)
+        guard isFailing == self.isFailing(other) else { return isFailing }
+        let load = self.load(candidate) + (self.outliers?.penalty(of: candidate.id) ?? 0)
+        let otherLoad = self.load(other) + (self.outliers?.penalty(of: other.id) ?? 0)
+        return Double(load * other.weight) >= factor * Double((otherLoad + 1) * candidate.weight)
     }
 
     /// Rendezvous hashing with bounded loads. It ignores zones, so that all callers agree on the member for a key.
     private func pick(from pools: Pools, key: String) -> Candidate? {
         let all = pools.near.candidates + pools.far.candidates
-        let loadPerWeight = Double(all.reduce(1) { $0 + self.load($1) }) / Double(pools.near.totalWeight + pools.far.totalWeight)
+        guard let home = Self.best(of: all, for: key) else { return nil }
+        func failsKey(_ candidate: Candidate) -> Bool { self.outliers?.isFailing(candidate.id, key: key) ?? false }
+        if self.load(home) < Self.stickyLoadMin, !failsKey(home) { return home }
+        // A failing member keeps its own keys until it is ejected. It looks idle, so it must not get those of busy members.
+        let usable = all.filter { !failsKey($0) && ($0.id == home.id || !self.isFailing($0)) }
+        return Self.best(of: self.belowLoadBound(usable.isEmpty ? all : usable), for: key) ?? home
+    }
+
+    /// The factor is at least 1, so some member is always below its bound.
+    private func belowLoadBound(_ candidates: [Candidate]) -> [Candidate] {
+        guard let factor = self.options.stickyLoadFactor else { return candidates }
+        let loadPerWeight = Double(candidates.reduce(1) { $0 + self.load($1) }) / Double(candidates.reduce(0) { $0 + $1.weight })
+        return candidates.filter {
+            self.load($0) < Self.stickyLoadMin || Double(self.load($0)) < factor * loadPerWeight * Double($0.weight)
+        }
+    }
+
+    private static func best(of candidates: [Candidate], for key: String) -> Candidate? {
         var best: (score: UInt64, candidate: Candidate)?
-        for candidate in all {
-            // The factor is at least 1, so some member is always below its bound.
-            let load = self.load(candidate)
-            if let factor = self.options.stickyLoadFactor, load >= Self.stickyLoadMin {
-                guard Double(load) < factor * loadPerWeight * Double(candidate.weight) else { continue }
-            }
+        for candidate in candidates {
             let score = candidate.member.score(for: key)
             if best.map({ score > $0.score }) ?? true { best = (score, candidate) }
         }
