@@ -17,6 +17,8 @@ final class CacheCluster: Sendable {
 
     struct SourceIsDown: Error {}
 
+    typealias Read = (task: Task<Void, Never>, result: NodePromise<Result<String, GoferBrokeError>>)
+
     let cluster: SimulatedCluster
     let source = Mutex(Source())
     private let options: CacheOptions
@@ -84,6 +86,16 @@ final class CacheCluster: Sendable {
         return try #require(key)
     }
 
+    func keys(_ count: Int, ownedBy owner: Int) -> [String] {
+        let members = self.nodes.map { Member(name: $0.name, generation: 1) }
+        var keys: [String] = []
+        for index in 0... where ClusterCache<String>.best(of: members, for: CacheKey(Array("key-\(index)".utf8)))?.name == "n\(owner)" {
+            keys.append("key-\(index)")
+            if keys.count == count { break }
+        }
+        return keys
+    }
+
     /// The version that a node reads. Many reads make a local copy almost certain.
     @discardableResult
     func read(_ key: String, on index: Int, times: Int = 1) async throws -> Int? {
@@ -104,8 +116,12 @@ final class CacheCluster: Sendable {
     }
 
     /// Starts a read that goes on while the cluster runs.
-    func startRead(_ key: String, on index: Int) throws -> (task: Task<Void, Never>, result: NodePromise<Result<String, GoferBrokeError>>) {
-        let (cache, result) = (try self.cache(index), NodePromise<Result<String, GoferBrokeError>>())
+    func startRead(_ key: String, on index: Int) throws -> Read {
+        self.startRead(key, in: try self.cache(index))
+    }
+
+    func startRead(_ key: String, in cache: ClusterCache<String>) -> Read {
+        let result = NodePromise<Result<String, GoferBrokeError>>()
         let task = cache.runtime.spawn {
             do throws(GoferBrokeError) {
                 result.fulfill(.success(try await cache.value(for: key)))
@@ -117,7 +133,7 @@ final class CacheCluster: Sendable {
     }
 
     /// The value of each read, or the code of its error.
-    func finish(_ reads: [(task: Task<Void, Never>, result: NodePromise<Result<String, GoferBrokeError>>)]) async throws -> [String] {
+    func finish(_ reads: [Read]) async throws -> [String] {
         try await self.cluster.run {
             var texts: [String] = []
             for read in reads {

@@ -161,7 +161,7 @@ import Testing
     }
 
     @Test func anInvalidationIsForgottenAfterTheTimeToLive() async throws {
-        let test = try await CacheCluster(nodes: 2) { $0.timeToLive = .seconds(10) }
+        let test = try await CacheCluster(nodes: 2) { ($0.timeToLive, $0.loadTimeout) = (.seconds(10), .seconds(5)) }
         try await test.change("k", on: 0)
         try await test.cluster.run(for: .seconds(10))
         #expect(try test.cache(1).statistics.invalidations == 1)

@@ -63,10 +63,10 @@ import Testing
         #expect(rates.allSatisfy { $0 > 85 })
     }
 
-    @Test func aReaderLoadsTheKeyItselfWhenTheOwnerIsSilent() async throws {
+    @Test func theNextOwnerLoadsTheKeyWhenTheOwnerIsSilent() async throws {
         let test = try await CacheCluster(nodes: 3)
         test.cluster.cutPower(test.nodes[1])
-        #expect(try await test.read(test.key(ownedBy: 1), on: 0, times: 2) == 1)
+        #expect(try await test.read(test.key(ownedBy: 1, 0), on: 0, times: 2) == 1)
         let statistics = try test.cache(0).statistics
         #expect([statistics.reads, statistics.localHits, statistics.ownerFailures, statistics.loads] == [2, 1, 1, 1] as [Int])
     }

@@ -8,10 +8,27 @@
 /// of (origin, sequence). An update is: origin, since, through, a list of at most one floor (sequence, age), and a list of (key hash,
 /// sequence, age).
 enum CacheMessage: Equatable {
-    /// Kind 1: asks the owner for a value. The answer is `value`, `failure`, or `nothing` if the load still runs after `wait`.
-    case get(CacheKey, requirements: InvalidationLog.Vector, wait: Duration)
-    /// Kind 2: asks the previous owner for a value, without a load. The answer is `value` or `nothing`.
-    case peek(CacheKey, requirements: InvalidationLog.Vector)
+    /// Names one read across its requests, so that the answering member keeps the result until the reader has all of it.
+    ///
+    /// It is (number, offset, byte limit, flags). Release 0.2 neither sends nor reads it, and the number 0 means that there is none.
+    struct Claim: Equatable {
+        var number: UInt64
+        /// The bytes of the value that the reader has.
+        var offset = 0
+        /// The most bytes of the value that the answer may have.
+        var byteLimit = 0
+        /// Flag 1: a loader waits for this read.
+        var isForLoader = false
+    }
+
+    /// Kind 1: asks the owner for a value. The answer is `value`, `piece`, `failure` or `pending`.
+    ///
+    /// Without a claim, it is `value`, `failure`, or `nothing` if the load still runs after `wait`.
+    case get(CacheKey, requirements: InvalidationLog.Vector, wait: Duration, claim: Claim? = nil)
+    /// Kind 2: asks the previous owner for a value, without starting a load. The answer is `value` or `nothing`.
+    ///
+    /// With a claim, which `wait` follows, it can also be `piece`, `failure` or `pending`.
+    case peek(CacheKey, requirements: InvalidationLog.Vector, wait: Duration = .zero, claim: Claim? = nil)
     /// Kind 3: asks for the invalidations after a vector. The answer is `updates`.
     case pull(InvalidationLog.Vector, floorsOnly: Bool)
     /// Kind 4: invalidations. As a request, it is confirmed with `nothing`.
@@ -22,6 +39,10 @@ enum CacheMessage: Equatable {
     case failure(reason: String, isTimeout: Bool)
     /// Kind 7.
     case nothing
+    /// Kind 8: the value is not ready. The reader drops any pieces and asks again.
+    case pending
+    /// Kind 9: the bytes of a value from the claim's offset on, and the number of bytes after them.
+    case piece([UInt8], missing: Int, remaining: Duration)
 
     private static let version: UInt8 = 1
 
@@ -29,15 +50,20 @@ enum CacheMessage: Equatable {
     func encoded(now: Duration) -> [UInt8] {
         var writer = Writer(bytes: [Self.version])
         switch self {
-        case .get(let key, let requirements, let wait):
+        case .get(let key, let requirements, let wait, let claim):
             writer.number(1)
             writer.string(key.bytes)
             writer.vector(requirements)
             writer.duration(wait)
-        case .peek(let key, let requirements):
+            if let claim { writer.claim(claim) }
+        case .peek(let key, let requirements, let wait, let claim):
             writer.number(2)
             writer.string(key.bytes)
             writer.vector(requirements)
+            if let claim {
+                writer.claim(claim)
+                writer.duration(wait)
+            }
         case .pull(let vector, let floorsOnly):
             writer.number(3)
             writer.vector(vector)
@@ -58,6 +84,13 @@ enum CacheMessage: Equatable {
             writer.number(isTimeout ? 1 : 0)
         case .nothing:
             writer.number(7)
+        case .pending:
+            writer.number(8)
+        case .piece(let bytes, let missing, let remaining):
+            writer.number(9)
+            writer.string(bytes)
+            writer.number(UInt64(missing))
+            writer.duration(remaining)
         }
         return writer.bytes
     }
@@ -68,14 +101,18 @@ enum CacheMessage: Equatable {
         var reader = Reader(bytes: bytes.dropFirst())
         do {
             switch try reader.number() {
-            case 1: self = try .get(reader.key(), requirements: reader.vector(), wait: reader.duration())
-            case 2: self = try .peek(reader.key(), requirements: reader.vector())
+            case 1: self = try .get(reader.key(), requirements: reader.vector(), wait: reader.duration(), claim: reader.claim())
+            case 2:
+                let (key, requirements, claim) = try (reader.key(), reader.vector(), reader.claim())
+                self = try .peek(key, requirements: requirements, wait: claim == nil ? .zero : reader.duration(), claim: claim)
             case 3: self = try .pull(reader.vector(), floorsOnly: reader.number() != 0)
             case 4: self = try .updates((0..<reader.count()).map { _ in try reader.update(now: now) })
             case 5: self = try .value(reader.string(), remaining: reader.duration())
             case 6:
                 self = try .failure(reason: String(decoding: reader.string().prefix(1024), as: UTF8.self), isTimeout: reader.number() != 0)
             case 7: self = .nothing
+            case 8: self = .pending
+            case 9: self = try .piece(reader.string(), missing: reader.size(), remaining: reader.duration())
             default: return nil
             }
         } catch {
@@ -104,6 +141,13 @@ enum CacheMessage: Equatable {
         mutating func string(_ bytes: [UInt8]) {
             self.number(UInt64(bytes.count))
             self.bytes += bytes
+        }
+
+        mutating func claim(_ claim: Claim) {
+            self.number(claim.number)
+            self.number(UInt64(claim.offset))
+            self.number(UInt64(claim.byteLimit))
+            self.number(claim.isForLoader ? 1 : 0)
         }
 
         mutating func vector(_ vector: InvalidationLog.Vector) {
@@ -169,6 +213,15 @@ enum CacheMessage: Equatable {
             let bytes = try self.string()
             guard bytes.count <= CacheKey.sizeMax, String(validating: bytes, as: UTF8.self) != nil else { throw Malformed() }
             return CacheKey(bytes)
+        }
+
+        mutating func size() throws -> Int {
+            Int(clamping: try self.number())
+        }
+
+        mutating func claim() throws -> Claim? {
+            guard !self.bytes.isEmpty, case let number = try self.number(), number != 0 else { return nil }
+            return try Claim(number: number, offset: self.size(), byteLimit: self.size(), isForLoader: self.number() & 1 != 0)
         }
 
         mutating func vector() throws -> InvalidationLog.Vector {

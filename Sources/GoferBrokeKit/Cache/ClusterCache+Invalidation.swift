@@ -7,11 +7,18 @@
 import GoferBroke
 
 extension ClusterCache {
+    private static var waitingInvalidationsMax: Int { 10_000 }
+
     func spreadInvalidation(of key: CacheKey, timeout: Duration) async throws(GoferBrokeError) -> [String] {
         let update = self.state.withLock { state in
             state.drop(key.hash)
             return state.log.invalidate(key.hash, now: self.runtime.now)
         }
+        let start = self.runtime.now
+        let slots = try await self.waitForTurnToInvalidate(timeout: timeout)
+        defer { self.budget.release(slots) }
+        // A timeout that is not positive reaches the query unchanged, which refuses it.
+        let timeout = max(timeout - (self.runtime.now - start), min(timeout, .milliseconds(1)))
         let payload = CacheMessage.updates([update]).encoded(now: self.runtime.now)
         var (confirmed, missing) = ([self.node.name], [String]())
         for try await answer in try self.node.query(self.requestKey, payload, to: .tag(self.label, Self.tagValue), timeout: timeout) {
@@ -30,6 +37,25 @@ extension ClusterCache {
         return confirmed.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
 
+    private func waitForTurnToInvalidate(timeout: Duration) async throws(GoferBrokeError) -> CacheBudget.Slots {
+        let (waiting, memberCount) = self.state.withLock { state in
+            state.waitingInvalidationCount += 1
+            return (state.waitingInvalidationCount, state.members.count)
+        }
+        defer { self.state.withLock { $0.waitingInvalidationCount -= 1 } }
+        guard waiting <= Self.waitingInvalidationsMax else {
+            let reason = "\(Self.waitingInvalidationsMax) invalidations are waiting to be sent; invalidate fewer keys at once"
+            throw self.error(.overloaded, reason, verb: "invalidate")
+        }
+        // Each query goes to every member, so all queries use one share.
+        let (share, patience) = (CacheBudget.share(among: memberCount), min(timeout, .seconds(86_400)))
+        if let slots = await self.budget.take(.invalidating, for: "", share: share, within: patience) { return slots }
+        guard !Task.isCancelled else { throw self.error(.cancelled, "the task was cancelled", verb: "invalidate") }
+        let reason =
+            "earlier invalidations were not confirmed within \(timeout), so members may use the old value until this one reaches them"
+        throw self.error(.notVisible, reason, verb: "invalidate")
+    }
+
     /// Returns once this node knows the invalidations in `vector`, which `member` knows.
     func learn(_ vector: InvalidationLog.Vector, from member: String) async throws(GoferBrokeError) {
         // A pull that is already running may have been answered before the member knew them, so a second one can be needed.
@@ -40,10 +66,15 @@ extension ClusterCache {
         throw GoferBrokeError(code: .unreachable, operation: "serve \(self.label)", reason: "cannot get the invalidations of \(member)")
     }
 
-    /// Runs until the node stops.
+    /// Runs until the cache stops.
     func maintain() async {
         var (hasTag, published): (Bool, UInt64?) = (false, nil)
+        var reportedRefusals = 0
         repeat {
+            let (now, refusals) = (self.runtime.now, self.state.withLock { $0.statistics.refusedReads })
+            if refusals > reportedRefusals { self.reportRefusedReads(refusals - reportedRefusals) }
+            reportedRefusals = refusals
+            self.state.withLock { $0.claims = $0.claims.filter { now < $0.value.expiry } }
             let (digest, hasOverflowed) = self.state.withLock { state in
                 state.log.expire(now: self.runtime.now, freshOrigin: self.runtime.random)
                 defer { state.log.hasOverflowed = false }
@@ -62,7 +93,7 @@ extension ClusterCache {
         } while (try? await self.runtime.sleep(for: .seconds(1))) != nil
     }
 
-    private var digestKey: DeltaKey<UInt64> { DeltaKey(group: DeltaLabel(self.label), key: "invalidations") }
+    var digestKey: DeltaKey<UInt64> { DeltaKey(group: DeltaLabel(self.label), key: "invalidations") }
 
     /// Pulls from at most three members, chosen at random so that one that does not answer cannot block the others.
     private func pullFromMembers(differingFrom digest: UInt64) {
@@ -87,7 +118,7 @@ extension ClusterCache {
 
     /// Starts a pull unless one from this member is running. The promise says whether it succeeded.
     @discardableResult
-    private func pull(from member: String, digest: Delta? = nil) -> NodePromise<Bool> {
+    func pull(from member: String, digest: Delta? = nil) -> NodePromise<Bool> {
         let (name, promise) = (Array(member.utf8), NodePromise<Bool>())
         let running = self.state.withLock { state -> NodePromise<Bool>? in
             if let running = state.pulls[name] { return running }
@@ -95,7 +126,7 @@ extension ClusterCache {
             return nil
         }
         if let running { return running }
-        self.runtime.spawn {
+        self.spawn {
             let updates = await self.requestUpdates(from: member)
             let isComplete = self.state.withLock { state in
                 state.pulls[name] = nil
@@ -109,6 +140,8 @@ extension ClusterCache {
     }
 
     private func requestUpdates(from member: String) async -> [InvalidationLog.Update]? {
+        guard let slots = await self.budget.take(.pulling, for: member, share: 4, within: nil) else { return nil }
+        defer { self.budget.release(slots) }
         for floorsOnly in [false, true] {
             let request = CacheMessage.pull(self.state.withLock { $0.log.vector }, floorsOnly: floorsOnly)
             do {
@@ -120,25 +153,5 @@ extension ClusterCache {
             }
         }
         return nil
-    }
-
-    private func reportOverflow() {
-        self.runtime.report(
-            Problem.Code(rawValue: "cache_invalidation_limit"),
-            message: "A cache has more invalidations than it can remember, so a member that misses one empties its cache.",
-            detail: "\(self.label): the limits are \(self.options.invalidationLimit) keys and \(InvalidationLog.originCountMax) processes",
-            advice: "Raise invalidationLimit, shorten timeToLive, or invalidate fewer keys from fewer processes.",
-            quietTime: self.options.timeToLive
-        )
-    }
-
-    private func reportUnpublished(_ error: GoferBrokeError) {
-        self.runtime.report(
-            Problem.Code(rawValue: "cache_not_published"),
-            message: "A cache cannot publish its tag or its digest, so invalidations may arrive late or not at all.",
-            detail: "\(self.label): \(error)",
-            advice: "Delete a tag or a key of this node. The cache needs one of each.",
-            quietTime: .seconds(5)
-        )
     }
 }

@@ -11,16 +11,21 @@ public import GoferBroke
 /// try await users.invalidate("42")
 /// ```
 ///
-/// Make it with the same name, value type and time to live on each member that takes part. It runs until the node stops. Values travel
-/// in requests and are never gossiped.
+/// Make it with the same name, value type and time to live on each member that takes part. It runs until ``stop()`` or until the node
+/// stops. Values travel in requests and are never gossiped.
 public final class ClusterCache<Value: DeltaValue>: Sendable {
     let node: any ClusterNode
     let runtime: any NodeRuntime
     let options: CacheOptions
+    let name: String
     /// The cache's tag, key group and request name.
     let label: String
     let loader: @Sendable (String) async throws -> Value
     let state: Lock<CacheState>
+    let budget: CacheBudget
+    let stopRequested = NodePromise<Bool>()
+    let tasksEnded = NodePromise<Bool>()
+    let ended = NodePromise<Bool>()
 
     /// Starts the cache on a node. It sets the tag `PREFIX.cache.NAME`, by which the other members find it.
     ///
@@ -48,19 +53,28 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
         (self.node, self.runtime, self.options, self.label, self.loader) = (node, runtime, options, label, loader)
         let members = node.members(matching: .tag(label, Self.tagValue))
         self.state = Lock(CacheState(options: options, members: members, origin: runtime.random(), now: runtime.now))
-        try node.serve(self.requestKey) { try await self.answer($0, from: $1.name) }
-        runtime.spawn { await self.followMembers() }
-        runtime.spawn { await self.maintain() }
+        (self.name, self.budget) = (name, CacheBudget.shared(by: node, runtime: runtime))
+        try self.start()
+    }
+
+    /// Stops the cache while the node keeps running. When it returns, a new cache can use the name. Calling it again does nothing.
+    ///
+    /// Other members have up to 3 seconds to collect the loads that they wait for. Then the cache cancels its loaders, drops its entries,
+    /// and removes its tag, key, request handler and metrics. Waiting and later reads, and later invalidations, throw `closed`.
+    /// If the calling task is cancelled, this returns early and the cache still stops.
+    public func stop() async {
+        self.stopRequested.fulfill(true)
+        _ = await self.ended.value()
     }
 
     /// The value of a key: from this node's memory, from the key's owner, or from the loader.
     ///
-    /// Concurrent readers share one load, and cancelling one of them does not affect the others. If the owner does not answer, this node
-    /// runs the loader itself. A failed load is not cached.
+    /// Concurrent readers share one load, and cancelling one of them does not affect the others. A read waits for a busy owner. If the
+    /// owner is gone or silent, the member that will own the key next loads it. A failed load is not cached.
     ///
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `handlerFailed` with the description of the loader's error, `timedOut` after
-    ///   ``CacheOptions/loadTimeout``, `keySize` above 1,024 bytes, `overloaded`, `wrongType` if `Value` cannot decode its own bytes,
-    ///   `cancelled`, `closed`.
+    ///   ``CacheOptions/loadTimeout``, `keySize` above 1,024 bytes, `overloaded` beyond ``CacheOptions/concurrentLoadLimit``,
+    ///   `wrongType` if `Value` cannot decode its own bytes, `cancelled`, `closed`.
     public func value(for key: String) async throws(GoferBrokeError) -> Value {
         let item = try await self.read(self.checked(key, verb: "read")).get()
         guard let value = Value(deltaBytes: item.bytes) else {
@@ -74,11 +88,12 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     /// When it returns, a read that starts on any of the returned members gets a value whose load began after this call did. Those are
     /// this node and all members that it knows to be live and to run the cache. Any other member, such as one that is considered dead
     /// behind a partition, can use the old value until it has reached a member that knows the invalidation, and at most for
-    /// ``CacheOptions/timeToLive``. Each member remembers the invalidation for that long and passes it on.
+    /// ``CacheOptions/timeToLive`` or the time of one load. Each member remembers the invalidation for that long and passes it on.
     ///
     /// - Returns: The names of the members that confirmed, in the order of their bytes.
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `notVisible` if a live member did not confirm within the timeout, `keySize`, `closed`,
-    ///   and as `query`. After any error but `keySize` and `closed` the invalidation still holds on this node and keeps spreading.
+    ///   `overloaded` if 10,000 invalidations wait to be sent, and as `query`. After any error but `keySize` and `closed` the
+    ///   invalidation still holds on this node and keeps spreading.
     @discardableResult
     public func invalidate(_ key: String, timeout: Duration = .seconds(10)) async throws(GoferBrokeError) -> [String] {
         try await self.spreadInvalidation(of: self.checked(key, verb: "invalidate"), timeout: timeout)
@@ -101,6 +116,8 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
 
     var requestKey: RequestKey<[UInt8], [UInt8]> { RequestKey(self.label) }
 
+    var stopped: GoferBrokeError { self.error(.closed, "the cache or its node has stopped") }
+
     func error(_ code: GoferBrokeError.Code, _ reason: String, verb: String = "read") -> GoferBrokeError {
         GoferBrokeError(code: code, operation: "\(verb) a key of \(self.label)", reason: reason)
     }
@@ -114,46 +131,7 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
         guard key.utf8.count <= CacheKey.sizeMax else {
             throw self.error(.keySize, "the key has \(key.utf8.count) bytes; the limit is \(CacheKey.sizeMax)", verb: verb)
         }
-        guard !self.state.withLock({ $0.isClosed }) else { throw self.error(.closed, "the node has stopped", verb: verb) }
+        guard !self.state.withLock({ $0.isClosed }) else { throw self.error(.closed, self.stopped.reason, verb: verb) }
         return CacheKey(Array(key.utf8))
-    }
-
-    private func answer(_ payload: [UInt8], from sender: String) async throws(GoferBrokeError) -> [UInt8] {
-        let answer: CacheMessage
-        switch CacheMessage(payload, now: self.runtime.now) {
-        case .get(let key, let requirements, let wait):
-            try await self.learn(requirements, from: sender)
-            answer = try await self.answerAsOwner(key, wait: wait)
-        case .peek(let key, let requirements):
-            let item = self.state.withLock { $0.log.knows(requirements) ? $0.item(for: key, now: self.runtime.now) : nil }
-            answer = item.map { .value($0.bytes, remaining: $0.expiry - self.runtime.now) } ?? .nothing
-        case .pull(let vector, let floorsOnly):
-            answer = .updates(self.state.withLock { $0.log.updates(after: vector, floorsOnly: floorsOnly, now: self.runtime.now) })
-        case .updates(let updates):
-            if !self.state.withLock({ $0.apply(updates, now: self.runtime.now) }) {
-                try await self.learn(Dictionary(updates.map { ($0.origin, $0.history.through) }, uniquingKeysWith: max), from: sender)
-            }
-            answer = .nothing
-        case .value, .failure, .nothing, nil:
-            let reason = "the payload is not a cache request of version 1; use this request name for the cache alone"
-            throw GoferBrokeError(code: .protocolViolation, operation: "serve \(self.label)", reason: reason)
-        }
-        return answer.encoded(now: self.runtime.now)
-    }
-
-    private func followMembers() async {
-        for await members in self.node.liveMembers(matching: .tag(self.label, Self.tagValue)) {
-            self.state.withLock { state in
-                let isSame = state.members.elementsEqual(members) {
-                    $0.name.utf8.elementsEqual($1.name.utf8) && $0.generation == $1.generation && $0.weight == $1.weight
-                }
-                if !isSame { state.membersChanged = self.runtime.now }
-                state.members = members
-            }
-        }
-        self.state.withLock { state in
-            state.isClosed = true
-            state.dropEverything()
-        }
     }
 }
