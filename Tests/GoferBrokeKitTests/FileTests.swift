@@ -16,69 +16,7 @@ import Testing
     import Glibc
 #endif
 
-/// Simulated nodes n0, n1, … whose stores are in a temporary folder. All but n0 have the tag role=api.
-private final class Fixture: Sendable {
-    static let pin = FileStore.Pin(tag: "role", value: "api")
-
-    let cluster: SimulatedCluster
-    let nodes: [SimulatedNode]
-    let root = FileManager.default.temporaryDirectory.path + "/gb-files-\(UUID())"
-
-    init(_ count: Int, bandwidth: UInt64 = 125_000_000) async throws {
-        var options = SimulatedCluster.Options(seed: 1)
-        options.bandwidth = bandwidth
-        let cluster = SimulatedCluster(options)
-        self.cluster = cluster
-        self.nodes = try (0..<count).map { try cluster.add("n\($0)", tags: $0 == 0 ? [:] : ["role": "api"]) }
-        try FileManager.default.createDirectory(atPath: self.root, withIntermediateDirectories: false)
-        try await self.wait { cluster.isAgreed }
-    }
-
-    deinit {
-        try? FileManager.default.removeItem(atPath: self.root)
-    }
-
-    func open(_ index: Int, quota: Int = 1 << 30, rateLimit: Int = 0) throws(GoferBrokeError) -> FileStore {
-        let options = FileStore.Options(quota: quota, rateLimit: rateLimit, pieceSize: 4_096)
-        return try FileStore(on: self.nodes[index], directory: "\(self.root)/\(index)", options: options)
-    }
-
-    func restart(_ index: Int) async throws {
-        self.cluster.restart(self.nodes[index])
-        try await self.wait { self.cluster.isAgreed }
-    }
-
-    func wait(sourceLocation: SourceLocation = #_sourceLocation, until condition: @Sendable () -> Bool) async throws {
-        try #require(
-            await self.cluster.run(until: condition, within: .seconds(90), every: .milliseconds(20)),
-            sourceLocation: sourceLocation
-        )
-    }
-
-    @discardableResult
-    func put(_ bytes: [UInt8], on store: FileStore, name: String = "f", pin: FileStore.Pin? = nil) async throws -> FileStore.File {
-        try await self.cluster.run { try await store.put(name, bytes: bytes, pin: pin) }
-    }
-
-    func get(from store: FileStore, name: String = "f") async throws -> [UInt8] {
-        _ = try await self.cluster.run { try await store.get(name, to: "\(self.root)/out") }
-        return try FileFolder.contents(of: "\(self.root)/out") ?? []
-    }
-
-    func contents(of index: Int) -> [String] {
-        ((try? FileManager.default.contentsOfDirectory(atPath: "\(self.root)/\(index)")) ?? []).sorted()
-    }
-
-    func damage(_ file: FileStore.File, on index: Int, pieces: some Sequence<Int>) throws {
-        for piece in pieces {
-            try FileFolder.write(Array("damaged".utf8), to: "\(self.root)/\(index)/\(file.id).data", at: piece * 4_096)
-        }
-    }
-
-    func hasProblem(_ text: String) -> Bool {
-        self.cluster.trace.contains { $0.contains(text) }
-    }
-}
+private typealias Fixture = FileFixture
 
 /// Bytes whose pieces all differ. The last piece is short.
 private func sample(pieces: Int, seed: UInt8 = 0) -> [UInt8] {
@@ -262,7 +200,8 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
         let second = try await test.put(sample(pieces: 1, seed: 2), on: b)
         test.cluster.heal()
         let (winner, loser) = (max(first.id, second.id), first.id < second.id ? 0 : 1)
-        try await test.wait { a.files.map(\.id) == [winner] && b.files.map(\.id) == [winner] && test.contents(of: loser).count == 2 }
+        try await test.wait { a.files.map(\.id) == [winner] && b.files.map(\.id) == [winner] }
+        try await test.wait { [a, b][loser].previousVersion(of: "f")?.id == min(first.id, second.id) }
         try await test.put(sample(pieces: 1, seed: 3), on: [a, b][loser])
         #expect(try await test.get(from: [b, a][loser]) == sample(pieces: 1, seed: 3))
         #expect(test.contents(of: 1 - loser).count == 4)

@@ -9,6 +9,7 @@ import signal
 import subprocess
 
 from client import Client
+from http_support import HTTP, fetch
 from support import GOFER, PATIENCE, SEED, Case, interrupt, wait_until
 
 
@@ -50,6 +51,35 @@ class FileTests(Case):
         self.assertEqual((self.folder / "out").read_bytes(), self.content)
         self.place.join("a", b, arguments=self.data("a"))
         wait_until(lambda: self.stored("a") == ["format", "index"], "a has deleted its copy after its restart")
+
+    def test_put_waits_for_holders(self):
+        a = self.place.found("a", *self.data("a"), *HTTP)
+        self.place.join("b", a, arguments=[*self.data("b"), "--tag", "role=api"])
+        self.place.join("bare", a, arguments=["--tag", "role=api"])
+        wait_until(lambda: a.ask("members", "--tag", "role=api").output.count("alive") == 2, "a knows the tags")
+        self.assert_exit(a.ask("file", "put", "model.bin", "--wait", "0"), 64)
+        self.assertIn("confirmed by 1 member: b\n", a.ask("file", "put", "model.bin", "--wait", "all").output)
+        self.assertIn('goferbroke_files_sent_bytes_total{name="kit"} 700000', fetch(a, "/metrics").text)
+        self.assert_exit(a.ask("file", "put", "model.bin", "--wait", "2"), 1, "is published, but only 1 of the 2")
+        put = a.ask("file", "put", "model.bin", "--pin", "role=api", "--wait", "all", "--json")
+        self.assertEqual((put.code, put.error_json["code"], put.json["holders"]), (1, "not_visible", ["a", "b"]))
+        self.assertEqual(put.json["receipt"], {"complete": False, "confirmed": ["b"], "too_old": [], "missing": {"bare": "no_handler"}})
+
+    def test_the_previous_version_can_be_put_again(self):
+        b = self.place.found("b", *self.data("b"), "--tag", "role=api")
+        self.place.environment["GOFERBROKE_FILE_RATE_LIMIT"] = "1KiB"
+        a = self.place.join("a", b, arguments=self.data("a"))
+        (self.folder / "old").write_text("old version")
+        self.assert_exit(a.ask("file", "put", "old", "--name", "model.bin", "--wait", "1"), 0)
+        self.assert_exit(b.ask("file", "get", "model.bin", "out", "--previous"), 2, "no previous version")
+        self.assert_exit(a.ask("file", "put", "model.bin", "--pin", "role=api", "--wait", "1", "--timeout", "1s"), 1, "b (timed out)")
+        a.kill()
+        b.kill()
+        b = self.place.found("b", *self.data("b"))
+        self.assert_exit(b.ask("file", "get", "model.bin", "out", "--previous"), 0)
+        self.assertEqual((self.folder / "out").read_text(), "old version")
+        self.assert_exit(b.ask("file", "put", "out", "--name", "model.bin"), 0)
+        self.assertEqual(self.stored("b"), [".data", ".manifest", "format", "index"])
 
     def test_a_file_survives_a_restart_and_a_newer_format_is_refused(self):
         a = self.place.found("a", *self.data("a"))

@@ -145,6 +145,8 @@ class Metrics(MetricsCase):
         # This node has every metric, so it must match the manual's tables exactly.
         rows = re.findall(r"^\| `((?:goferbroke|process)_\w+)` \| (\w+) \|([^|]*)\|", MANUAL.read_text(), re.M)
         documented = {name: (kind, set(re.findall(r"\w+", labels))) for name, kind, labels in rows}
+        files = re.findall(r"^\| `(goferbroke_files_\w+)` \| (\w+) \|", (ROOT / "docs/USES.md").read_text(), re.M)
+        documented |= {name: (kind, {"name"}) for name, kind in files}
         labels = {name: set(labels) for name, labels, _ in scrape.samples}
         self.maxDiff = None
         self.assertEqual(documented, {name: (kind, labels.get(name, set())) for name, kind in scrape.types.items()})

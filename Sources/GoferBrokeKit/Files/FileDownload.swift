@@ -42,6 +42,8 @@ final class FileDownload: Sendable {
         var hasNewHolders = true
         var finished: [(FileSwarm.Request, FileSwarm.Outcome)] = []
         var progressAt: Duration
+        /// Requests that may still bring progress, unlike those that only ask what a holder has.
+        var openCount = 0
         var lastError: String?
         var failure: GoferBrokeError?
     }
@@ -49,6 +51,10 @@ final class FileDownload: Sendable {
     static let noHolder = GoferBrokeError(
         file: .unreachable,
         "no live member has intact copies of the missing pieces; start a holder, or put the file again"
+    )
+    static let gaveWay = GoferBrokeError(
+        file: .timedOut,
+        "no holder sends the missing pieces; start a member that has the whole file, or put it again"
     )
     private static let requestTimeout = Duration.seconds(60)
 
@@ -70,6 +76,12 @@ final class FileDownload: Sendable {
             state.hasNewHolders = true
         }
         self.signal.raise()
+    }
+
+    /// How long no piece has arrived, and whether one may be on its way.
+    var idle: (time: Duration, isWaiting: Bool) {
+        let now = self.store.runtime.now
+        return self.state.withLock { (now - $0.progressAt, $0.openCount > 0) }
     }
 
     func stop(_ error: GoferBrokeError) {
@@ -120,13 +132,18 @@ final class FileDownload: Sendable {
             }
             let size = request.pieces.min().map { manifest.range(of: $0).count } ?? 0
             _ = limiter.book(size, now: now)
-            self.store.runtime.spawn {
+            let weight = request.pieces.isEmpty ? 0 : 1
+            self.state.withLock { $0.openCount += weight }
+            self.store.tasks.spawn {
                 let outcome = await self.exchange(request, manifest)
                 switch outcome {
                 case .failed, .answered(_, hasPiece: false): limiter.refund(size)
                 case .damaged, .answered: break
                 }
-                self.state.withLock { $0.finished.append((request, outcome)) }
+                self.state.withLock { state in
+                    state.finished.append((request, outcome))
+                    state.openCount -= weight
+                }
                 self.signal.raise()
             }
         }
@@ -161,31 +178,39 @@ final class FileDownload: Sendable {
     }
 
     private func manifest() async throws -> FileManifest {
-        let content = self.content
         while true {
-            if let manifest = content.manifest { return manifest }
+            if let manifest = self.content.manifest { return manifest }
             let state = try self.takeState()
             if let error = self.stall(state) { throw error }
             let complete = state.holders.filter(\.isComplete)
             let holders = complete.isEmpty || state.lastError != nil ? state.holders : complete
-            let holder = holders[self.random() % holders.count]
-            let manifest: FileManifest
-            do {
-                let bytes = try await self.ask(holder, PieceRequest(kind: .manifest, id: content.id))
-                manifest = try await self.store.disk.run { try FileManifest(bytes, id: content.id, size: content.size) }
-            } catch {
-                self.note(error, from: holder)
+            if try await !self.fetchManifest(from: holders[self.random() % holders.count]) {
                 try await self.store.runtime.sleep(for: .milliseconds(100))
-                continue
             }
-            try await self.store.serially {
-                // The file may have been removed meanwhile, and its files must not reappear.
-                _ = try self.takeState()
-                try await self.store.slowDisk.run { try content.create(manifest) }
-            }
-            self.setHolders(self.state.withLock { $0.holders })
-            self.noteProgress()
         }
+    }
+
+    /// Returns false if the holder does not send it.
+    private func fetchManifest(from holder: FileHolder) async throws -> Bool {
+        let content = self.content
+        self.state.withLock { $0.openCount += 1 }
+        defer { self.state.withLock { $0.openCount -= 1 } }
+        let manifest: FileManifest
+        do {
+            let bytes = try await self.ask(holder, PieceRequest(kind: .manifest, id: content.id))
+            manifest = try await self.store.disk.run { try FileManifest(bytes, id: content.id, size: content.size) }
+        } catch {
+            self.note(error, from: holder)
+            return false
+        }
+        try await self.store.serially {
+            // The file may have been removed meanwhile, and its files must not reappear.
+            _ = try self.takeState()
+            try await self.store.slowDisk.run { try content.create(manifest) }
+        }
+        self.setHolders(self.state.withLock { $0.holders })
+        self.noteProgress()
+        return true
     }
 
     private func ask(_ holder: FileHolder, _ request: PieceRequest) async throws -> [UInt8] {

@@ -3,6 +3,8 @@
 //
 //     format        "goferbroke-files 1"
 //     index         the highest revision seen (u64), this node's names and records, oldest first, and the SHA-256 of those bytes
+//                   A record can be followed, within its length, by the id and size (u64) of the name's previous version. Release 0.2
+//                   ignores those bytes, and so deletes that content.
 //     ID.manifest   ID is the content id in hexadecimal
 //     ID.data       the file's bytes; missing pieces are holes
 //     *.tmp         unfinished writes
@@ -25,8 +27,18 @@ internal import SystemPackage
 
 /// A name and this node's record of it.
 struct FileEntry: Sendable, Equatable {
+    struct Version: Sendable, Equatable {
+        let id: FileDigest
+        let size: Int
+    }
+
     let name: DeltaLabel
     var record: FileRecord
+    /// The last version that was complete on this node, for as long as the record's version is not. It is not gossiped.
+    var previous: Version?
+
+    /// The content that this entry needs.
+    var contentIDs: [FileDigest] { (self.record.isHeld ? [self.record.id] : []) + (self.previous.map { [$0.id] } ?? []) }
 }
 
 /// The contents of the file `index`.
@@ -75,7 +87,7 @@ struct FileFolder: Sendable {
         guard try self.checkFormat() || self.hasStoredData else { return FileIndex() }
         let stored = try self.readIndex()
         var index = stored ?? fallback()
-        let kept = Set(index.entries.filter(\.record.isHeld).map(\.record.id.hex))
+        let kept = Set(index.entries.flatMap(\.contentIDs).map(\.hex))
         let files = self.files()
         for file in files where Self.isUnfinished(file) {
             unlink("\(self.path)/\(file)")
@@ -148,7 +160,10 @@ struct FileFolder: Sendable {
     }
 
     func write(_ index: FileIndex) throws {
-        let entries = index.entries.flatMap { FileBytes.counted($0.name.bytes) + FileBytes.counted($0.record.encoded) }
+        let entries = index.entries.flatMap { entry -> [UInt8] in
+            let previous = entry.previous.map { $0.id.bytes + FileBytes.number($0.size, width: 8) } ?? []
+            return FileBytes.counted(entry.name.bytes) + FileBytes.counted(entry.record.encoded + previous)
+        }
         let bytes = FileBytes.number(index.highestRevision, width: 8) + entries
         try self.prepare()
         try self.replace("\(self.path)/index", with: bytes + FileDigest(of: bytes).bytes)
@@ -162,7 +177,11 @@ struct FileFolder: Sendable {
         var (reader, entries) = (FileBytes(body), [FileEntry]())
         let highestRevision = try reader.number(width: 8)
         while !reader.isAtEnd {
-            entries.append(FileEntry(name: DeltaLabel(bytes: try reader.counted()), record: try FileRecord(reader.counted())))
+            let name = DeltaLabel(bytes: try reader.counted())
+            var fields = FileBytes(try reader.counted())
+            var entry = FileEntry(name: name, record: try FileRecord(from: &fields))
+            if !fields.isAtEnd { entry.previous = FileEntry.Version(id: try fields.digest(), size: try fields.number(width: 8)) }
+            entries.append(entry)
         }
         return FileIndex(highestRevision: highestRevision, entries: entries)
     }

@@ -59,6 +59,10 @@ struct FileRecord: Sendable, Equatable {
 extension FileRecord {
     init(_ bytes: [UInt8]) throws {
         var reader = FileBytes(bytes)
+        try self.init(from: &reader)
+    }
+
+    init(from reader: inout FileBytes) throws {
         try reader.version()
         guard let state = State(rawValue: try reader.number(width: 1)) else { throw FileBytes.malformed }
         self.init(state: state, revision: try reader.number(width: 8), id: try reader.digest(), size: try reader.number(width: 8))
@@ -74,9 +78,10 @@ extension FileRecord {
     }
 }
 
-/// A request to a holder.
+/// A request to another store.
 ///
-/// Format: version 1 (u8), kind (u8), content id (32 bytes), a count (u8), and that many piece numbers (u32).
+/// Format: version 1 (u8), kind (u8), content id (32 bytes), a count (u8), and that many piece numbers (u32). The kind `hold` adds the
+/// file's name after its length (u16).
 struct PieceRequest: Sendable {
     enum Kind: Int {
         /// The answer is the manifest.
@@ -85,15 +90,18 @@ struct PieceRequest: Sendable {
         case piece
         /// The first piece arrived damaged, so the holder verifies its copy. The answer is empty.
         case check
+        /// The member becomes a holder. The answer is a ``HoldAnswer``. Release 0.2 fails this request as malformed.
+        case hold
     }
 
     var kind: Kind
     var id: FileDigest
     var pieces: [Int] = []
+    var name: [UInt8] = []
 
     var encoded: [UInt8] {
         let head = [1, UInt8(self.kind.rawValue)] + self.id.bytes + FileBytes.number(self.pieces.count, width: 1)
-        return head + self.pieces.flatMap { FileBytes.number($0, width: 4) }
+        return head + self.pieces.flatMap { FileBytes.number($0, width: 4) } + (self.kind == .hold ? FileBytes.counted(self.name) : [])
     }
 }
 
@@ -104,7 +112,18 @@ extension PieceRequest {
         guard let kind = Kind(rawValue: try reader.number(width: 1)) else { throw FileBytes.malformed }
         self.init(kind: kind, id: try reader.digest())
         self.pieces = try (0..<reader.number(width: 1)).map { _ in try reader.number(width: 4) }
+        if kind == .hold { self.name = try reader.counted() }
     }
+}
+
+/// What a member does about a request to hold a file. Format: one byte.
+enum HoldAnswer: UInt8, Sendable {
+    /// The member has the file, fetches it, or will fetch it when a download slot is free.
+    case accepted
+    /// The member has not heard of this version or of its holders yet.
+    case notYet
+    case noRoom
+    case failed
 }
 
 /// Format: version 1 (u8), the holder's pieces after their length (u16), the piece's number (u32), and its bytes after their length
@@ -175,7 +194,7 @@ struct FileBytes {
 }
 
 extension GoferBrokeError {
-    /// An error whose operation is filled in by ``inFileOperation(_:_:)``.
+    /// An error whose operation is filled in by ``FileStore/perform(_:_:)``.
     init(file code: Code, _ reason: String) {
         self.init(code: code, operation: "", reason: reason)
     }
@@ -184,16 +203,6 @@ extension GoferBrokeError {
         self = error as? GoferBrokeError ?? Self(file: error is CancellationError ? .cancelled : .inputOutput, "\(error)")
     }
 
+    static let fileClosed = GoferBrokeError(file: .closed, "the file store has been stopped")
     static let fileCancelled = GoferBrokeError(file: .cancelled, "the task was cancelled or the node has stopped")
-}
-
-/// Runs the body of a public function, and names that function's operation in its error.
-func inFileOperation<Value>(_ operation: String, _ body: () async throws -> Value) async throws(GoferBrokeError) -> Value {
-    do {
-        return try await body()
-    } catch {
-        var failure = GoferBrokeError(file: error)
-        failure.operation = operation
-        throw failure
-    }
 }

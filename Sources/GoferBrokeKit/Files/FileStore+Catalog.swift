@@ -9,12 +9,13 @@ struct FileView: Sendable {
     let record: FileRecord
     let holders: [FileHolder]
     let history: FileHistory
+
+    /// Whether a live member has all of the content.
+    var isAvailable: Bool { self.holders.contains(where: \.isComplete) }
 }
 
 extension FileStore {
     static let superseded = GoferBrokeError(file: .notFound, "the file was removed or replaced meanwhile")
-    /// Transfers leave this many bytes free, for the index and for the node's own data.
-    private static let diskReserve = 8 << 20
     /// Only a faulty member reaches this revision. It must not use up the revisions of other names.
     static let sharedRevisionLimit = 1 << 62
 
@@ -25,8 +26,12 @@ extension FileStore {
         return DeltaLabel(name)
     }
 
+    func entry(of name: DeltaLabel) -> FileEntry? {
+        self.state.withLock { state in state.entries.first { $0.name == name } }
+    }
+
     func record(of name: DeltaLabel) -> FileRecord? {
-        self.state.withLock { state in state.entries.first { $0.name == name }?.record }
+        self.entry(of: name)?.record
     }
 
     func content(_ id: FileDigest) -> FileContent? {
@@ -87,6 +92,19 @@ extension FileStore {
         }
     }
 
+    /// A node that has just started knows only its stored records, which may be outdated.
+    ///
+    /// All calls share one deadline, so a node whose cluster is down makes its callers wait only once.
+    func catchUp() async throws {
+        let now = self.runtime.now
+        let deadline = self.state.withLock { state -> Duration in
+            state.catchUpDeadline = state.catchUpDeadline ?? now + .seconds(10)
+            return state.catchUpDeadline ?? now
+        }
+        if now < deadline { try? await self.node.waitUntilSynced(timeout: deadline - now) }
+        guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
+    }
+
     /// The change is made whether or not the members confirm it.
     func waitUntilSeen(_ name: DeltaLabel) async {
         _ = try? await self.node.receipt(group: self.group, key: name, timeout: .seconds(2))
@@ -106,26 +124,6 @@ extension FileStore {
         return FileRecord(state: state, revision: revision, nonce: Int(self.runtime.random() >> 1), history: history.latestChanges)
     }
 
-    /// Checks the quota and the disk. Call it in ``serially(_:)``.
-    func checkRoom(adding size: Int) async throws {
-        let (contents, uploads) = self.state.withLock { (Array($0.contents.values), $0.uploadSizes) }
-        let used = contents.reduce(0) { $0 + $1.size } + uploads.values.reduce(0, +)
-        guard size <= self.options.quota - used else {
-            let cause =
-                "the file needs \(size) bytes, and \(self.node.name) already uses \(used) of its quota of \(self.options.quota) bytes"
-            let removal = size > self.options.quota ? "" : uploads.isEmpty ? "remove files, or " : "wait for unfinished uploads, or "
-            throw GoferBrokeError(file: .diskFull, "\(cause); \(removal)raise the quota (FileQuota in gofer node)")
-        }
-        try await self.slowDisk.run {
-            let toDownload = contents.reduce(0) { $0 + $1.size - $1.heldSize }
-            let toUpload = uploads.reduce(0) { $0 + $1.value - ((try? FileFolder.size(of: $1.key)) ?? 0) }
-            let reserved = toDownload + toUpload + Self.diskReserve
-            guard let free = self.folder.freeSize(), size > free - reserved else { return }
-            let cause = "the file needs \(size) bytes, and the disk of \(self.folder.path) has \(free) free"
-            throw GoferBrokeError(file: .diskFull, "\(cause), of which \(reserved) are reserved; free disk space or remove files")
-        }
-    }
-
     // MARK: Changes
 
     /// Runs `body` after all earlier ones have ended. Cancelling the caller does not interrupt it.
@@ -141,10 +139,12 @@ extension FileStore {
             defer { state.lastTurn = turn }
             return state.lastTurn
         }
+        // Not one of `tasks`, because stopping the store must not interrupt a change.
         self.runtime.spawn {
             defer { turn.fulfill(()) }
             await previous?.value()
             do {
+                guard !self.isStopped else { throw GoferBrokeError.fileClosed }
                 guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
                 result.fulfill(.success(try await body()))
             } catch {
@@ -171,6 +171,10 @@ extension FileStore {
                 await self.deleteContent(unusedBy: self.state.withLock { $0.entries })
                 throw error
             }
+            self.state.withLock { state in
+                state.published.insert(id)
+                state.unreserved.remove(id)
+            }
             self.noteChange(of: content)
         }
         await self.waitUntilSeen(label)
@@ -183,35 +187,49 @@ extension FileStore {
     /// Stores a record, gossips it, and deletes the content that no record needs any more. Call it in ``serially(_:)``.
     func commit(_ record: FileRecord, for name: DeltaLabel) async throws {
         let before = self.state.withLock { $0.entries }
-        var entries = before.filter { $0.name != name } + [FileEntry(name: name, record: record)]
-        if entries.count > Self.nameCountMax {
-            guard let oldest = entries.dropLast().firstIndex(where: { !$0.record.isHeld }) else {
+        let old = before.first { $0.name == name }
+        var entries = before.filter { $0.name != name }
+        if entries.count >= Self.nameCountMax {
+            guard let oldest = entries.firstIndex(where: \.contentIDs.isEmpty) ?? entries.firstIndex(where: { !$0.record.isHeld }) else {
                 throw GoferBrokeError(file: .tooManyKeys, "\(self.node.name) holds \(Self.nameCountMax) files, the limit; remove some")
             }
             self.noteChange(of: [entries.remove(at: oldest).name])
         }
+        entries.append(FileEntry(name: name, record: record, previous: old.flatMap { self.version(of: $0, keptBeside: record) }))
         self.noteRevision(record.revision)
         do {
             try await self.store(entries, gossiping: record, for: name)
         } catch let error as GoferBrokeError where error.code == .diskFull {
             // Otherwise a full disk could never be freed, because the new index needs room.
-            guard let old = self.record(of: name), old.isHeld, !entries.contains(where: { $0.record.isHeld && $0.record.id == old.id })
-            else { throw error }
+            let used = Set(entries.flatMap(\.contentIDs))
+            guard var rest = old, !rest.contentIDs.allSatisfy(used.contains) else { throw error }
             await self.deleteContent(unusedBy: entries)
             // If the second attempt fails too, this node must not go on offering what it has deleted.
-            self.state.withLock { $0.entries = before.map { $0.name == name ? FileEntry(name: name, record: old.with(.absent)) : $0 } }
+            if rest.record.isHeld, !used.contains(rest.record.id) { rest.record.state = .absent }
+            if let previous = rest.previous, !used.contains(previous.id) { rest.previous = nil }
+            self.state.withLock { [rest] in $0.entries = before.map { $0.name == name ? rest : $0 } }
             self.noteChange(of: [name])
             try await self.store(entries, gossiping: record, for: name)
         }
         self.state.withLock { [entries] state in
             state.entries = entries
             state.names.insert(name)
+            if old?.record.change != record.change { state.failures[name] = nil }
+            state.notifyFeeds(of: [name])
         }
         await self.deleteContent(unusedBy: entries)
     }
 
+    /// The last complete version of a name stays until its successor is complete on this node, or the name is removed.
+    private func version(of old: FileEntry, keptBeside record: FileRecord) -> FileEntry.Version? {
+        guard record.state == .absent || record.state == .partial else { return nil }
+        let isWhole = old.record.state == .complete || (old.record.isHeld && self.content(old.record.id)?.isComplete == true)
+        let version = isWhole ? FileEntry.Version(id: old.record.id, size: old.record.size) : old.previous
+        return record.isHeld && version?.id == record.id ? nil : version
+    }
+
     private func store(_ entries: [FileEntry], gossiping record: FileRecord, for name: DeltaLabel) async throws {
-        // The disk comes first: other members delete the previous revision as soon as they see this one.
+        // The disk comes first: members of release 0.2 delete the previous version as soon as they see this one.
         try await self.writeIndex(entries)
         do {
             try await self.gossip(record, for: name)
@@ -233,12 +251,14 @@ extension FileStore {
         try await self.node.set(group: self.group, key: name, type: .bytes, bytes: record.encoded, expiresAfter: nil)
     }
 
-    private func deleteContent(unusedBy entries: [FileEntry]) async {
+    func deleteContent(unusedBy entries: [FileEntry]) async {
         let unused = self.state.withLock { state -> [(FileContent, FileDownload?)] in
-            let used = Set(entries.filter(\.record.isHeld).map(\.record.id))
+            let used = Set(entries.flatMap(\.contentIDs))
             let unused = state.contents.values.filter { !used.contains($0.id) }.sorted { $0.id.hex < $1.id.hex }
             state.contents = state.contents.filter { used.contains($0.key) }
-            return unused.map { ($0, state.downloads.removeValue(forKey: $0.id)) }
+            state.published.formIntersection(used)
+            state.unreserved.formIntersection(used)
+            return unused.map { ($0, state.downloads.removeValue(forKey: $0.id)?.download) }
         }
         for (content, download) in unused {
             download?.stop(Self.superseded)

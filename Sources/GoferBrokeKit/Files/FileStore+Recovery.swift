@@ -19,7 +19,7 @@ extension FileStore {
 
     func reportRecovery(of index: FileIndex) {
         guard self.folder.unlisted.isEmpty else {
-            self.runtime.spawn { await self.reportUnlistedContent() }
+            self.tasks.spawn { await self.reportUnlistedContent() }
             return
         }
         guard index.isRebuilt else { return }

@@ -8,7 +8,7 @@ extension FileStore {
     public struct Options: Sendable {
         /// The store uses the key group and the request name `PREFIX.files`. 1 to 200 bytes without control characters.
         public var prefix: String
-        /// The most bytes that this node stores. Unfinished uploads and downloads count with their full size.
+        /// The most bytes that this node stores. Previous versions count, and so does the full size of unfinished uploads and downloads.
         ///
         /// The store also refuses a file that would leave less than 8 MiB free on the disk.
         public var quota: Int
@@ -97,6 +97,8 @@ extension Problem.Code {
     public static let fileFetchFailed = Self(rawValue: "file_fetch_failed")
     /// A stored piece of a file no longer matches its hash.
     public static let fileDamaged = Self(rawValue: "file_damaged")
-    /// This node deleted its copy of a file because of a put or removal whose author may not have known that file.
+    /// This node's copy of a file was replaced by a put or removal whose author may not have known that file.
     public static let fileConflict = Self(rawValue: "file_conflict")
+    /// This node had no room for two versions of a file, so it deleted the old one before it had the new one.
+    public static let filePreviousDeleted = Self(rawValue: "file_previous_deleted")
 }

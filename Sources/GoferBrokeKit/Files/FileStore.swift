@@ -13,11 +13,12 @@ internal import SystemPackage
 /// Only names and holders are gossiped. The bytes travel in pieces that are verified with SHA-256, and a member serves its pieces while
 /// it still downloads. A name is text and never becomes part of a path.
 ///
-/// A put or removal replaces the changes of its name that the node has seen, and holders delete the content that was replaced. Among
-/// changes that did not see each other, a put beats a removal, then the higher revision wins, and then the higher content id. A holder
-/// that deletes a file for that reason reports the problem `file_conflict`.
+/// A put or removal replaces the changes of its name that the node has seen. A holder keeps the version that a put has replaced until it
+/// has the new one: see ``previousVersion(of:)``. Among changes that did not see each other, a put beats a removal, then the higher
+/// revision wins, and then the higher content id. A holder whose file loses in that way reports the problem `file_conflict`.
 ///
-/// The store ends with its node. Until a file is published it causes no gossip, and has no timer, thread or folder.
+/// The store ends with its node or with ``stop()``. A node that leaves first finishes its uploads, within its `LeaveTimeout`. Until a
+/// file is published the store causes no gossip, and has no timer, thread or folder.
 public final class FileStore: Sendable {
     struct State: Sendable {
         /// The index on disk.
@@ -26,18 +27,33 @@ public final class FileStore: Sendable {
         var highestRevision = 0
         var storedRevision = 0
         var contents: [FileDigest: FileContent] = [:]
-        var downloads: [FileDigest: FileDownload] = [:]
+        var downloads: [FileDigest: RunningDownload] = [:]
+        /// The names that wait for a download slot, and whether a live member has all of each.
+        var waiting: [DeltaLabel: Bool] = [:]
+        var isSlotCheckScheduled = false
+        /// Incomplete content of which only the pieces that are here count towards the quota.
+        var unreserved: Set<FileDigest> = []
+        /// The content that was put through this store.
+        var published: Set<FileDigest> = []
         /// The sizes of unfinished uploads, by path.
         var uploadSizes: [String: Int] = [:]
         var uploadCount = 0
         /// Every name of which some member has a record.
         var names: Set<DeltaLabel> = []
         var changedNames: Set<DeltaLabel> = []
-        /// When each name's background work began to fail.
-        var failedSince: [DeltaLabel: Duration] = [:]
+        var failures: [DeltaLabel: Failure] = [:]
+        var failureCount = 0
         var isRetryScheduled = false
         var lastTurn: NodePromise<Void>?
         var statistics = Statistics()
+        var catchUpDeadline: Duration?
+        var feeds: [Int: Feed] = [:]
+        var feedCount = 0
+        var haveFeedsEnded = false
+        var service: RequestService?
+        var metrics: MetricsRegistration?
+        var isStopping = false
+        var isStopped = false
     }
 
     /// The most names of which one node keeps a record. The oldest record without content makes room for a new one.
@@ -57,7 +73,9 @@ public final class FileStore: Sendable {
     let sendLimiter: FileRateLimiter
     let receiveLimiter: FileRateLimiter
     let state = Lock(State())
-    let changes = NodeSignal()
+    let work = NodeSignal()
+    let tasks: FileTasks
+    let stopped = NodePromise<Void>()
 
     /// Opens the store, offers the files in it, and resumes unfinished downloads.
     ///
@@ -79,6 +97,7 @@ public final class FileStore: Sendable {
         self.options = options
         self.node = node
         self.runtime = try node.requireRuntime(for: operation)
+        self.tasks = FileTasks(on: self.runtime)
         self.folder = FileFolder(path: directory)
         self.group = DeltaLabel("\(options.prefix).files")
         self.requestKey = RequestKey("\(options.prefix).files")
@@ -90,6 +109,8 @@ public final class FileStore: Sendable {
             let index = try self.folder.open(fallback: self.indexFromOwnKeys)
             self.start(with: index)
             self.reportRecovery(of: index)
+            let metrics = self.runtime.addMetrics { [weak self] in self?.metrics ?? [] }
+            self.state.withLock { ($0.service, $0.metrics) = (service, metrics) }
         } catch {
             service.cancel()
             var failure = GoferBrokeError(file: error)
@@ -103,14 +124,14 @@ public final class FileStore: Sendable {
     /// Stores bytes on this node and publishes them, replacing any file with this name.
     ///
     /// When this returns, the file is on this node's disk, and the other members know the name unless they took over 2 s to confirm it.
-    /// No other member has the bytes until it fetches them.
+    /// No other member has the bytes until it fetches them; ``put(_:bytes:pin:heldBy:timeout:)`` waits for that.
     ///
     /// - Parameters:
     ///   - name: 1 to 255 bytes without control characters.
     ///   - bytes: The content.
     ///   - pin: The members that should fetch the file by themselves.
     /// - Throws: `invalidName`, `invalidArgument`, `tooBig`, `diskFull` (also for the quota), `tooManyKeys` beyond 1,024 files on this
-    ///   node, `inputOutput`, `timedOut` if the node has not joined its cluster, `cancelled`.
+    ///   node, `inputOutput`, `timedOut` if the node has not joined its cluster, `cancelled`, `closed`.
     @discardableResult
     public func put(_ name: String, bytes: [UInt8], pin: Pin? = nil) async throws(GoferBrokeError) -> File {
         let upload = try await self.beginUpload(name, size: bytes.count, pin: pin)
@@ -121,7 +142,7 @@ public final class FileStore: Sendable {
     /// As ``put(_:bytes:pin:)``, with a copy of a regular file. It reads one piece at a time.
     @discardableResult
     public func put(_ name: String, contentsOf path: String, pin: Pin? = nil) async throws(GoferBrokeError) -> File {
-        try await inFileOperation("put file \(name)") {
+        try await self.perform("put file \(name)") {
             let size = try await self.disk.run { try FileFolder.size(of: path) }
             let upload = try await self.beginUpload(name, size: size, pin: pin)
             for offset in stride(from: 0, to: size, by: self.options.pieceSize) {
@@ -133,7 +154,7 @@ public final class FileStore: Sendable {
 
     /// Begins a ``put(_:bytes:pin:)`` of `size` bytes that arrive in parts, and reserves them in the quota.
     public func beginUpload(_ name: String, size: Int, pin: Pin? = nil) async throws(GoferBrokeError) -> FileUpload {
-        try await inFileOperation("put file \(name)") {
+        try await self.perform("put file \(name)") {
             _ = try Self.label(name)
             if let pin, !Self.isText(pin.tag, sizes: 1...255) || !Self.isText(pin.value, sizes: 0...1_024) {
                 let rule = "a tag of 1 to 255 bytes and a value of at most 1,024 bytes, without control characters"
@@ -145,7 +166,7 @@ public final class FileStore: Sendable {
             }
             try await self.waitForRevisions()
             return try await self.serially {
-                try await self.checkRoom(adding: size)
+                try await self.makeRoom(for: size, of: DeltaLabel(name))
                 // With an index, the content of a first put that a crash interrupts is known to be a leftover.
                 if try await !self.slowDisk.run({ self.folder.hasIndex }) { try await self.writeIndex(self.state.withLock { $0.entries }) }
                 let path = self.state.withLock { state in
@@ -170,7 +191,7 @@ public final class FileStore: Sendable {
     ///
     /// - Throws: `notFound`, `invalidName`, `tooManyKeys`, `diskFull`, `inputOutput`, `timedOut`, `cancelled`.
     public func remove(_ name: String) async throws(GoferBrokeError) {
-        try await inFileOperation("remove file \(name)") {
+        try await self.perform("remove file \(name)") {
             let label = try Self.label(name)
             try await self.waitForRevisions()
             try await self.serially {
@@ -185,13 +206,24 @@ public final class FileStore: Sendable {
 
     /// The published files that this node has heard of, in the order of their names' bytes.
     public var files: [File] {
-        let members = self.node.members
+        let members = self.isStopped ? [] : self.node.members
         return self.state.withLock { $0.names }.sorted().compactMap { self.view(of: $0, members: members).flatMap(self.describe) }
     }
 
     /// The published file with this name, if this node has heard of one.
     public func file(named name: String) -> File? {
-        (try? Self.label(name)).flatMap { self.view(of: $0, members: self.node.members) }.flatMap(self.describe)
+        guard !self.isStopped, let label = try? Self.label(name) else { return nil }
+        return self.view(of: label, members: self.node.members).flatMap(self.describe)
+    }
+
+    /// The last version of a name that was complete on this node, if a put has replaced it and this node does not have the new one yet.
+    ///
+    /// Read it with ``copy(_:to:)`` or ``read(_:at:)``. If the new version can never be completed, put that copy again. The
+    /// result has no pin, and lists only this node as a holder.
+    public func previousVersion(of name: String) -> File? {
+        guard !self.isStopped, let label = try? Self.label(name), let version = self.entry(of: label)?.previous else { return nil }
+        let (id, size) = (version.id.hex, version.size)
+        return File(name: name, id: id, size: size, pin: nil, holders: [self.node.name], partialHolders: [], localSize: size)
     }
 
     /// Counts since the store was made.
@@ -203,40 +235,70 @@ public final class FileStore: Sendable {
     ///
     /// A download that has begun continues in the background if this call is cancelled or fails, and after a restart.
     ///
+    /// A node that has just started first catches up with its cluster, so that it does not return an outdated version. If that has not
+    /// happened 10 s after the first call, for example because no seed answers, the node uses the newest version that it knows.
+    ///
     /// - Throws: `notFound`, also if the file is removed or replaced meanwhile; `unreachable` if no holder is alive; `timedOut` if no
     ///   piece arrives for ``Options/stallTimeout``; `diskFull` (also for the quota), `tooManyKeys`, `inputOutput`, `invalidName`,
-    ///   `cancelled`.
+    ///   `cancelled`, `closed`.
     @discardableResult
     public func fetch(_ name: String) async throws(GoferBrokeError) -> File {
-        try await inFileOperation("fetch file \(name)") {
+        try await self.perform("fetch file \(name)") {
             let label = try Self.label(name)
+            // An unknown name has no local copy to fall back on, so each call waits.
             if self.file(named: name) == nil { try? await self.node.waitUntilSynced(timeout: .seconds(5)) }
-            while true {
-                let (file, download) = try await self.serially {
-                    let download = try await self.hold(self.existing(label))
-                    return (try self.describe(self.existing(label)), download)
+            if self.file(named: name) != nil { try await self.catchUp() }
+            do {
+                return try await self.fetchNewest(label)
+            } catch var error as GoferBrokeError where [.unreachable, .timedOut].contains(error.code) {
+                if self.entry(of: label)?.previous != nil {
+                    error.reason += "; this node still has the previous version (previousVersion(of:), or gofer file get --previous)"
                 }
-                if let file, download == nil { return file }
-                guard let result = await download?.result.value() else { throw GoferBrokeError.fileCancelled }
-                try result.get()
+                throw error
             }
+        }
+    }
+
+    private func fetchNewest(_ name: DeltaLabel) async throws -> File {
+        while true {
+            let (file, download) = try await self.serially { () -> (File?, FileDownload?) in
+                let view = try self.existing(name)
+                let content = try await self.hold(view)
+                guard self.record(of: name)?.state == .complete else { return (nil, self.download(content, view, isAwaited: true)) }
+                let newest = try self.existing(name)
+                return (newest.record.id == content.id ? self.describe(newest) : nil, nil)
+            }
+            if let file { return file }
+            guard let download else { continue }
+            guard let result = await download.result.value() else { throw GoferBrokeError.fileCancelled }
+            // The download was already giving its slot to another one when this call arrived.
+            if case .failure(FileDownload.gaveWay) = result { continue }
+            try result.get()
         }
     }
 
     /// Reads verified bytes of a fetched file, from `offset` to the end of the piece that contains it. At the end it returns none.
     ///
-    /// A piece that is damaged on disk is fetched again first.
+    /// A piece that is damaged on disk is fetched again first, unless the file is a ``previousVersion(of:)``.
     ///
-    /// - Throws: `notFound` if the file was removed or replaced, `invalidArgument` for an offset outside the file, and as ``fetch(_:)``.
+    /// - Throws: `notFound` if this node has deleted that version, `invalidArgument` for an offset outside the file, and as ``fetch(_:)``.
     public func read(_ file: File, at offset: Int) async throws(GoferBrokeError) -> [UInt8] {
-        try await inFileOperation("read file \(file.name)") {
+        try await self.perform("read file \(file.name)") {
             guard (0...file.size).contains(offset) else {
                 throw GoferBrokeError(file: .invalidArgument, "the offset must be from 0 to \(file.size), but is \(offset)")
             }
             guard offset < file.size else { return [] }
+            // A store that has just opened may still be loading its content.
+            if self.entry(of: DeltaLabel(file.name))?.previous != nil { try await self.serially {} }
             for attempt in 0..<3 {
-                if attempt > 0, try await self.fetch(file.name).id != file.id { throw Self.superseded }
-                guard let id = self.record(of: DeltaLabel(file.name))?.id, id.hex == file.id, let content = self.content(id),
+                if attempt > 0 {
+                    guard self.previousVersion(of: file.name)?.id != file.id else {
+                        throw GoferBrokeError(file: .inputOutput, "the previous version is damaged at offset \(offset); try another member")
+                    }
+                    guard try await self.fetch(file.name).id == file.id else { throw Self.superseded }
+                }
+                let ids = self.entry(of: DeltaLabel(file.name))?.contentIDs ?? []
+                guard let id = ids.first(where: { $0.hex == file.id }), let content = self.content(id),
                     let manifest = content.manifest, offset < manifest.size,
                     let bytes = try await self.read(content, piece: offset / manifest.pieceSize, verifying: true)
                 else { continue }
@@ -251,8 +313,18 @@ public final class FileStore: Sendable {
     /// - Throws: As ``fetch(_:)``.
     @discardableResult
     public func get(_ name: String, to path: String) async throws(GoferBrokeError) -> File {
-        try await inFileOperation("get file \(name)") {
+        try await self.perform("get file \(name)") {
             let file = try await self.fetch(name)
+            try await self.copy(file, to: path)
+            return file
+        }
+    }
+
+    /// Copies a fetched file or a ``previousVersion(of:)`` to `path`, which is replaced atomically. Only the owner may read the copy.
+    ///
+    /// - Throws: As ``read(_:at:)``.
+    public func copy(_ file: File, to path: String) async throws(GoferBrokeError) {
+        try await self.perform("copy file \(file.name)") {
             let temporary = "\(path).\(String(UInt64.random(in: 0...UInt64.max), radix: 16)).tmp"
             try await self.disk.run { try FileFolder.withFile(temporary, .writeOnly, [.create, .exclusiveCreate]) { _ in } }
             defer { FileFolder.delete(temporary) }
@@ -266,7 +338,6 @@ public final class FileStore: Sendable {
                 try FileFolder.sync(temporary)
                 try FileFolder.move(temporary, to: path)
             }
-            return file
         }
     }
 }

@@ -31,7 +31,8 @@ public final class FileUpload: Sendable {
     }
 
     deinit {
-        FileFolder.delete(self.path)
+        // A stopped store has deleted the file, and the path may belong to its successor.
+        if !self.store.isStopped { FileFolder.delete(self.path) }
         self.store.state.withLock { [path] in $0.uploadSizes[path] = nil }
     }
 
@@ -39,7 +40,7 @@ public final class FileUpload: Sendable {
     ///
     /// - Throws: `invalidArgument` beyond the announced size, `diskFull`, `inputOutput`, `closed`.
     public func write(_ bytes: [UInt8]) async throws(GoferBrokeError) {
-        try await inFileOperation("put file \(self.name)") {
+        try await self.store.perform("put file \(self.name)") {
             let before = try self.takeProgress()
             guard bytes.count <= self.size - before.writtenSize else {
                 throw GoferBrokeError(file: .invalidArgument, "the file is longer than the announced \(self.size) bytes")
@@ -54,7 +55,7 @@ public final class FileUpload: Sendable {
     /// - Throws: `invalidArgument` if bytes are missing, and as ``FileStore/put(_:bytes:pin:)``.
     @discardableResult
     public func finish() async throws(GoferBrokeError) -> FileStore.File {
-        try await inFileOperation("put file \(self.name)") {
+        try await self.store.perform("put file \(self.name)") {
             let progress = try self.takeProgress()
             guard progress.writtenSize == self.size else {
                 throw GoferBrokeError(

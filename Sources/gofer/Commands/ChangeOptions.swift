@@ -27,7 +27,7 @@ struct ChangeOptions: ParsableArguments {
     {
         var message = message
         message.sync = self.sync ? true : nil
-        message.wait = try self.members()
+        message.wait = try Self.members(self.wait)
         let session =
             message.wait == nil
             ? try client.session(defaultTimeout: .seconds(self.sync ? 30 : 5))
@@ -61,7 +61,8 @@ struct ChangeOptions: ParsableArguments {
         }
     }
 
-    private func members() throws(CommandFailure) -> ClientWait? {
+    /// Reads the value of `--wait`.
+    static func members(_ wait: String?) throws(CommandFailure) -> ClientWait? {
         guard let wait else { return nil }
         if wait.lowercased() == "all" { return .all }
         guard let count = Quantity.integer(wait).flatMap({ Int32(exactly: $0) }), count > 0 else {
@@ -75,15 +76,22 @@ struct ChangeOptions: ParsableArguments {
 enum ReceiptText {
     /// The members that have confirmed, and those that are too old.
     static func lines(_ receipt: ReceiptAnswer, tooOld label: String) -> String {
-        let count = receipt.confirmed.count
-        let confirmed =
-            "confirmed by \(count) \(count == 1 ? "member" : "members")\(count == 0 ? "" : ": \(self.list(receipt.confirmed))")\n"
-        return confirmed + (receipt.tooOld.isEmpty ? "" : "\(label): \(self.list(receipt.tooOld))\n")
+        self.lines(confirmed: receipt.confirmed, tooOld: receipt.tooOld, label: label)
+    }
+
+    static func lines(confirmed: [String], tooOld: [String], label: String) -> String {
+        let count = confirmed.count
+        let first = "confirmed by \(count) \(count == 1 ? "member" : "members")\(count == 0 ? "" : ": \(self.list(confirmed))")\n"
+        return first + (tooOld.isEmpty ? "" : "\(label): \(self.list(tooOld))\n")
     }
 
     /// Each member that has not confirmed, with the reason.
     static func missing(_ receipt: ReceiptAnswer) -> String {
-        self.list(receipt.missing.sorted { $0.key < $1.key }.map { "\($0.key) (\(self.reason($0.value)))" })
+        self.missing(receipt.missing)
+    }
+
+    static func missing(_ codes: [String: String]) -> String {
+        self.list(codes.sorted { $0.key < $1.key }.map { "\($0.key) (\(self.reason($0.value)))" })
     }
 
     /// An error code in words.

@@ -16,6 +16,9 @@ internal import SystemPackage
 struct FileClient {
     private static let chunkSize = 256 << 10
 
+    /// The time that the node has to answer after a wait has timed out.
+    private static let waitMargin = Duration.seconds(2)
+
     private let session: NodeSession
     private var message = ClientRequestMessage(.request)
 
@@ -31,6 +34,7 @@ struct FileClient {
     @discardableResult
     func ask(_ request: FileRequest, _ bytes: [UInt8] = []) throws -> (answer: FileAnswer, bytes: [UInt8]) {
         var message = self.message
+        if let wait = request.timeoutMilliseconds { message.timeoutMilliseconds = UInt64(wait + Int(Self.waitMargin.wholeMilliseconds)) }
         message.payload = ClientPayload(try FilePayload.join(request, bytes))
         let reply: ReplyAnswer
         do {
@@ -60,7 +64,7 @@ struct FileClient {
         }
     }
 
-    func put(_ path: String, name: String, pin: FileFacts.Pin?, bar: ProgressBar) throws -> FileFacts {
+    func put(_ path: String, name: String, pin: FileFacts.Pin?, wait: ClientWait?, bar: ProgressBar) throws -> FileFacts {
         // Without blocking, so that a named pipe is refused instead of awaited.
         let file = try Self.local("read", path) { try FileDescriptor.open(path, .readOnly, options: .nonBlocking) }
         defer { try? file.close() }
@@ -69,21 +73,31 @@ struct FileClient {
             throw CommandFailure(.failed, .failed, "cannot read \(path.quoted): it is not a regular file")
         }
         // An upload that is not aborted keeps its share of the quota until it times out.
-        return try Interruption.delayed { try self.send(file, status, path: path, name: name, pin: pin, bar: bar) }
+        let begin = FileRequest(op: .begin, name: name, size: Int(status.st_size), pin: pin, wait: wait)
+        let facts = try Interruption.delayed { try self.send(file, status, path: path, begin: begin, bar: bar) }
+        guard let wait else { return facts }
+        bar.show(note: "waiting for holders")
+        let limit = Int((ClientRequestMessage.callTimeoutMax - Self.waitMargin).wholeMilliseconds)
+        let timeout = min(Int(self.message.timeoutMilliseconds ?? 0), limit)
+        do {
+            let request = FileRequest(op: .wait, name: name, id: facts.id, wait: wait, timeoutMilliseconds: timeout)
+            return try Self.present(self.ask(request).answer.file)
+        } catch let error as CommandFailure {
+            let code = error.status == .noNode ? .timedOut : error.failure.code
+            throw CommandFailure(.failed, code, "the file was published, but may not be on other members: \(error.failure.message)")
+        }
     }
 
-    private func send(
-        _ file: FileDescriptor,
-        _ status: stat,
-        path: String,
-        name: String,
-        pin: FileFacts.Pin?,
-        bar: ProgressBar
-    ) throws -> FileFacts {
+    private func send(_ file: FileDescriptor, _ status: stat, path: String, begin: FileRequest, bar: ProgressBar) throws -> FileFacts {
         let size = Int(status.st_size)
-        let upload = try Self.present(self.ask(FileRequest(op: .begin, name: name, size: size, pin: pin)).answer.upload)
+        let answer = try self.ask(begin).answer
+        let upload = try Self.present(answer.upload)
         var (buffer, offset) = ([UInt8](repeating: 0, count: Self.chunkSize), 0)
         do {
+            guard answer.wait == begin.wait else {
+                let advice = "nothing was published; upgrade the node or omit --wait"
+                throw NodeSession.oldRelease(self.session.node, lacks: "file put --wait", code: .badRequest, advice: advice)
+            }
             bar.show(note: "sending")
             while true {
                 try Interruption.check()
@@ -108,7 +122,7 @@ struct FileClient {
     }
 
     /// Replaces `path` atomically.
-    func get(_ name: String, to path: String, bar: ProgressBar) throws -> FileFacts {
+    func get(_ name: String, to path: String, isPrevious: Bool, bar: ProgressBar) throws -> FileFacts {
         var status = stat()
         guard lstat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
             let kind = status.st_mode & S_IFMT == S_IFLNK ? "a symbolic link" : "not a regular file"
@@ -117,7 +131,7 @@ struct FileClient {
         let folder = FilePath(path).removingLastComponent()
         // Before the download, which may take long.
         try Self.local("write", path) { if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) } }
-        let facts = try self.fetch(name, bar: bar)
+        let facts = try isPrevious ? self.previous(name) : self.fetch(name, bar: bar)
         try Interruption.delayed { try self.save(facts, to: path, replacing: status, bar: bar) }
         return facts
     }
@@ -149,6 +163,19 @@ struct FileClient {
             bar.show(Double(offset) / Double(facts.size))
         }
         try Self.local("write", path) { if fsync(file.rawValue) != 0 || rename(temporary, path) != 0 { throw Errno(rawValue: errno) } }
+    }
+
+    private func previous(_ name: String) throws -> FileFacts {
+        do {
+            return try Self.present(self.ask(FileRequest(op: .previous, name: name)).answer.file)
+        } catch let error as CommandFailure where error.failure.code == .badRequest {
+            throw NodeSession.oldRelease(
+                self.session.node,
+                lacks: "file get --previous",
+                code: .badRequest,
+                advice: "it keeps no previous versions"
+            )
+        }
     }
 
     private func fetch(_ name: String, bar: ProgressBar) throws -> FileFacts {

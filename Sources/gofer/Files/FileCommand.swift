@@ -29,13 +29,17 @@ struct FileCommand: ParsableCommand {
             commandName: "put",
             abstract: "Sends a file to the node and publishes it, replacing any file of that name.",
             discussion: """
-                Other members have no copy until they fetch the file. Use --pin to make them do so. A put without --pin \
-                removes the pin of the file that it replaces.
+                Other members have no copy until they fetch the file. Use --pin or --wait to make them do so. A put without \
+                --pin removes the pin of the file that it replaces.
+
+                With --pin, --wait all means every other live member with that tag. Without it, --wait makes members fetch the \
+                file: all that have a file store, or N of them. --timeout limits the wait, and is 5m by default.
 
                 Examples:
 
                   gofer file put model.bin
                   gofer file put build/app.tar --name app-v42 --pin role=web
+                  gofer file put model.bin --pin role=api --wait all
                 """
         )
 
@@ -43,13 +47,35 @@ struct FileCommand: ParsableCommand {
         @Option(name: .long, help: "The name in the cluster (default: the last component of PATH).") var name: String?
         @Option(name: .long, help: ArgumentHelp("Members with this tag fetch the file by themselves.", valueName: "tag=value"))
         var pin: [String] = []
+        @Option(
+            name: .long,
+            help: ArgumentHelp(
+                "Return only when all other members, or this many, have the whole file on disk. Otherwise name those that lack it and "
+                    + "exit with 1; the file stays published.",
+                valueName: "all|n"
+            ),
+            completion: .list(["all"])
+        )
+        var wait: String?
         @OptionGroup var client: ClientOptions
 
         func run() throws {
             guard self.pin.count <= 1 else { throw CommandFailure.usage("--pin can be given only once") }
             let pin = try ValueInput.tags(self.pin).first.map { FileFacts.Pin(tag: $0.key, value: $0.value) }
             let name = self.name ?? String(decoding: self.path.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed(), as: UTF8.self)
-            try FileCommand.transfer("published", self.client) { try $0.put(self.path, name: name, pin: pin, bar: $1) }
+            let wait = try ChangeOptions.members(self.wait)
+            let file = try FileCommand.transfer("published", self.client) {
+                try $0.put(self.path, name: name, pin: pin, wait: wait, bar: $1)
+            }
+            guard let wait, file.receipt?.complete != true else { return }
+            var causes: [String] = []
+            if case .count(let needed) = wait {
+                causes.append("only \(file.receipt?.confirmed.count ?? 0) of the \(needed) required other members hold it")
+            }
+            if let missing = file.receipt?.missing, !missing.isEmpty {
+                causes.append("these members lack it: \(ReceiptText.missing(missing))")
+            }
+            throw CommandFailure(.failed, .notVisible, "the file is published, but \(causes.joined(separator: "; "))")
         }
     }
 
@@ -64,16 +90,19 @@ struct FileCommand: ParsableCommand {
                 Examples:
 
                   gofer file get model.bin /tmp/model.bin
+                  gofer file get model.bin /tmp/old.bin --previous
                 """
         )
 
         @Argument(help: "The file's name in the cluster.") var name: String
         @Argument(help: "Where to save the copy.", completion: .file()) var out: String
+        @Flag(name: .long, help: "Save the replaced version that the node keeps until it has the newest one. Nothing is fetched.")
+        var previous = false
         @OptionGroup var client: ClientOptions
 
         func run() throws {
             guard !self.out.isEmpty, self.out != "-" else { throw CommandFailure.usage("OUT must be the path of a file") }
-            try FileCommand.transfer("saved", self.client) { try $0.get(self.name, to: self.out, bar: $1) }
+            try FileCommand.transfer("saved", self.client) { try $0.get(self.name, to: self.out, isPrevious: self.previous, bar: $1) }
         }
     }
 
@@ -133,11 +162,18 @@ struct FileCommand: ParsableCommand {
         }
     }
 
-    private static func transfer(_ verb: String, _ options: ClientOptions, _ body: (FileClient, ProgressBar) throws -> FileFacts) throws {
+    @discardableResult
+    private static func transfer(_ verb: String, _ options: ClientOptions, _ body: (FileClient, ProgressBar) throws -> FileFacts) throws
+        -> FileFacts
+    {
         let bar = ProgressBar(isShown: !options.json)
         let result = Result { try body(FileClient(options), bar) }
         bar.end()
         let file = try result.get()
-        try options.print(ClientJSON.encode(file)) { _ in "\(verb) \(file.name.shown()): \(file.size) bytes, id \(file.id.shown())\n" }
+        try options.print(ClientJSON.encode(file)) { _ in
+            let receipt = file.receipt.map { ReceiptText.lines(confirmed: $0.confirmed, tooOld: $0.tooOld, label: "too old to fetch it") }
+            return "\(verb) \(file.name.shown()): \(file.size) bytes, id \(file.id.shown())\n" + (receipt ?? "")
+        }
+        return file
     }
 }

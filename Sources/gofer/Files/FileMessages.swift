@@ -22,7 +22,7 @@ enum FilePayload {
 
 struct FileRequest: Codable {
     enum Operation: String, Codable {
-        case begin, write, finish, abort, fetch, read, list, remove
+        case begin, write, finish, abort, fetch, read, list, remove, wait, previous
     }
 
     var op: Operation
@@ -33,6 +33,13 @@ struct FileRequest: Codable {
     var id: String?
     var offset: Int?
     var after: String?
+    var wait: ClientWait?
+    var timeoutMilliseconds: Int?
+
+    private enum CodingKeys: String, CodingKey {
+        case op, name, size, pin, upload, id, offset, after, wait
+        case timeoutMilliseconds = "timeout_ms"
+    }
 }
 
 struct FileAnswer: Codable {
@@ -41,6 +48,26 @@ struct FileAnswer: Codable {
     var files: [FileFacts]?
     var done: Bool?
     var removed: String?
+    /// Repeats the `wait` of a `begin`. Release 0.2 ignores that field, so a client can tell before it publishes anything.
+    var wait: ClientWait?
+}
+
+/// The members that hold a file, in the form of the receipt of `set`.
+struct FileReceipt: Codable {
+    var complete: Bool
+    var confirmed: [String]
+    var tooOld: [String]
+    var missing: [String: String]
+
+    private enum CodingKeys: String, CodingKey {
+        case complete, confirmed, missing
+        case tooOld = "too_old"
+    }
+
+    init(_ receipt: FileStore.HolderReceipt) {
+        (self.complete, self.confirmed, self.tooOld) = (receipt.isComplete, receipt.confirmed, receipt.tooOld)
+        self.missing = receipt.missing.mapValues { ClientFailure(GoferBrokeError(code: $0, operation: "", reason: "")).code.rawValue }
+    }
 }
 
 /// A published file, as `--json` prints it.
@@ -57,9 +84,11 @@ struct FileFacts: Codable {
     var holders: [String]
     var partialHolders: [String]
     var localSize: Int
+    /// Only in the answer to `wait`.
+    var receipt: FileReceipt?
 
     private enum CodingKeys: String, CodingKey {
-        case name, id, size, pin, holders
+        case name, id, size, pin, holders, receipt
         case partialHolders = "partial_holders"
         case localSize = "local_size"
     }

@@ -68,6 +68,15 @@ final class FileService: Sendable {
         switch request.op {
         case .begin:
             answer.upload = try await self.begin(request)
+            answer.wait = request.wait
+        case .wait:
+            answer.file = try await self.wait(request)
+        case .previous:
+            let name = try Self.required(request.name, "name")
+            guard let file = self.store.previousVersion(of: name) else {
+                throw ClientFailure(.notFound, "this node has no previous version of \(name.quoted); ask a member that held it")
+            }
+            answer.file = FileFacts(file)
         case .write:
             try await self.use(request, isLast: false) { try await $0.write(bytes) }
         case .finish:
@@ -77,11 +86,7 @@ final class FileService: Sendable {
         case .fetch:
             answer = try await self.fetch(Self.required(request.name, "name"))
         case .read:
-            let (name, id) = (try Self.required(request.name, "name"), try Self.required(request.id, "id"))
-            guard let file = self.store.file(named: name), file.id == id else {
-                throw ClientFailure(.notFound, "the file \(name.quoted) was removed or replaced meanwhile")
-            }
-            return try FilePayload.join(answer, await self.store.read(file, at: Self.required(request.offset, "offset")))
+            return try FilePayload.join(answer, await self.store.read(self.version(request), at: Self.required(request.offset, "offset")))
         case .list:
             let files = self.store.files.drop { !(request.after ?? "").utf8.lexicographicallyPrecedes($0.name.utf8) }
             answer.files = files.prefix(Self.pageSize).map(FileFacts.init)
@@ -96,6 +101,25 @@ final class FileService: Sendable {
     private static func required<Value>(_ value: Value?, _ field: String) throws(ClientFailure) -> Value {
         guard let value else { throw ClientFailure(.badRequest, "the field \"\(field)\" is missing") }
         return value
+    }
+
+    /// The newest or the previous version, whichever has the request's id.
+    private func version(_ request: FileRequest) throws(ClientFailure) -> FileStore.File {
+        let (name, id) = (try Self.required(request.name, "name"), try Self.required(request.id, "id"))
+        guard let file = [self.store.file(named: name), self.store.previousVersion(of: name)].first(where: { $0?.id == id }) ?? nil else {
+            throw ClientFailure(.notFound, "the file \(name.quoted) was removed or replaced meanwhile")
+        }
+        return file
+    }
+
+    private func wait(_ request: FileRequest) async throws -> FileFacts {
+        var holders = FileStore.Holders.all
+        if case .count(let count) = try Self.required(request.wait, "wait") { holders = .atLeast(Int(count)) }
+        let timeout = Duration.milliseconds(try Self.required(request.timeoutMilliseconds, "timeout_ms"))
+        let receipt = try await self.store.waitForHolders(holders, of: self.version(request), timeout: timeout)
+        var facts = FileFacts(try self.version(request))
+        facts.receipt = FileReceipt(receipt)
+        return facts
     }
 
     private func fetch(_ name: String) async throws -> FileAnswer {

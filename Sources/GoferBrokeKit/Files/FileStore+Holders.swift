@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+// Waits until other members hold a file: after a put, and before this node leaves.
+
+public import GoferBroke
+
+extension FileStore {
+    /// The other members that must hold a file. A holder is a live member that has the whole file verified and on its disk.
+    public struct Holders: Sendable, Hashable {
+        /// Nil means all.
+        let count: Int?
+
+        /// With a pin, every other live member that has the tag. Without one, every other live member that runs a store.
+        ///
+        /// The members are selected when the wait begins. If there is none, the wait succeeds.
+        public static let all = Holders(count: nil)
+
+        /// Any `count` other members. The count must not be negative.
+        ///
+        /// With a pin, only members that have the tag fetch the file. Without one, the store chooses `count` members to fetch it.
+        public static func atLeast(_ count: Int) -> Holders {
+            Holders(count: count)
+        }
+    }
+
+    /// Which other members hold a file.
+    public struct HolderReceipt: Sendable, Hashable {
+        /// The other members that have the whole file, sorted by name.
+        public let confirmed: [String]
+        /// The members whose release cannot be asked to fetch the file, sorted by name. They do not fail ``Holders/all``.
+        public let tooOld: [String]
+        /// The members that should have the file and do not, each with the cause: `timedOut`, `memberDied`, `diskFull`, `inputOutput`,
+        /// or `noHandler` for a pinned member without a store. It is empty if the receipt is complete.
+        public let missing: [String: GoferBrokeError.Code]
+        /// Whether all required members have the file.
+        public let isComplete: Bool
+    }
+
+    /// As ``put(_:bytes:pin:)``, and then waits as ``waitForHolders(_:of:timeout:)`` does.
+    ///
+    /// - Throws: Also `notVisible`, whose reason names the members that lack the file. The file is then published and keeps spreading.
+    @discardableResult
+    public func put(_ name: String, bytes: [UInt8], pin: Pin? = nil, heldBy holders: Holders, timeout: Duration = .seconds(300))
+        async throws(GoferBrokeError) -> File
+    {
+        try await self.put(name, heldBy: holders, timeout: timeout) { try await self.put(name, bytes: bytes, pin: pin) }
+    }
+
+    /// As ``put(_:bytes:pin:heldBy:timeout:)``, with a copy of a regular file.
+    @discardableResult
+    public func put(_ name: String, contentsOf path: String, pin: Pin? = nil, heldBy holders: Holders, timeout: Duration = .seconds(300))
+        async throws(GoferBrokeError) -> File
+    {
+        try await self.put(name, heldBy: holders, timeout: timeout) { try await self.put(name, contentsOf: path, pin: pin) }
+    }
+
+    /// Asks other members to fetch a file, and waits until they have it, until none of them can get it any more, or for `timeout`.
+    ///
+    /// Members that lack the file are in the receipt; they are not an error. Their downloads continue.
+    ///
+    /// - Throws: `notFound` if the file is removed or replaced, `invalidArgument` for a negative count or a timeout that is not from 0
+    ///   to 24 hours, `cancelled`, `closed`.
+    public func waitForHolders(_ holders: Holders, of file: File, timeout: Duration = .seconds(300)) async throws(GoferBrokeError)
+        -> HolderReceipt
+    {
+        try await self.perform("wait for holders of file \(file.name)") {
+            try Self.check(holders, timeout)
+            let (name, members) = (try Self.label(file.name), self.node.members)
+            guard let view = self.view(of: name, members: members), view.record.id.hex == file.id else { throw Self.superseded }
+            let candidates = Self.others(in: members, pinnedBy: view.record.pin).map(\.name)
+            // In random order, so that files without a pin do not all go to the same members.
+            let order = candidates.map { ($0, self.runtime.random()) }.sorted { $0.1 < $1.1 }.map(\.0)
+            let wait = HolderWait(candidates: order, count: holders.count, isPinned: view.record.pin != nil)
+            return try await self.follow(wait, of: view, until: self.runtime.now + timeout)
+        }
+    }
+
+    private func put(_ name: String, heldBy holders: Holders, timeout: Duration, _ put: () async throws -> File)
+        async throws(GoferBrokeError) -> File
+    {
+        try await self.perform("put file \(name)") {
+            try Self.check(holders, timeout)
+            let file = try await put()
+            let receipt = try await self.waitForHolders(holders, of: file, timeout: timeout)
+            if receipt.isComplete { return self.file(named: name).flatMap { $0.id == file.id ? $0 : nil } ?? file }
+            let required = holders.count ?? receipt.confirmed.count + receipt.missing.count
+            let causes = receipt.missing.sorted { $0.key < $1.key }.map { "\($0.key) (\($0.value))" }
+            let all = causes + receipt.tooOld.map { "\($0) (\(GoferBrokeError.Code.peerTooOld))" }
+            let rest = all.count > 20 ? " and \(all.count - 20) more" : ""
+            let detail = all.isEmpty ? "no other member can fetch it" : "missing: \(all.prefix(20).joined(separator: ", "))\(rest)"
+            let summary = "the file was published, but only \(receipt.confirmed.count) of \(required) required members hold it"
+            throw GoferBrokeError(file: .notVisible, "\(summary); \(detail)")
+        }
+    }
+
+    private static func check(_ holders: Holders, _ timeout: Duration) throws {
+        if let count = holders.count, count < 0 {
+            throw GoferBrokeError(file: .invalidArgument, "the number of holders must not be negative, but is \(count)")
+        }
+        guard (Duration.zero ... .seconds(86_400)).contains(timeout) else {
+            throw GoferBrokeError(file: .invalidArgument, "the timeout must be from 0 to 24 hours, but is \(timeout)")
+        }
+    }
+
+    /// The other live members that have the pin's tag, or all of them without a pin.
+    private static func others(in members: [Member], pinnedBy pin: Pin?) -> [Member] {
+        members.filter { !$0.isSelf && (pin.map { MemberFilter.tag($0.tag, $0.value) } ?? .live).matches($0) }
+    }
+
+    // MARK: Leaving
+
+    /// Waits for the members that fetch, or are pinned to, a file that was put through this store or that only this node has in full.
+    func finishUploads() async {
+        let (entries, published) = self.state.withLock { ($0.entries.filter { $0.record.state == .complete }, $0.published) }
+        guard !entries.isEmpty else { return }
+        let (members, begin) = (self.node.members, self.runtime.now)
+        for entry in entries {
+            guard let view = self.view(of: entry.name, members: members), view.record.id == entry.record.id else { continue }
+            let others = self.otherHolders(view)
+            guard published.contains(view.record.id) || !others.contains(where: \.isComplete) else { continue }
+            let pinned = view.record.pin.map { Self.others(in: members, pinnedBy: $0).map(\.name) } ?? []
+            var wait = HolderWait(candidates: Set(pinned + others.map(\.name)).sorted(), count: nil, isPinned: true)
+            wait.beginDeadline = begin + .seconds(1)
+            guard !wait.progress(of: others, members: members, now: begin).isOver else { continue }
+            // The node's leave, or the caller, sets the real limit.
+            _ = try? await self.follow(wait, of: view, until: begin + .seconds(600))
+        }
+    }
+
+    // MARK: Asking
+
+    /// Gossip says who has the file. Requests, repeated each second, make members fetch it and reveal those that cannot.
+    private func follow(_ wait: HolderWait, of first: FileView, until deadline: Duration) async throws -> HolderReceipt {
+        let request = PieceRequest(kind: .hold, id: first.record.id, name: first.name.bytes).encoded
+        var (wait, askedAt) = (wait, [String: Duration]())
+        while true {
+            guard !self.isStopped else { throw GoferBrokeError.fileClosed }
+            let (members, now) = (self.node.members, self.runtime.now)
+            guard !members.isEmpty else { throw GoferBrokeError.fileCancelled }
+            guard let view = self.view(of: first.name, members: members), view.record.state != .removed, view.record.id == first.record.id
+            else { throw Self.superseded }
+            let progress = wait.progress(of: self.otherHolders(view), members: members, now: now)
+            if progress.isOver || now >= deadline { return progress.receipt }
+            let due = progress.toAsk.filter { name in askedAt[name].map { now - $0 >= .seconds(1) } ?? true }.prefix(64)
+            guard !due.isEmpty else {
+                try await self.runtime.sleep(for: min(.milliseconds(50), deadline - now))
+                continue
+            }
+            do {
+                let timeout = max(min(.seconds(1), deadline - now), .milliseconds(1))
+                for try await answer in try self.node.query(self.requestKey, request, to: MemberFilter(names: Set(due)), timeout: timeout) {
+                    wait.note(answer.result, from: answer.member)
+                }
+            } catch {
+                // After an overload, the next round asks again.
+                guard error.code == .overloaded else { throw error }
+            }
+            for name in due {
+                askedAt[name] = self.runtime.now
+            }
+        }
+    }
+
+    func answerHold(_ request: PieceRequest) async -> HoldAnswer {
+        let name = DeltaLabel(bytes: request.name)
+        guard let text = name.string, Self.isText(text, sizes: 1...255) else { return .failed }
+        if let own = self.record(of: name), own.isHeld, own.id == request.id {
+            let (failure, isRunning) = self.state.withLock { ($0.failures[name]?.code, $0.downloads[own.id] != nil) }
+            guard own.state == .partial, !isRunning else { return .accepted }
+            if failure == .diskFull { return .noRoom }
+            if failure == .inputOutput { return .failed }
+            // The sender has the file, so a download that has failed need not wait for its retry.
+            if failure != nil { self.noteChange(of: [name]) }
+            return .accepted
+        }
+        do {
+            return try await self.serially {
+                guard let view = try? self.existing(name), view.record.id == request.id else { return .notYet }
+                _ = try await self.hold(view)
+                self.noteChange(of: [name])
+                return .accepted
+            }
+        } catch {
+            let code = GoferBrokeError(file: error).code
+            return code == .unreachable ? .notYet : code == .diskFull || code == .tooManyKeys ? .noRoom : .failed
+        }
+    }
+}
