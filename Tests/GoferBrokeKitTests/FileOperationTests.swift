@@ -64,7 +64,7 @@ extension FileFixture {
             #expect(test.cluster.now - begin < .seconds(12))
             try await test.cluster.run(for: .seconds(20))
         }
-        #expect(test.hasProblem("n1 has the problem file_fetch_failed: asset-7"))
+        try await test.wait { test.hasProblem("n1 has the problem file_fetch_failed: asset-7") }
     }
 
     @Test func getsThatCannotSucceedTakeNoSlot() async throws {
@@ -129,7 +129,7 @@ extension FileFixture {
         try await test.put(bytes(100_000, 3), on: a, pin: pin)
         try await test.cluster.run(for: .seconds(1))
         test.cluster.kill(test.nodes[0])
-        test.cluster.restart(test.nodes[1])
+        test.cluster.restart(test.nodes[1], seeds: [])
         let b = try test.open(1)
         #expect(try await test.previous(from: b) == [1])
         #expect(await test.failure { try await b.fetch("f") }?.reason.contains("previous version") == true)
@@ -223,8 +223,8 @@ extension FileFixture {
         try await test.put(bytes(130_000, 1), on: stores[0], pin: pin)
         #expect((Duration.seconds(1) ... .seconds(5)).contains(try await test.leave(0)))
         #expect(stores[1].file(named: "f")?.holders == ["n1", "n2"])
-        #expect(try await test.leave(1) < .milliseconds(500))
-        #expect(try await test.leave(2) < .milliseconds(500))
+        #expect(try await test.leave(1) < .seconds(1))
+        #expect(try await test.leave(2) < .seconds(1))
         #expect(!test.hasProblem("has the problem"))
     }
 

@@ -32,9 +32,7 @@ extension FileStore {
         }
         if !entries.isEmpty { self.noteChange(of: entries.map(\.name)) }
         self.runtime.add(FileWatcher(store: self, keyGroup: self.group))
-        self.runtime.beforeLeaving { [weak self] in
-            if let self, !self.isStopped { await self.finishUploads() }
-        }
+        if !entries.isEmpty { self.addLeaveHook() }
         self.tasks.spawn {
             defer { self.endFeeds() }
             guard await self.work.wait() else { return }

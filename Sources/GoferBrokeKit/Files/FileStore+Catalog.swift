@@ -197,6 +197,7 @@ extension FileStore {
         }
         entries.append(FileEntry(name: name, record: record, previous: old.flatMap { self.version(of: $0, keptBeside: record) }))
         self.noteRevision(record.revision)
+        self.addLeaveHook()
         do {
             try await self.store(entries, gossiping: record, for: name)
         } catch let error as GoferBrokeError where error.code == .diskFull {

@@ -108,6 +108,18 @@ extension FileStore {
 
     // MARK: Leaving
 
+    /// Called with the first record, so that an unused store adds nothing to a leave.
+    func addLeaveHook() {
+        let isFirst = self.state.withLock { state -> Bool in
+            defer { state.hasLeaveHook = true }
+            return !state.hasLeaveHook
+        }
+        guard isFirst else { return }
+        self.runtime.beforeLeaving { [weak self] in
+            if let self, !self.isStopped { await self.finishUploads() }
+        }
+    }
+
     /// Waits for the members that fetch, or are pinned to, a file that was put through this store or that only this node has in full.
     func finishUploads() async {
         let (entries, published) = self.state.withLock { ($0.entries.filter { $0.record.state == .complete }, $0.published) }

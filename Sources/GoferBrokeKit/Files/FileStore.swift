@@ -52,6 +52,7 @@ public final class FileStore: Sendable {
         var haveFeedsEnded = false
         var service: RequestService?
         var metrics: MetricsRegistration?
+        var hasLeaveHook = false
         var isStopping = false
         var isStopped = false
     }
