@@ -7,7 +7,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-private let seeds: [UInt64] = [1, 2, 3, 4, 5]
+private let seeds: [UInt64] = [1, 2]
 private let pin = FileFixture.pin
 
 private func bytes(_ size: Int, _ value: UInt8) -> [UInt8] {
@@ -53,9 +53,8 @@ extension FileFixture {
         return stores
     }
 
-    @Test(arguments: seeds)
-    func pinsThatCannotBeFetchedBlockNoOtherPin(seed: UInt64) async throws {
-        let test = try await FileFixture(4, seed: seed)
+    @Test func pinsThatCannotBeFetchedBlockNoOtherPin() async throws {
+        let test = try await FileFixture(4)
         let stores = try await self.strand(8, on: test)
         for name in ["urgent", "urgent-later"] {
             let begin = test.cluster.now

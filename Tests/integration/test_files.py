@@ -56,7 +56,7 @@ class FileTests(Case):
         a = self.place.found("a", *self.data("a"), *HTTP)
         self.place.join("b", a, arguments=[*self.data("b"), "--tag", "role=api"])
         self.place.join("bare", a, arguments=["--tag", "role=api"])
-        wait_until(lambda: a.ask("members", "--tag", "role=api").output.count("alive") == 2, "a knows the tags")
+        wait_until(lambda: [m["tags"] for m in a.ask("members", "--json").json["members"]].count({"role": "api"}) == 2, "a knows the tags")
         self.assert_exit(a.ask("file", "put", "model.bin", "--wait", "0"), 64)
         self.assertIn("confirmed by 1 member: b\n", a.ask("file", "put", "model.bin", "--wait", "all").output)
         self.assertIn('goferbroke_files_sent_bytes_total{name="kit"} 700000', fetch(a, "/metrics").text)

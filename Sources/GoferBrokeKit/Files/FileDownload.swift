@@ -185,7 +185,8 @@ final class FileDownload: Sendable {
             let complete = state.holders.filter(\.isComplete)
             let holders = complete.isEmpty || state.lastError != nil ? state.holders : complete
             if try await !self.fetchManifest(from: holders[self.random() % holders.count]) {
-                try await self.store.runtime.sleep(for: .milliseconds(100))
+                // Without a complete holder, the manifest may not exist on any live member.
+                try await self.store.runtime.sleep(for: .milliseconds(complete.isEmpty ? 1_000 : 100))
             }
         }
     }

@@ -70,14 +70,14 @@ extension FileStore {
             ("downloads", .gauge, "Running downloads.", state.downloads.count),
             ("used_bytes", .gauge, "Bytes that count towards the quota.", state.usedSize),
             ("quota_bytes", .gauge, "The most bytes that this node stores.", self.options.quota),
-            ("sent_bytes_total", .counter, "Bytes of pieces sent to other members.", counts.bytesSent),
-            ("received_bytes_total", .counter, "Bytes of intact pieces received.", counts.bytesReceived),
-            ("damaged_pieces_total", .counter, "Received pieces that did not match their hash.", counts.damagedPiecesReceived),
-            ("failures_total", .counter, "Failed attempts to fetch or update a file.", state.failureCount),
+            ("sent_bytes", .counter, "Bytes of pieces sent to other members.", counts.bytesSent),
+            ("received_bytes", .counter, "Bytes of intact pieces received.", counts.bytesReceived),
+            ("damaged_pieces", .counter, "Received pieces that did not match their hash.", counts.damagedPiecesReceived),
+            ("failures", .counter, "Failed attempts to fetch or update a file.", state.failureCount),
         ]
         return figures.map { name, kind, help, value in
             let sample = MetricFamily.Sample(Double(value), labels: ["name": self.options.prefix])
-            return MetricFamily(name: "goferbroke_files_\(name)", kind: kind, help: help, samples: [sample])
+            return MetricFamily(name: "files_\(name)", kind: kind, help: help, samples: [sample])
         }
     }
 }
