@@ -37,9 +37,7 @@ final class Mailbox<Content: MailboxContent>: Sendable {
             defer { state.waiters = [:] }
             return state.waiters
         }
-        for waiter in waiters.values {
-            waiter.resume()
-        }
+        Self.resume(waiters)
     }
 
     /// No more updates. What is there can still be taken.
@@ -49,7 +47,13 @@ final class Mailbox<Content: MailboxContent>: Sendable {
             defer { state.waiters = [:] }
             return state.waiters
         }
-        for waiter in waiters.values {
+        Self.resume(waiters)
+    }
+
+    /// In the order in which they began to wait, so that a simulation can be repeated.
+    private static func resume(_ waiters: [UInt64: TrackedContinuation<Void>]) {
+        guard waiters.count > 1 else { return waiters.first?.value.resume() ?? () }
+        for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) {
             waiter.resume()
         }
     }
