@@ -79,6 +79,12 @@ final class Simulation {
     var plan: [(Simulation) -> Void] = []
     /// Called with each new engine, before it joins.
     var onStart: ((NodePlace, EngineHandle, Start) -> Void)?
+    /// Called when a process has ended, for any reason.
+    var onEnd: ((NodePlace) -> Void)?
+    /// Takes over ``askToLeave(_:)``, so that an application can finish its work first.
+    var onLeaveRequest: ((NodePlace) -> Void)?
+    /// Takes over ``run(until:)``, so that application code can run between the events.
+    var runner: ((UInt64) -> Void)?
     /// Told of each change of a member as a node sees it.
     var onMember: ((NodePlace, GoferBroke.Member, MemberNews) -> Void)?
     /// Told of each delta in a watched group, and of each event that is for applications.
@@ -114,6 +120,7 @@ final class Simulation {
 
     /// Runs until `time` (microseconds as ``now``), or until something was violated.
     func run(until time: UInt64) {
+        if let runner = self.runner { return runner(time) }
         while self.step(until: time) {
             if !self.violations.isEmpty { return }
             if self.now >= self.nextSecond {

@@ -49,3 +49,15 @@ class SimulateTests(unittest.TestCase):
             self.assertLessEqual(asked, set(found), words)
             self.assertEqual(found["scenario"], words[0])
             self.assertEqual(found["violations"], [])
+
+    def test_the_shard_swarm_finds_two_owners(self):
+        # Both seeds restart. Without their founding time they take all shards before the other members find them.
+        scenario = "seed 1\nnodes 4\nfounders 4\nseed-count 2\nchecks\noperation 8s restart 0,1 61s\nshards 8 replicas 1 {}\n0s calm\n"
+        failed = simulate("replay", "-", text=scenario.format("settle 0s founding 0s"))
+        self.assertEqual(failed.returncode, 1)
+        self.assertRegex(failed.stdout, r"application overlap: .* work on shard \d without any fault")
+        # What it printed replays in the same way.
+        self.assertEqual(simulate("replay", "-", text=failed.stdout).stdout.splitlines()[-1], failed.stdout.splitlines()[-1])
+        passed = simulate("replay", "-", text=scenario.format("settle 0s"))
+        self.assertEqual(passed.returncode, 0, passed.stdout)
+        self.assertIn("final_check 1", passed.stdout)

@@ -14,6 +14,7 @@ stage_simulate() {
     run_swarm swarm-nat "$nat_seeds" --nat || status=1
     run_swarm swarm-calls "$call_seeds" --calls || status=1
     run_swarm swarm-operations "$operation_seeds" --operations || status=1
+    run_swarm swarm-shards "$shard_seeds" --shards || status=1
     local detector_seeds=10
     [ "$is_long" = no ] || detector_seeds=300
     detector_seeds=${DETECTOR_SEEDS:-$detector_seeds}

@@ -10,6 +10,11 @@ package final class LeaveHooks: Sendable {
 
     package init() {}
 
+    /// False once the leave has begun, so that a second request does not cut the first one short.
+    package var isEmpty: Bool {
+        self.hooks.withLock { $0?.isEmpty == true }
+    }
+
     package func add(_ hook: @escaping Hook) {
         self.hooks.withLock { $0?.append(hook) }
     }

@@ -22,8 +22,8 @@ public protocol NodeRuntime: Sendable {
     /// All such closures run at the same time. The node leaves when they have returned, or after its `LeaveTimeout`. They do not run if
     /// the node is shut down or killed, or if the leave has already begun.
     func beforeLeaving(_ body: @escaping @Sendable () async -> Void)
-    /// Logs a problem and lists it in ``GossipNode/problems``, until it has not been reported for `quietTime`. A simulated node writes
-    /// it to the trace.
+    /// Logs a problem and lists it in ``GossipNode/problems``, until it has not been reported for `quietTime`. A simulated node lists it
+    /// in its own `problems`, and writes each report to the trace.
     ///
     /// - Parameters:
     ///   - code: One of a fixed set of codes; the list holds at most 64 problems that were reported in this way.

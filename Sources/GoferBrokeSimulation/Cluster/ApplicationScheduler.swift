@@ -161,6 +161,14 @@ final class ApplicationScheduler: TaskExecutor {
         }
     }
 
+    /// Runs the queued jobs without suspending. Returns whether time may pass, which it may not if code waits for something else.
+    func settleNow() -> Bool {
+        while !self.isSettled {
+            if self.runJobs() { return self.isSettled }
+        }
+        return true
+    }
+
     /// Returns whether the queue became empty.
     private func runJobs() -> Bool {
         for _ in 0..<Self.jobCount {

@@ -71,6 +71,8 @@ final class ClusterHost {
         /// What waits until the process can run, apart from the calls of its handlers.
         var work: [ClusterWork] = []
         var makeHandlers: @Sendable () -> [any GossipHandler]
+        var onStart: (@Sendable (SimulatedNode) async throws -> Void)?
+        var problems = ReportedProblems()
         var events = NewestFew<SimulatedNode.Event>(capacity: SimulatedNode.eventCountMax)
         /// How the last life ended, where the node did not end it itself.
         var end = SimulatedNode.Status.killed
@@ -87,7 +89,7 @@ final class ClusterHost {
     }
 
     let simulation: Simulation
-    let scheduler: ApplicationScheduler
+    let scheduler = ApplicationScheduler()
     var nodes: [HostedNode] = []
     var lastCallID: UInt64 = 0
     /// Apart from the simulation's, so that an application's use of it changes no delay or fault.
@@ -104,21 +106,30 @@ final class ClusterHost {
     private var timers = Heap<HostTimer>()
     private var timerCount: UInt64 = 0
     private var isRunning = false
+    /// Whether members have the failure detector's details, such as phi. They are most of the cost of a list.
+    var listsDetectorDetails = true
+    /// Called with each report of a running process.
+    var onProblem: ((NodePlace, Problem) -> Void)?
 
-    init(_ options: SimulatedCluster.Options, scheduler: ApplicationScheduler) {
-        self.scheduler = scheduler
-        self.applicationRandom = SimulationRandom(seed: ~options.seed)
+    /// Takes over the simulation's `onEvent`, `onCommand` and `onLeaveRequest`.
+    init(_ simulation: Simulation, traceLineCount: Int = 0) {
+        self.simulation = simulation
+        self.applicationRandom = SimulationRandom(seed: ~simulation.options.seed)
+        self.lines = NewestFew(capacity: traceLineCount)
+        // The host owns the simulation, which calls these only while it is called by the host.
+        simulation.onEvent = { [unowned self] place, event in self.onEvent(event, at: place) }
+        simulation.onCommand = { [unowned self] place, command in self.onCommand(command, at: place) }
+        simulation.onLeaveRequest = { [unowned self] place in self.onLeaveRequest(at: place) }
+    }
+
+    convenience init(_ options: SimulatedCluster.Options) {
         var inner = SimulationOptions(seed: options.seed)
         inner.cluster = options.configuration
         inner.delay = options.delay
         inner.bandwidth = options.bandwidth
         inner.makeDetector = options.detector.make
-        self.simulation = Simulation(inner)
+        self.init(Simulation(inner), traceLineCount: options.traceLineCount)
         self.simulation.deaths.isFatal = options.isFalseDeathFatal
-        self.lines = NewestFew(capacity: options.traceLineCount)
-        // The host owns the simulation, which calls these only while it is called by the host.
-        self.simulation.onEvent = { [unowned self] place, event in self.onEvent(event, at: place) }
-        self.simulation.onCommand = { [unowned self] place, command in self.onCommand(command, at: place) }
         if options.traceLineCount > 0 {
             self.simulation.trace = { [unowned self] time, line in
                 self.lines.append("[\(Double((time - 1_000_000) / 1_000) / 1_000)] \(line)")
@@ -187,6 +198,19 @@ final class ClusterHost {
         place.watchedGroups = Set(handlers.map(\.keyGroup))
         self.simulation.start(place, start)
         self.offer(at: place) { $0.inbox.putFirst(.started) }
+        self.planOnStart(at: place)
+    }
+
+    /// Plans the code that the node runs at the start of each process.
+    func planOnStart(at place: NodePlace) {
+        guard let body = self.nodes[Int(place.slot)].onStart else { return }
+        self.post(to: place.process) { [process = place.process, name = place.name] in $0.start(body, in: process, of: name) }
+    }
+
+    private func onLeaveRequest(at place: NodePlace) {
+        let (process, hooks) = (place.process, self.nodes[Int(place.slot)].leaveHooks)
+        guard !hooks.isEmpty else { return self.simulation.leave(place) }
+        self.post(to: process) { SimulatedRuntime($0, process: process).leave(after: hooks) }
     }
 
     /// Adds a handler to a running process.
@@ -203,6 +227,7 @@ final class ClusterHost {
     func noteEnd(of place: NodePlace, as status: SimulatedNode.Status) {
         self.nodes[Int(place.slot)].end = status
         self.nodes[Int(place.slot)].work = []
+        self.nodes[Int(place.slot)].problems = ReportedProblems()
         let hooks = self.nodes[Int(place.slot)].leaveHooks
         self.nodes[Int(place.slot)].leaveHooks = LeaveHooks()
         self.endings.append { [process = place.process, messenger = self.nodes[Int(place.slot)].messenger.take()] core in
@@ -390,7 +415,7 @@ final class ClusterHost {
         guard let engine = place.engine else { return [] }
         let (time, links) = (self.detectorTime(place), engine.statistics.linksOpen)
         return engine.shownMembers
-            .map { $0.completed(by: place.detector.member($0.name, at: time), ownLinks: links) }
+            .map { $0.completed(by: self.listsDetectorDetails ? place.detector.member($0.name, at: time) : nil, ownLinks: links) }
             .sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 

@@ -32,7 +32,7 @@ public final class SimulatedCluster: Sendable {
 
     /// A cluster without nodes.
     public init(_ options: Options = Options()) {
-        self.core = ClusterCore(options)
+        self.core = ClusterCore(ClusterHost(options))
     }
 
     /// A cluster without nodes, on a local network.
@@ -65,6 +65,40 @@ public final class SimulatedCluster: Sendable {
         tags: [String: String] = [:],
         handlers: @autoclosure @escaping @Sendable () -> [any GossipHandler] = []
     ) throws(GoferBrokeError) -> SimulatedNode {
+        try self.add(name, seeds: seeds, isBehindNAT: isBehindNAT, tags: tags, makeHandlers: handlers, onStart: nil)
+    }
+
+    /// Adds a node as ``add(_:seeds:isBehindNAT:tags:handlers:)`` does, with code that runs at each start of its process.
+    ///
+    /// ```swift
+    /// try cluster.add("a") { node in
+    ///     for try await change in try Shards(on: node).changes { apply(change) }
+    /// }
+    /// ```
+    ///
+    /// `onStart` is the program's `main`: it runs as a task of the new process as soon as the cluster runs, and may wait for the cluster
+    /// as a handler does. It is cancelled when the process ends. If it returns or throws, the node keeps running; an error is written
+    /// to ``trace``.
+    @discardableResult
+    public func add(
+        _ name: String,
+        seeds: [SimulatedNode]? = nil,
+        isBehindNAT: Bool = false,
+        tags: [String: String] = [:],
+        handlers: @autoclosure @escaping @Sendable () -> [any GossipHandler] = [],
+        onStart: @escaping @Sendable (SimulatedNode) async throws -> Void
+    ) throws(GoferBrokeError) -> SimulatedNode {
+        try self.add(name, seeds: seeds, isBehindNAT: isBehindNAT, tags: tags, makeHandlers: handlers, onStart: onStart)
+    }
+
+    private func add(
+        _ name: String,
+        seeds: [SimulatedNode]?,
+        isBehindNAT: Bool,
+        tags: [String: String],
+        makeHandlers handlers: @escaping @Sendable () -> [any GossipHandler],
+        onStart: (@Sendable (SimulatedNode) async throws -> Void)?
+    ) throws(GoferBrokeError) -> SimulatedNode {
         guard (1...255).contains(name.utf8.count), !name.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
         else {
             let reason = "a name must have 1 to 255 bytes and no control characters"
@@ -79,7 +113,7 @@ public final class SimulatedCluster: Sendable {
             let place = host.simulation.addPlace(name)
             place.isBehindNAT = isBehindNAT
             place.configuredTags = tags
-            host.nodes.append(ClusterHost.HostedNode(makeHandlers: handlers))
+            host.nodes.append(ClusterHost.HostedNode(makeHandlers: handlers, onStart: onStart))
             host.start(place, .init(seeds: slots ?? host.usualSeeds(for: place.slot)), first)
             return place.slot
         }
@@ -281,11 +315,10 @@ final class ClusterCore: Sendable {
     let scheduler: ApplicationScheduler
     let clusterName: String
 
-    init(_ options: SimulatedCluster.Options) {
-        self.clusterName = options.configuration.name
-        let scheduler = ApplicationScheduler()
-        self.scheduler = scheduler
-        self.host = Mutex(ClusterHost(options, scheduler: scheduler))
+    init(_ host: sending ClusterHost) {
+        self.clusterName = host.simulation.options.cluster.name
+        self.scheduler = host.scheduler
+        self.host = Mutex(host)
     }
 
     /// Ends the application code that still waits, which would otherwise keep the simulation in memory.
@@ -348,6 +381,19 @@ final class ClusterCore: Sendable {
                 // Handler calls need not suspend this task, and a long run should not keep its thread.
                 workCount += 1
                 if workCount.isMultiple(of: Self.stepCount) { await Task.yield() }
+            }
+        }
+    }
+
+    func start(_ body: @escaping @Sendable (SimulatedNode) async throws -> Void, in process: SimulatedProcess, of name: String) {
+        guard self.withHost({ $0.isCurrent(process) }) else { return }
+        self.scheduler.spawn(in: process) {
+            do {
+                try await body(SimulatedNode(process.slot, name: name, core: self))
+            } catch {
+                guard !Task.isCancelled else { return }
+                let line = "onStart of \(name) failed: \(error)"
+                self.withHost { $0.tell(line) }
             }
         }
     }

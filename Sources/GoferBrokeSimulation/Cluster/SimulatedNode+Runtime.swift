@@ -64,7 +64,7 @@ struct SimulatedRuntime: NodeRuntime {
     }
 
     func report(_ code: Problem.Code, message: String, detail: String, advice: String, quietTime: Duration) {
-        self.core?.withHost { $0.tell("\($0.simulation.places[Int(self.process.slot)].name) has the problem \(code): \(detail)") }
+        self.core?.withHost { $0.report(code, message: message, detail: detail, advice: advice, quietTime: quietTime, in: self.process) }
     }
 
     /// Leaves after the hooks have run. A process that is frozen by then leaves when it thaws.

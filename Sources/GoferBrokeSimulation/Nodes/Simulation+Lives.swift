@@ -190,6 +190,11 @@ extension Simulation {
         self.end(place, as: .abort)
     }
 
+    /// Asks the process to leave, as a signal does.
+    func askToLeave(_ place: NodePlace) {
+        if let onLeaveRequest = self.onLeaveRequest { onLeaveRequest(place) } else { self.leave(place) }
+    }
+
     /// Says good-bye.
     func leave(_ place: NodePlace) {
         guard let engine = place.engine, !place.isLeaving else { return }
@@ -227,6 +232,7 @@ extension Simulation {
         place.timerAt = .max
         place.isFrozen = false
         place.lastUnwellAt = self.now
+        self.onEnd?(place)
     }
 
     // MARK: Hosts

@@ -67,7 +67,7 @@ final class ApplicationProcess {
     }
 }
 
-/// It takes over the simulation's `onStart`, `onEvent`, `onCommand` and `onTurn`.
+/// It adds itself to the simulation's `onStart`, `onEvent` and `onCommand`, and takes over `onTurn`.
 final class Application {
     unowned let simulation: Simulation
     private let checks: Set<ApplicationCheck>
@@ -78,16 +78,29 @@ final class Application {
     private(set) var processes: [String: [ApplicationProcess]] = [:]
     /// How often each operation ran, and how often the premises of a check held.
     var counts: [String: Int] = [:]
-    private var lastCall: UInt64 = 0
+    /// The calls of a hosted application have the numbers below.
+    private static let firstCall: UInt64 = 1 << 40
+    private var lastCall = Application.firstCall
 
     /// Call it before any node starts.
     init(_ simulation: Simulation, checks: Set<ApplicationCheck>, faults: FaultLog) {
         self.simulation = simulation
         self.checks = checks
         self.faults = faults
-        simulation.onStart = { place, _, start in self.noteStart(of: place, start) }
-        simulation.onEvent = { self.handle($1, at: $0) }
-        simulation.onCommand = { self.handle($1, at: $0) }
+        simulation.onStart = { [next = simulation.onStart] place, engine, start in
+            self.noteStart(of: place, start)
+            next?(place, engine, start)
+        }
+        simulation.onEvent = { [next = simulation.onEvent] place, event in
+            self.handle(event, at: place)
+            next?(place, event)
+        }
+        // The operator needs only the starts and the syncs.
+        guard !checks.isEmpty else { return }
+        simulation.onCommand = { [next = simulation.onCommand] place, command in
+            self.handle(command, at: place)
+            next?(place, command)
+        }
         simulation.onTurn = { self.read(at: $0, $1) }
         self.poll()
     }
@@ -165,7 +178,7 @@ final class Application {
         switch event {
         case .generation(let generation): process.generations.append(generation)
         case .joined: self.noteConfigurationSource(of: process)
-        case .call(.done(let outcome, _)):
+        case .call(.done(let outcome, _)) where outcome.id > Self.firstCall:
             if case .failure = outcome.result { return }
             guard !process.isSynced else { return }
             self.simulation.tell { "\(place.name) is synced" }
@@ -229,7 +242,7 @@ final class Application {
 /// When faults were in effect. Checks with a time limit apply only without faults.
 struct FaultLog {
     /// The time after a fault in which suspicions end and links return.
-    private static let recoveryTime: UInt64 = 20_000_000
+    static let recoveryTime: UInt64 = 20_000_000
 
     /// The scenario's settings can delay any message for seconds, or make nodes forget members.
     let isHarsh: Bool

@@ -2,6 +2,7 @@
 // Starts and stops the nodes of a scenario with operations, as a deployment tool does.
 
 internal import GoferBroke
+internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 
 /// It runs the simulation while it waits, so the scenario's faults happen in between. Every wait has a limit, after which it goes on.
@@ -186,9 +187,12 @@ final class ClusterOperator {
         self.spread(places, over: time) { place in
             guard let process = self.application.process(at: place), process.isStaying, !place.isFrozen else { return }
             self.application.noteLeave(of: process)
-            self.simulation.leave(place)
+            self.simulation.askToLeave(place)
         }
-        _ = self.simulation.run(within: Simulation.leaveTimeout * 2, step: .milliseconds(1)) { !processes.contains(where: \.isRunning) }
+        let hookTime = self.simulation.onLeaveRequest == nil ? .zero : NodeConfiguration().leaveTimeout
+        _ = self.simulation.run(within: Simulation.leaveTimeout * 2 + hookTime, step: .milliseconds(1)) {
+            !processes.contains(where: \.isRunning)
+        }
         for process in processes where process.isRunning {
             self.simulation.kill(process.place)
         }

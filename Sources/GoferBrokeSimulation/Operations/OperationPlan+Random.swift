@@ -5,12 +5,14 @@ internal import GoferBrokeMembership
 
 extension FaultScenario {
     /// A random cluster that is restarted, replaced and scaled. Half of the seeds also have faults, and half have nodes of the C library.
-    package static func randomWithOperations(seed: UInt64) -> FaultScenario {
-        var maker = OperationMaker(seed: seed)
+    ///
+    /// With `isForShards`, the cluster is small, because the application is costly, and more of the faults separate nodes.
+    package static func randomWithOperations(seed: UInt64, isForShards: Bool = false) -> FaultScenario {
+        var maker = OperationMaker(seed: seed, isSmall: isForShards)
         let plan = maker.make()
         var random = maker.random
         let count = max(maker.nodeCount, 3)
-        var scenario = Self.random(seed: seed, nodes: count...count)
+        var scenario = Self.random(seed: seed, nodes: count...count, favorsSeparation: isForShards)
         scenario.operations = plan
         // A scale-down could leave only nodes that cannot dial each other, or only nodes without a detector.
         scenario.behindNAT = []
@@ -49,15 +51,17 @@ private struct OperationMaker {
     private var plan = OperationPlan()
     /// The nodes that should run, oldest first.
     private var fleet: [Int] = []
+    private let isSmall: Bool
 
-    init(seed: UInt64) {
+    init(seed: UInt64, isSmall: Bool) {
+        self.isSmall = isSmall
         self.random = SimulationRandom(seed: seed ^ 0x09e2_a710_09e2_a710)
     }
 
     mutating func make() -> OperationPlan {
         // Most clusters are small, because they are cheap. Those of more than 16 members have rings.
-        let isLarge = self.random.chance(0.2)
-        self.fleet = self.newNodes(isLarge ? 24 + self.random.below(17) : 2 + self.random.below(6))
+        let isLarge = !self.isSmall && self.random.chance(0.2)
+        self.fleet = self.newNodes(isLarge ? 24 + self.random.below(17) : 2 + self.random.below(self.isSmall ? 4 : 6))
         self.plan.founders = self.fleet.count
         self.plan.seedCount = 1 + self.random.below(3)
         if self.random.chance(0.7) {
@@ -66,7 +70,7 @@ private struct OperationMaker {
         if self.random.chance(0.5) {
             self.plan.values[self.random.below(self.fleet.count)] = .init(count: 8 + self.random.below(16), size: 12_000)
         }
-        for number in 0..<(1 + self.random.below(isLarge ? 2 : 4)) {
+        for number in 0..<(1 + self.random.below(isLarge ? 2 : self.isSmall ? 3 : 4)) {
             if self.random.chance(0.4) {
                 self.add(.init(kind: .configure, nodes: self.random.sample(1, of: self.fleet)))
             }
@@ -104,7 +108,7 @@ private struct OperationMaker {
             return ClusterOperation(kind: .replace, nodes: self.fleet, time: operation.time)
         case 6 where self.fleet.count > 1, 7 where self.fleet.count > 1: return self.scaleDown(least: 1)
         case 6, 7, 8:
-            let nodes = self.newNodes(1 + self.random.below(self.random.chance(0.2) ? 16 : 4))
+            let nodes = self.newNodes(1 + self.random.below(self.isSmall ? 3 : self.random.chance(0.2) ? 16 : 4))
             self.fleet += nodes
             return ClusterOperation(kind: .scaleUp, nodes: nodes, time: operation.time)
         case 9, 10:

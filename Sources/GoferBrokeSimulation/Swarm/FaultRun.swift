@@ -35,6 +35,11 @@ extension FaultScenario {
     /// Of each eighth seed the calm is looked at for longer after all agreed: links must become few, nothing may change, and nobody may go
     /// on dialling. Of others one node loses its power then: all must know it soon.
     public func run(trace: ((String) -> Void)? = nil) -> FaultOutcome {
+        self.run(hosting: nil, trace: trace)
+    }
+
+    /// Runs it with an application on every node. Once the nodes agree, the application's checks replace those of the protocol.
+    package func run(hosting application: (any SwarmApplication)?, trace: ((String) -> Void)?) -> FaultOutcome {
         let isWatched = self.seed % 8 == 0
         let simulation = self.makeSimulation()
         if let trace {
@@ -45,6 +50,8 @@ extension FaultScenario {
             place.mayRelay = !self.nat.withoutRelay.contains(number)
             place.isBehindNAT = self.behindNAT.contains(number)
         }
+        let host = application.map { SwarmHost(simulation, scenario: self, application: $0) }
+        defer { host?.close() }
         let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
         for place in simulation.places where clusterOperator == nil {
             let pause = simulation.roll { $0.time(in: .zero ... .seconds(1)) }
@@ -63,6 +70,7 @@ extension FaultScenario {
                 } else {
                     simulation.apply(step.fault, valueNumber: valueNumber)
                 }
+                host?.noteFaults()
             }
         }
         for loss in self.nat.tableLosses {
@@ -80,7 +88,11 @@ extension FaultScenario {
         if simulation.violations.isEmpty {
             simulation.beginCalm()
             let begin = simulation.now
-            if simulation.run(within: Self.calmBound, step: .milliseconds(250), until: { simulation.isAgreed() }) {
+            let isAgreed = simulation.run(within: Self.calmBound, step: .milliseconds(250)) { simulation.isAgreed() }
+            if isAgreed, let host {
+                calm = .microseconds(Int64(simulation.now - begin))
+                host.checkCalm()
+            } else if isAgreed {
                 calm = .microseconds(Int64(simulation.now - begin))
                 // Who was frozen until now has its turn first.
                 simulation.run(for: .milliseconds(10))
@@ -110,6 +122,7 @@ extension FaultScenario {
                 simulation.violate(violation)
             }
         }
+        let counts = clusterOperator?.application.counts ?? [:]
         return FaultOutcome(
             violations: simulation.violations,
             calm: calm,
@@ -118,7 +131,7 @@ extension FaultScenario {
             fingerprint: simulation.fingerprint,
             traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil,
             calls: workload?.counts,
-            operations: clusterOperator?.application.counts ?? [:]
+            operations: host?.counts(adding: counts) ?? counts
         )
     }
 
@@ -169,7 +182,7 @@ extension Simulation {
         case .kill(let node): self.kill(self.places[node])
         case .cutPower(let node): self.cutPower(self.places[node])
         case .leave(let node):
-            if !self.places[node].isFrozen { self.leave(self.places[node]) }
+            if !self.places[node].isFrozen { self.askToLeave(self.places[node]) }
         case .freeze(let node, let time): self.freeze(self.places[node], for: time)
         case .slow(let node, let time): self.setTurnCost(time, of: self.places[node])
         case .jump(let node, let ahead, let timeOfDay): self.jumpClock(of: self.places[node], by: ahead, timeOfDay: timeOfDay)

@@ -3,8 +3,8 @@
 
 extension FaultScenario {
     /// Removes faults, operations and settings for as long as the same check fails. A scenario that passes is returned unchanged.
-    package func shrunk() -> FaultScenario {
-        guard let failure = self.failure() else { return self }
+    package func shrunk(running run: (FaultScenario) -> FaultOutcome = { $0.run() }) -> FaultScenario {
+        guard let failure = Self.failure(in: run(self)) else { return self }
         var best = self
         var hasShrunk = true
         while hasShrunk {
@@ -12,7 +12,7 @@ extension FaultScenario {
             var index = 0
             var candidates = best.smallerScenarios()
             while index < candidates.count {
-                if candidates[index].failure() == failure {
+                if Self.failure(in: run(candidates[index])) == failure {
                     best = candidates[index]
                     candidates = best.smallerScenarios()
                     hasShrunk = true
@@ -25,10 +25,10 @@ extension FaultScenario {
     }
 
     /// The kind of the first violation, and the application check that reported it.
-    private func failure() -> String? {
-        guard let violation = self.run().violations.first else { return nil }
-        let check = ApplicationCheck(rawValue: String(violation.text.prefix { $0 != ":" }))
-        return "\(violation.kind) \(check?.rawValue ?? "")"
+    private static func failure(in outcome: FaultOutcome) -> String? {
+        guard let violation = outcome.violations.first else { return nil }
+        let check = String(violation.text.prefix { $0 != ":" })
+        return "\(violation.kind) \(ApplicationCheck(rawValue: check) != nil || check.hasPrefix(SwarmHost.checkPrefix) ? check : "")"
     }
 
     /// The largest cuts come first.

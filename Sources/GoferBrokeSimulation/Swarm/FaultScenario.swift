@@ -57,6 +57,8 @@ public struct FaultScenario: Sendable, Hashable {
     var nat = NATLayout()
     var calls = CallProfile()
     var operations = OperationPlan()
+    /// The settings of the shards that every node runs, if `gofer simulate` runs the scenario.
+    package var shards: ShardProfile?
 
     /// A cluster that nothing befalls.
     public init(seed: UInt64, nodes: Int) {
@@ -85,6 +87,7 @@ extension FaultScenario: CustomStringConvertible {
         if self.isUnnamed { lines.append("cluster unnamed") }
         if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
         lines += self.nat.settingLines + self.calls.settingLines + self.operations.settingLines
+        if let shards = self.shards { lines.append(shards.settingLine) }
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -119,6 +122,9 @@ extension FaultScenario: CustomStringConvertible {
         guard (1...1_000).contains(self.nodes) else { throw FaultScenarioError(line: 0, text: "nodes must be 1 to 1000") }
         guard self.operations.isEmpty || self.calls.interval == .zero else {
             throw FaultScenarioError(line: 0, text: "a scenario cannot have both operations and calls")
+        }
+        guard self.shards == nil || (!self.operations.isEmpty && self.withBuiltInDetector.isEmpty) else {
+            throw FaultScenarioError(line: 0, text: "a scenario with shards needs `founders`, and cannot have `built-in-detector`")
         }
         guard self.nodesNamed.allSatisfy({ (0..<self.nodes).contains($0) }) else {
             throw FaultScenarioError(line: 0, text: "a node is named that is not among the \(self.nodes)")
@@ -173,6 +179,9 @@ extension FaultScenario: CustomStringConvertible {
         case "cluster": return assign(words.choice("unnamed", "named"), to: &self.isUnnamed)
         case "fast-crash-detection": return assign(words.choice("on", "off"), to: &self.isFastCrashDetectionOn)
         case "traversal": return assign(words.choice("on", "off"), to: &self.nat.usesTraversal)
+        case "shards":
+            self.shards = ShardProfile(&words)
+            return self.shards != nil
         case "router": return self.nat.takeRouter(&words)
         case "without-relay":
             guard let node = words.natural() else { return false }

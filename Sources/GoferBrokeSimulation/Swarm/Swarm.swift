@@ -17,8 +17,9 @@ extension FaultScenario {
         return scenario
     }
 
-    static func random(seed: UInt64, nodes: ClosedRange<Int>) -> FaultScenario {
+    static func random(seed: UInt64, nodes: ClosedRange<Int>, favorsSeparation: Bool = false) -> FaultScenario {
         var maker = ScenarioMaker(seed: seed, nodes: nodes)
+        maker.favorsSeparation = favorsSeparation
         return maker.make()
     }
 }
@@ -33,6 +34,8 @@ private struct ScenarioMaker {
     /// In some runs one node has much and changes it all the time, so that its lane takes several messages. Its randomness is its own.
     var hoarder: Int?
     var hoarding: SimulationRandom
+    /// Pauses and splits are among the favourite faults of every run.
+    var favorsSeparation = false
 
     init(seed: UInt64, nodes range: ClosedRange<Int>? = nil) {
         self.random = SimulationRandom(seed: seed ^ 0x5eed_5eed_5eed_5eed)
@@ -49,7 +52,7 @@ private struct ScenarioMaker {
     mutating func make() -> FaultScenario {
         self.chooseSettings()
         // Each run has its favourites: rare combinations become common in some.
-        let kinds = self.random.sample(3 + self.random.below(5), of: Array(0..<14))
+        let kinds = self.random.sample(3 + self.random.below(5), of: Array(0..<14)) + (self.favorsSeparation ? [3, 4] : [])
         let count = 20 + self.random.below(60)
         for _ in 0..<count {
             self.time += self.random.time(in: .milliseconds(self.random.chance(0.3) ? 0 : 20) ... .milliseconds(1_500))

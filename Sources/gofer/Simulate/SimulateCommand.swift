@@ -181,6 +181,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --nat --seeds 1..300
               gofer simulate swarm --calls --seeds 1..300
               gofer simulate swarm --operations --seeds 1..300
+              gofer simulate swarm --shards --seeds 1..300
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
@@ -200,11 +201,15 @@ struct SimulateSwarm: ParsableCommand {
     )
     var detectors: String?
     @Flag(name: .long, help: "Also restart, replace and scale the cluster, and check what applications observe.") var operations = false
+    @Flag(name: .long, help: "Run the Kit's shards in small clusters with operations, and check their owners.") var shards = false
 
     func run() throws {
         let detectors = self.detectors.flatMap(DetectorMix.init)
         if let text = self.detectors, detectors == nil {
             throw CommandFailure.usage("--detectors must be swift, built-in or mixed, not \(text.quoted)")
+        }
+        guard !(self.shards && (self.nat || self.calls || detectors != nil)) else {
+            throw CommandFailure.usage("--shards cannot be combined with --nat, --calls or --detectors")
         }
         guard !(self.operations && (self.nat || self.calls)) else {
             throw CommandFailure.usage("--operations cannot be combined with --nat or --calls")
@@ -222,9 +227,10 @@ struct SimulateSwarm: ParsableCommand {
             let scenario = detectors.map(faults.using) ?? faults
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
-            let kind = self.operations ? " with --operations" : self.calls ? " with --calls" : self.nat ? " with --nat" : ""
+            let flags = [("shards", self.shards), ("operations", self.operations), ("calls", self.calls), ("nat", self.nat)]
+            let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
             LastWords.prepare("seed \(seed) of the swarm\(kind)\(mix)")
-            let hasFailed = swarm.add(seed, scenario, scenario.run(trace: trace))
+            let hasFailed = swarm.add(seed, scenario, scenario.runWithShards(trace: trace))
             if hasFailed, !self.json {
                 // At once: the others may take hours.
                 progress.end()
@@ -240,6 +246,7 @@ struct SimulateSwarm: ParsableCommand {
     }
 
     private func scenario(seed: UInt64) -> FaultScenario {
+        if self.shards { return .randomWithShards(seed: seed) }
         if self.operations { return .randomWithOperations(seed: seed) }
         return self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
     }
@@ -279,11 +286,11 @@ struct SimulateReplay: ParsableCommand {
         }
         let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
         LastWords.prepare(self.file.shown())
-        if self.shrink { scenario = scenario.shrunk() }
+        if self.shrink { scenario = scenario.shrunk { $0.runWithShards(trace: nil) } }
         var swarm = SwarmReport("replay", first: scenario.seed, last: scenario.seed)
         let clock = ContinuousClock()
         let begin = clock.now
-        swarm.add(scenario.seed, scenario, scenario.run(trace: trace))
+        swarm.add(scenario.seed, scenario, scenario.runWithShards(trace: trace))
         swarm.wall = begin.duration(to: clock.now)
         try Console.write(self.json ? swarm.json + "\n" : swarm.failureText(for: Terminal.current()) + swarm.summary())
         try swarm.failIfBroken()

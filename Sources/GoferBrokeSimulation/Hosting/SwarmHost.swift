@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs an application on the nodes of a scenario with operations, and tells its checks what the faults were.
+
+internal import DequeModule
+internal import GoferBroke
+
+/// An application with checks of its own. All its code runs on the thread that runs the scenario.
+package protocol SwarmApplication: Sendable {
+    /// Runs in each process, until that ends. It may wait only for the cluster.
+    func run(on node: SimulatedNode, in host: SwarmHost) async throws
+    /// The process of a node has ended. It must not call a node.
+    func noteEnd(of node: String)
+    /// Called four times in each simulated second.
+    func check(in host: SwarmHost)
+    /// Called once the faults are over and all nodes agree, if any of them has joined. It may let time pass.
+    func checkCalm(in host: SwarmHost)
+}
+
+/// The operator runs the simulation synchronously, so this runs the application's jobs in between, on the same thread.
+///
+/// `@unchecked Sendable`: only that thread uses it. For the same reason it uses the ``ClusterHost`` without its lock.
+package final class SwarmHost: @unchecked Sendable {
+    /// The time after a fault in which suspicions end and links return.
+    package static let recoveryTime = Duration.microseconds(FaultLog.recoveryTime)
+    /// Violations of an application's checks begin with this.
+    static let checkPrefix = "application "
+    /// A shorter pause cannot get a node declared dead.
+    private static let leastPause: UInt64 = 1_000_000
+
+    private let simulation: Simulation
+    private let scenario: FaultScenario
+    private let application: any SwarmApplication
+    private let host: ClusterHost
+    private let core: ClusterCore
+    private var counted: Set<String> = []
+    /// The state of all paths after each fault, oldest first.
+    private var paths: [(from: UInt64, table: PathTable)] = []
+    /// By slot, when its last pause ended or will end.
+    private var pausedUntil: [Int32: UInt64] = [:]
+
+    /// Call it after the places were added, and before the operator is made.
+    init(_ simulation: Simulation, scenario: FaultScenario, application: any SwarmApplication) {
+        nonisolated(unsafe) let host = ClusterHost(simulation)
+        (self.simulation, self.scenario, self.application, self.host) = (simulation, scenario, application, host)
+        self.core = ClusterCore(host)
+        self.host.nodes = simulation.places.map { _ in
+            .init(makeHandlers: { [] }, onStart: { [unowned self] node in await self.runApplication(on: node) })
+        }
+        self.host.listsDetectorDetails = false
+        self.host.onProblem = { [unowned self] place, problem in
+            self.count("problem_\(problem.code)")
+            if !self.hasFaults { self.violate("problem", at: place.name, "without any fault: \(problem.code): \(problem.summary)") }
+        }
+        simulation.runner = { [unowned self] in self.run(until: $0) }
+        simulation.onStart = { [unowned self] place, _, _ in self.host.planOnStart(at: place) }
+        simulation.onEnd = { [unowned self] place in
+            self.host.noteEnd(of: place, as: .killed)
+            application.noteEnd(of: place.name)
+        }
+        if self.hasFaults { self.count("faults") }
+        self.planCheck()
+    }
+
+    /// Ends the application's tasks, which would keep the simulation in memory.
+    func close() {
+        self.simulation.trace = nil
+        for place in self.simulation.running {
+            self.simulation.kill(place)
+        }
+        while let work = self.host.endings.popFirst() {
+            work(self.core)
+        }
+        _ = self.core.scheduler.settleNow()
+        self.core.close()
+    }
+
+    // MARK: Running
+
+    private func runApplication(on node: SimulatedNode) async {
+        do {
+            try await self.application.run(on: node, in: self)
+        } catch {
+            if !Task.isCancelled { self.violate("start", at: node.name, "\(error)") }
+        }
+    }
+
+    private func run(until end: UInt64) {
+        while self.core.scheduler.settleNow() {
+            switch self.host.advance(until: end, stepCount: .max) {
+            case .reached, .violated: return
+            case .paused, .runnable: break
+            case .work(let work): work(self.core)
+            }
+        }
+        self.violate("wait", at: "any node", "a task waits for something other than the simulated cluster")
+    }
+
+    private func planCheck() {
+        self.host.setTimer(after: .milliseconds(250)) { [unowned self] _ in
+            self.application.check(in: self)
+            self.planCheck()
+        }
+    }
+
+    func checkCalm() {
+        // Every member may have gone before the remaining processes could join. Then there is no cluster to check.
+        guard self.simulation.running.contains(where: \.isJoined) else { return self.count("no_member_left") }
+        self.application.checkCalm(in: self)
+    }
+
+    /// Lets time pass until `isDone`, for at most `bound`. Only ``SwarmApplication/checkCalm(in:)`` may call it.
+    package func run(within bound: Duration, until isDone: () -> Bool) -> Bool {
+        self.simulation.run(within: bound, step: .milliseconds(250), until: isDone)
+    }
+
+    // MARK: Faults
+
+    /// Simulated time since the beginning.
+    package var now: Duration { .microseconds(self.simulation.now - 1_000_000) }
+
+    /// False if the scenario has only operations.
+    package var hasFaults: Bool { !self.scenario.steps.isEmpty }
+
+    /// Whether the faults are over.
+    package var isCalm: Bool { self.now >= self.scenario.calmAt }
+
+    /// Whether any node's clock has been changed so far.
+    package var hasClockJumped: Bool {
+        self.scenario.steps.contains { if case .jump = $0.fault { $0.time <= self.now } else { false } }
+    }
+
+    /// Call it after each fault.
+    func noteFaults() {
+        self.paths.append((self.simulation.now, self.simulation.paths))
+        for place in self.simulation.running where place.isFrozen && place.thawAt >= self.simulation.now + Self.leastPause {
+            self.pausedUntil[place.slot] = place.thawAt
+        }
+    }
+
+    /// Whether, at some time since `time`, one of the two was paused for a second or more, or a path between them was split, cut or
+    /// losing more than a quarter of its packets. It follows from the injected faults alone.
+    package func wereCutOff(_ first: String, _ second: String, since time: Duration) -> Bool {
+        guard let a = self.simulation.placeByName[first], let b = self.simulation.placeByName[second] else { return false }
+        let (since, calmAt) = (time.positiveMicros + 1_000_000, self.scenario.calmAt.positiveMicros + 1_000_000)
+        guard since < calmAt else { return false }
+        if max(self.pausedUntil[a] ?? 0, self.pausedUntil[b] ?? 0) > since { return true }
+        let oldest = self.paths.lastIndex { $0.from <= since } ?? 0
+        return self.paths[oldest...].contains { !$0.table.isOpen(a, b) }
+    }
+
+    /// Whether any two nodes were cut off from each other at some time since `time`.
+    package func wasAnyCutOff(since time: Duration) -> Bool {
+        let names = self.simulation.places.filter { $0.life > 0 }.map(\.name)
+        return names.contains { first in names.contains { first < $0 && self.wereCutOff(first, $0, since: time) } }
+    }
+
+    // MARK: Results
+
+    /// Ends the run. Only the first violation is kept.
+    package func violate(_ check: String, at node: String, _ text: String) {
+        guard self.simulation.violations.isEmpty else { return }
+        self.simulation.violate(Violation(kind: .disagreement, observer: node, text: "\(Self.checkPrefix)\(check): \(text)"))
+    }
+
+    package func tell(_ line: () -> String) {
+        self.simulation.tell(line)
+    }
+
+    /// Notes that something has happened in this run.
+    package func count(_ name: String) {
+        self.counted.insert(name)
+    }
+
+    /// One for each thing that has happened, including the operator's operations, so that sums over runs are numbers of seeds.
+    func counts(adding operations: [String: Int]) -> [String: Int] {
+        let names = self.counted.union(operations.keys.filter { $0.hasPrefix("operation_") })
+        return Dictionary(uniqueKeysWithValues: names.map { ("seeds_with_\($0)", 1) })
+    }
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks who works on each shard in `gofer simulate swarm --shards`. docs/ALGORITHM.md lists the checks.
+
+internal import GoferBrokeKit
+internal import GoferBrokeSimulation
+
+/// It knows only the changes that the application got and the faults that were injected, and nothing that the nodes believe.
+struct ShardChecker {
+    /// One process's work on one shard.
+    private struct Work {
+        let node: String
+        var isPrimary = false
+        var hasTimedOut = false
+        /// The application has got the loss, and is releasing the shard.
+        var isLost = false
+        /// Set if another node had the shard at the same time: the processes that know of that, and when the last one learnt it.
+        var rivalry: (witnesses: Set<String>, since: Duration)?
+    }
+
+    private let profile: ShardProfile
+    /// By shard, oldest first.
+    private var work: [[Work]]
+    /// By shard.
+    private var lastPrimary: [(node: String, epoch: UInt64, time: Duration)?]
+
+    init(_ profile: ShardProfile) {
+        self.profile = profile
+        self.work = Array(repeating: [], count: profile.count)
+        self.lastPrimary = Array(repeating: nil, count: profile.count)
+    }
+
+    /// Whether an owner has yet to be told that another node had its shard.
+    var awaitsLosses: Bool {
+        self.work.joined().contains { !$0.isLost && $0.rivalry?.witnesses.isEmpty == false }
+    }
+
+    func workers(on shard: Int) -> (all: [String], primaries: [String]) {
+        (self.work[shard].map(\.node).sorted(), self.work[shard].filter(\.isPrimary).map(\.node))
+    }
+
+    // MARK: What the application does
+
+    /// The application has got a change. Gains count from now, and losses until ``release(_:on:)``.
+    mutating func begin(_ change: ShardChange, epochs: [Int: UInt64], on node: String, in host: SwarmHost) {
+        if !change.timedOut.isEmpty { host.count("timed_out") }
+        if !change.takenOver.isEmpty { host.count("taken_over") }
+        for shard in Set(change.gained + change.promoted + change.lost + change.demoted).sorted() {
+            let isNew = !self.work[shard].contains { $0.node == node }
+            guard isNew == change.gained.contains(shard) else {
+                return host.violate("changes", at: node, "\(change) does not fit what the node has of shard \(shard)")
+            }
+            if isNew { self.work[shard].append(Work(node: node)) }
+            self.change(shard, on: node) { work in
+                work.isPrimary = work.isPrimary || change.promoted.contains(shard)
+                work.hasTimedOut = work.hasTimedOut || change.timedOut.contains(shard)
+                if change.lost.contains(shard) {
+                    work.isLost = true
+                    if work.rivalry != nil { host.count("owner_told_after_overlap") }
+                }
+            }
+            guard let epoch = epochs[shard] else { continue }
+            if change.promoted.contains(shard) { self.checkEpoch(epoch, of: shard, on: node, in: host) }
+            self.checkOverlap(on: shard, within: SwarmHost.recoveryTime, involving: node, in: host)
+            if self.profile.replicas == 1, !change.timedOut.contains(shard) { self.noteRivals(of: node, on: shard, in: host) }
+        }
+    }
+
+    mutating func release(_ change: ShardChange, on node: String) {
+        for shard in change.demoted { self.change(shard, on: node) { $0.isPrimary = false } }
+        for shard in change.lost { self.work[shard].removeAll { $0.node == node } }
+    }
+
+    mutating func noteEnd(of node: String) {
+        for shard in self.work.indices {
+            self.work[shard].removeAll { $0.node == node }
+            for index in self.work[shard].indices { self.work[shard][index].rivalry?.witnesses.remove(node) }
+        }
+    }
+
+    private mutating func change(_ shard: Int, on node: String, _ body: (inout Work) -> Void) {
+        if let index = self.work[shard].firstIndex(where: { $0.node == node }) { body(&self.work[shard][index]) }
+    }
+
+    // MARK: Checks
+
+    /// An overlap must also end in time, and its owners must be told.
+    func check(in host: SwarmHost) {
+        // The loop may be in one release when the nodes meet, and needs another one then.
+        let bound = SwarmHost.recoveryTime + max(self.profile.releaseTime, self.profile.slowReleaseTime) * 2
+        for shard in self.work.indices {
+            self.checkOverlap(on: shard, within: bound, involving: nil, in: host)
+            for work in self.work[shard] where !work.isLost {
+                guard let rivalry = work.rivalry, host.now - rivalry.since > bound,
+                    let witness = rivalry.witnesses.sorted().first(where: { !host.wereCutOff(work.node, $0, since: host.now - bound) })
+                else { continue }
+                let text = "still has shard \(shard), which another node had too; \(witness) knows that, and was reachable for \(bound)"
+                host.violate("takeover", at: work.node, text)
+            }
+        }
+    }
+
+    /// Among any two primaries, and any `replicas + 1` owners, one was told `timedOut` or two were cut off within the last `time`.
+    private func checkOverlap(on shard: Int, within time: Duration, involving node: String?, in host: SwarmHost) {
+        guard self.work[shard].count > 1 else { return }
+        for (workers, limit) in [(self.work[shard], self.profile.replicas), (self.work[shard].filter(\.isPrimary), 1)]
+        where workers.count > limit {
+            if !host.hasFaults {
+                return host.violate("overlap", at: workers[0].node, "\(workers.map(\.node)) work on shard \(shard) without any fault")
+            }
+            let untold = workers.filter { !$0.hasTimedOut }.map(\.node)
+            if node != nil { host.count(untold.count > limit ? "overlap_while_cut_off" : "overlap_after_timed_out") }
+            let connected = Self.groups(of: limit + 1, among: untold[...]).first { group in
+                node.map(group.contains) != false
+                    && !group.contains { first in group.contains { first < $0 && host.wereCutOff(first, $0, since: host.now - time) } }
+            }
+            if let connected {
+                let text = "\(connected) work on shard \(shard), but none was told timedOut, and no two were cut off in the last \(time)"
+                host.violate("overlap", at: connected[0], text)
+            }
+        }
+    }
+
+    private static func groups(of size: Int, among names: ArraySlice<String>) -> [[String]] {
+        guard size > 0 else { return [[]] }
+        guard let first = names.first, names.count >= size else { return [] }
+        return self.groups(of: size - 1, among: names.dropFirst()).map { [first] + $0 } + self.groups(of: size, among: names.dropFirst())
+    }
+
+    /// Each of two rivals knows of its own work. The owners that the new one can reach know of its start, which it announces.
+    private mutating func noteRivals(of node: String, on shard: Int, in host: SwarmHost) {
+        let rivals = self.work[shard].map(\.node).filter { $0 != node }
+        guard !rivals.isEmpty else { return }
+        let informed = Set(self.work.joined().map(\.node)).filter {
+            $0 == node || !host.wereCutOff(node, $0, since: host.now - SwarmHost.recoveryTime)
+        }
+        for rival in rivals {
+            self.change(shard, on: rival) { $0.rivalry = (informed.subtracting([rival]).union($0.rivalry?.witnesses ?? []), host.now) }
+        }
+        self.change(shard, on: node) { $0.rivalry = (Set(rivals), host.now) }
+    }
+
+    /// A clock that has jumped can make one node's generation, and so the epochs, greater than those after a restart of all.
+    private mutating func checkEpoch(_ epoch: UInt64, of shard: Int, on node: String, in host: SwarmHost) {
+        defer { self.lastPrimary[shard] = (node, epoch, host.now) }
+        guard let last = self.lastPrimary[shard] else { return }
+        host.count("successive_epochs")
+        guard epoch <= last.epoch, !host.hasClockJumped, !host.wasAnyCutOff(since: last.time - SwarmHost.recoveryTime) else { return }
+        host.violate("epoch", at: node, "shard \(shard) has the epoch \(epoch), but \(last.node) had \(last.epoch) before")
+    }
+}
