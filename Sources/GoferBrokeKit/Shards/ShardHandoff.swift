@@ -65,6 +65,9 @@ struct ShardHandoff {
     }
 
     private static let absentCountMax = 4_096
+    private static let unlistedCountMax = 64
+    /// How long a start waits for a member that has sent its shards but is not listed as live. It may have crashed since.
+    private static let unlistedTime = Duration.seconds(10)
     /// The lowest bits of an epoch come from the owner's name, so that the two sides of a partition rarely choose the same one.
     private static let ownerBits: UInt64 = 10
 
@@ -83,6 +86,11 @@ struct ShardHandoff {
     private var records: [Peer: Record] = [:]
     /// Members that were declared dead, oldest first, with the round at that time.
     private var absent: [(peer: Peer, round: UInt64)] = []
+    /// Members that have shards and are not listed as live. After a partition, a member's greeting can arrive before its record.
+    private var unlisted: [(peer: Peer, time: Duration)] = []
+    /// By shard, a greater epoch that this node found while it held the shard, until that epoch's owner has been told. The history cannot
+    /// tell that owner, because it keeps only the greater epoch.
+    private var rivals: [Int: UInt64] = [:]
     /// By shard, the members that left without releasing it.
     private var abandoned: [Int: (names: [String], time: Duration)] = [:]
     /// After a pause of this process, the members that would know of a takeover, until one has answered a later round.
@@ -138,6 +146,12 @@ struct ShardHandoff {
         let generation = live.map(\.generation).max() ?? 0
         self.greatestEpoch = max(self.greatestEpoch, min(generation, 1 << 52) << Self.ownerBits)
         if peers != self.peers { self.replacePeers(with: peers, members, now: now) }
+        self.unlisted.removeAll { peer, time in
+            let hasEnded = members.contains {
+                $0.name == peer.name && ($0.generation > peer.generation || (Peer($0) == peer && $0.status == .left))
+            }
+            return hasEnded || self.records[peer] != nil || now - time >= Self.unlistedTime
+        }
         for member in live where !member.isSelf {
             let (peer, tag) = (Peer(member), ShardTag(of: member, key: self.tagKey))
             if tag != nil, self.records[peer]?.tag == nil { self.records[peer]?.needsGreeting = true }
@@ -194,6 +208,9 @@ struct ShardHandoff {
 
     /// Handles a request, and returns the answer.
     mutating func answer(_ request: ShardMessage?, from peer: Peer, now: Duration) -> ShardMessage {
+        if self.records[peer] == nil, request?.hasShards == true {
+            self.unlisted = self.unlisted.filter { $0.peer != peer }.suffix(Self.unlistedCountMax - 1) + [(peer, now)]
+        }
         guard let request, self.take(request, from: peer, now: now) else {
             // With other settings, its shards may have any keys.
             for shard in self.ledger.entries.indices where request?.kind == .takenOver && request?.hasShards == true {
@@ -222,10 +239,15 @@ struct ShardHandoff {
         guard let history = message.history else { return true }
         // A further owner is no takeover if it announces itself, but another member's history can arrive before that announcement.
         let owners = self.options.replicas == 1 || self.isInDoubt ? [] : self.peers.filter { self.records[$0]?.absentAfter == nil }
-        self.ledger.merge(history, now: now) { epoch in
-            owners.contains { epoch >> Self.ownerBits > $0.generation && epoch % (1 << Self.ownerBits) == Self.mark(of: $0.name) }
+        for (shard, epoch) in history.enumerated() where self.options.replicas == 1 && epoch > self.ledger.entries[shard].knownEpoch {
+            if self.ledger.entries[shard].held != .unowned || self.rivals[shard] != nil { self.rivals[shard] = epoch }
         }
+        self.ledger.merge(history, now: now) { epoch in owners.contains { Self.isEpoch(epoch, of: $0) } }
         return true
+    }
+
+    private func isRival(_ peer: Peer, for shard: Int) -> Bool {
+        self.rivals[shard].map { Self.isEpoch($0, of: peer) } == true
     }
 
     private mutating func noteStart(_ message: ShardMessage, by peer: Peer, now: Duration) {
@@ -233,6 +255,7 @@ struct ShardHandoff {
         for shard in shards {
             let entry = self.ledger.entries[shard]
             self.ledger.note(message.epoch ?? 0, of: shard)
+            if self.isRival(peer, for: shard) { self.rivals[shard] = nil }
             let isActive = max(entry.held, entry.granted) != .unowned && (message.epoch ?? 0) > entry.grantedEpoch
             if isActive, self.options.replicas == 1 { self.ledger.revoke(shard, now: now) }
         }
@@ -256,11 +279,12 @@ struct ShardHandoff {
     mutating func beginRound(now: Duration) -> Round? {
         let waiting = self.ledger.waiting
         let needed = Set(waiting.flatMap { self.obstacles(to: $0) })
+        let rivalEpochs = Set(self.rivals.values)
         var round = Round(number: self.ledger.round + 1, start: now, view: self.view)
         for peer in self.peers {
             guard let record = self.records[peer] else { continue }
-            if record.needsGreeting {
-                round.requests.append((peer, self.greeting(for: record)))
+            if record.needsGreeting || rivalEpochs.contains(where: { Self.isEpoch($0, of: peer) }) {
+                round.requests.append((peer, self.greeting(for: peer, record)))
             } else if needed.contains(peer) {
                 round.requests.append((peer, self.message(.ask)))
             }
@@ -272,10 +296,10 @@ struct ShardHandoff {
         return round
     }
 
-    private func greeting(for record: Record) -> ShardMessage {
+    private func greeting(for peer: Peer, _ record: Record) -> ShardMessage {
         let isExclusive = self.options.replicas == 1
-        let levels = self.ledger.entries.map { entry -> ShardLevel in
-            if isExclusive, entry.held != .unowned { return .replica }
+        let levels = self.ledger.entries.enumerated().map { shard, entry -> ShardLevel in
+            if isExclusive, entry.held != .unowned || self.isRival(peer, for: shard) { return .replica }
             guard let absentAfter = record.absentAfter else { return .unowned }
             return entry.grantRound > absentAfter || (isExclusive && entry.releaseRound > absentAfter) ? .replica : .unowned
         }
@@ -295,6 +319,12 @@ struct ShardHandoff {
         let peer = request.peer
         guard let record = self.records[peer] else { return }
         if request.message.kind == .takenOver { self.records[peer]?.absentAfter = nil }
+        // The answer may reveal a rival that this very greeting has told.
+        defer {
+            for shard in request.message.shards where request.message.kind == .takenOver && self.isRival(peer, for: shard) {
+                self.rivals[shard] = nil
+            }
+        }
         guard let answer else {
             // A member that still has its tag has not released everything. It delays a start until it has left.
             guard record.tag == nil else { return }
@@ -354,7 +384,7 @@ struct ShardHandoff {
     private func obstacles(to shard: Int) -> [Peer] {
         let entry = self.ledger.entries[shard]
         guard let wait = entry.wait else { return [] }
-        var (unknown, owners, primaries) = ([Peer](), [Peer](), [Peer]())
+        var (unknown, owners, primaries) = (self.unlisted.map(\.peer), [Peer](), [Peer]())
         for peer in self.peers {
             guard let record = self.records[peer] else { continue }
             guard record.round > wait.round else {
@@ -371,6 +401,10 @@ struct ShardHandoff {
         }
         if entry.granted == .unowned, owners.count >= self.options.replicas { return unknown + owners }
         return entry.wanted == .primary ? unknown + primaries : unknown
+    }
+
+    private static func isEpoch(_ epoch: UInt64, of peer: Peer) -> Bool {
+        epoch >> Self.ownerBits > peer.generation && epoch % (1 << Self.ownerBits) == Self.mark(of: peer.name)
     }
 
     private static func mark(of node: String) -> UInt64 {
