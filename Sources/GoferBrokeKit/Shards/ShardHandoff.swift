@@ -94,7 +94,8 @@ struct ShardHandoff {
     /// By shard, the members that left without releasing it.
     private var abandoned: [Int: (names: [String], time: Duration)] = [:]
     /// After a pause of this process, the members that would know of a takeover, until one has answered a later round.
-    private var witnesses: (peers: Set<Peer>, round: UInt64)?
+    /// With them, the shards that it held during the pause. It may finish their release before it learns of another owner.
+    private var witnesses: (peers: Set<Peer>, round: UInt64, held: Set<Int>)?
     private var greatestEpoch: UInt64 = 0
     private var view: UInt64 = 0
     private var isMember = false
@@ -200,7 +201,8 @@ struct ShardHandoff {
         self.ledger.restartWaits(now: now)
         let peers = self.peers.filter { self.records[$0]?.settings != nil }
         guard !peers.isEmpty else { return }
-        self.witnesses = (self.witnesses?.peers ?? Set(peers), self.ledger.round)
+        let held = Set(self.ledger.entries.indices.filter { self.ledger.entries[$0].held != .unowned })
+        self.witnesses = (self.witnesses?.peers ?? Set(peers), self.ledger.round, held.union(self.witnesses?.held ?? []))
         for peer in peers { self.records[peer]?.needsGreeting = true }
     }
 
@@ -240,7 +242,8 @@ struct ShardHandoff {
         // A further owner is no takeover if it announces itself, but another member's history can arrive before that announcement.
         let owners = self.options.replicas == 1 || self.isInDoubt ? [] : self.peers.filter { self.records[$0]?.absentAfter == nil }
         for (shard, epoch) in history.enumerated() where self.options.replicas == 1 && epoch > self.ledger.entries[shard].knownEpoch {
-            if self.ledger.entries[shard].held != .unowned || self.rivals[shard] != nil { self.rivals[shard] = epoch }
+            let wasHeld = self.ledger.entries[shard].held != .unowned || self.witnesses?.held.contains(shard) == true
+            if wasHeld || self.rivals[shard] != nil { self.rivals[shard] = epoch }
         }
         self.ledger.merge(history, now: now) { epoch in owners.contains { Self.isEpoch(epoch, of: $0) } }
         return true
