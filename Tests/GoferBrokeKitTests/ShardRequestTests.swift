@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import GoferBroke
+import GoferBrokeConfiguration
 import GoferBrokeKit
 import GoferBrokeSimulation
+import Logging
 import Testing
 
 /// A sharded counter whose starts, stops and handlers all take time. It checks that no handler runs outside its shard's window.
@@ -160,6 +162,26 @@ private final class Counters: Sendable {
         }
         #expect(codes == Array(repeating: .queueFull, count: 10))
         #expect(test.runs.withLock { $0 } == 1_500)
+    }
+
+    @Test func aRealNodeDeliversTypedErrorsAndExportsMetricsUntilTheShardsStop() async throws {
+        struct Negative: Error, Codable, Equatable { var key: String }
+        let configuration = GossipNode.Configuration(cluster: "shard-metrics", name: "a", seeds: [])
+        let node = try GossipNode(configuration: configuration, logger: Logger(label: "a") { _ in SwiftLogNoOpLogHandler() })
+        try node.start()
+        let shards = try Shards(on: node, options: .init(count: 4, settleTime: .zero, aloneTime: .zero))
+        try shards.serve(Counters.add) { key, _ in throw Negative(key: key) }
+        let loop = Task { try await shards.changes.reduce(0) { $0 + $1.lost.count } }
+        await #expect(throws: Negative(key: "k")) { try await shards.request(Counters.add, key: "k", -1, throwing: Negative.self) }
+        func lines() throws -> [Substring] {
+            String(decoding: try node.metricsText(), as: UTF8.self).split(separator: "\n").filter { $0.hasPrefix("goferbroke_shards_") }
+        }
+        let expected = ["owned": 4, "awaited": 0, "gained_total": 4, "timed_out_total": 0, "requests_total": 1, "requests_waiting": 0]
+        #expect(try Set(lines()).isSuperset(of: expected.map { "goferbroke_shards_\($0){name=\"kit\"} \($1)" }))
+        await shards.stop()
+        #expect(try await loop.value == 4)
+        #expect(try lines() == [] && node.problems == [])
+        await node.shutdown()
     }
 
     @Test func aRequestThatNoOwnerTakesSaysThatItHasNotRun() async throws {

@@ -104,16 +104,16 @@ extension Shards {
         let figures: [(name: String, kind: MetricFamily.Kind, help: String, value: Int)] = [
             ("owned", .gauge, "Shards that this node has gained and not released.", entries.count { $0.held != .unowned }),
             ("awaited", .gauge, "Shards that this node should own and cannot start yet.", entries.count { $0.wait != nil }),
-            ("gained_total", .counter, "Shards that this node has gained.", counts.gained),
-            ("timed_out_total", .counter, "Shards that this node started without a release.", counts.timedOut),
-            ("taken_over_total", .counter, "Shards that this node lost because another member had them meanwhile.", counts.takenOver),
-            ("requests_total", .counter, "Requests by key that this node has made.", counts.requests),
-            ("request_retries_total", .counter, "Attempts of requests by key that were refused before they ran.", counts.retries),
+            ("gained", .counter, "Shards that this node has gained.", counts.gained),
+            ("timed_out", .counter, "Shards that this node started without a release.", counts.timedOut),
+            ("taken_over", .counter, "Shards that this node lost because another member had them meanwhile.", counts.takenOver),
+            ("requests", .counter, "Requests by key that this node has made.", counts.requests),
+            ("request_retries", .counter, "Attempts of requests by key that were refused before they ran.", counts.retries),
             ("requests_waiting", .gauge, "Requests by key that wait on this node for an owner.", waiting),
         ]
         return figures.map { name, kind, help, value in
             let sample = MetricFamily.Sample(Double(value), labels: ["name": self.options.name])
-            return MetricFamily(name: "goferbroke_shards_\(name)", kind: kind, help: help, samples: [sample])
+            return MetricFamily(name: "shards_\(name)", kind: kind, help: help, samples: [sample])
         }
     }
 

@@ -123,6 +123,21 @@ extension Shards {
         }
     }
 
+    /// As ``request(_:key:_:timeout:)``, but throws the handler's own error if that is a `Failure`.
+    public func request<Input: DeltaValue, Output: DeltaValue, Failure: Error & Codable>(
+        _ request: RequestKey<Input, Output>,
+        key: String,
+        _ input: Input,
+        timeout: Duration = .seconds(10),
+        throwing failure: Failure.Type
+    ) async throws -> Output {
+        do {
+            return try await self.request(request, key: key, input, timeout: timeout)
+        } catch {
+            throw error.handlerError(as: failure) ?? error
+        }
+    }
+
     private func keyed<Input, Output>(_ request: RequestKey<Input, Output>) -> RequestKey<Keyed<Input>, Output> {
         RequestKey(self.options.name + ".shards." + request.name)
     }
