@@ -5,6 +5,7 @@ import errno
 import os
 import pathlib
 import random
+import shutil
 import subprocess
 import unittest
 import zlib
@@ -58,6 +59,25 @@ class MissingFileTests(StoredCase):
             self.assertEqual(self.problems(node), ["file_damaged"] if "files/index" in patterns else [])
             self.assertEqual(sorted(os.listdir(self.files)), names)
             node.kill()
+
+    def test_an_index_from_an_older_backup_costs_no_file(self):
+        backup = (self.files / "index").read_bytes()
+        node = self.start()
+        self.assert_exit(node.ask("file", "put", self.place.file("later", "text")), 0)
+        self.assertEqual(interrupt(node), 0)
+        (self.files / "index").write_bytes(backup)
+        node = self.start()
+        self.assert_whole(node)
+        self.assert_exit(node.ask("file", "get", "later", "copy"), 0)
+        self.assertEqual(((self.place.folder / "copy").read_text(), self.problems(node)), ("text", ["file_damaged"]))
+
+    def test_missing_content_is_reported(self):
+        for remove in (lambda: next(self.files.glob("*.data")).unlink(), lambda: shutil.rmtree(self.files)):
+            remove()
+            node = self.start()
+            node.expect("content of stored files is missing.*model")
+            self.assert_exit(node.ask("file", "put", "model"), 0)
+            self.assertEqual(interrupt(node), 0)
 
     def test_the_advice_for_a_damaged_file_works(self):
         for name, size in (("index", 0), ("index", 50), ("format", 3)):

@@ -11,7 +11,7 @@
 //     *.unlisted    content that a rebuilt index does not refer to; only the operator deletes it
 //
 // Content is written before the index refers to it, and deleted afterwards unless the disk is full. Opening deletes what the index does
-// not refer to. Without an index it deletes no content.
+// not refer to. If the index is missing or out of date, it deletes no content.
 
 internal import Dispatch
 internal import GoferBroke
@@ -45,8 +45,10 @@ struct FileEntry: Sendable, Equatable {
 struct FileIndex: Sendable {
     var highestRevision = 0
     var entries: [FileEntry] = []
-    /// Whether the file was missing and these entries replace it. It is not stored.
+    /// Whether the file was missing or out of date, and these entries replace it. It is not stored.
     var isRebuilt = false
+    /// The names that were complete on this node, and whose content is missing. It is not stored.
+    var lost: [DeltaLabel] = []
 }
 
 /// Runs blocking work outside Swift's cooperative thread pool. It has no thread while it is idle.
@@ -82,11 +84,15 @@ struct FileFolder: Sendable {
     /// The paths of the files with content that has lost its name.
     var unlisted: [String] { self.files().filter { $0.hasSuffix(".data\(Self.unlistedSuffix)") }.sorted().map { "\(self.path)/\($0)" } }
 
-    /// Reads the index and deletes leftovers. A missing index is rebuilt from `fallback`. It creates nothing for an unused store.
+    /// Reads the index and deletes leftovers. `fallback` replaces a missing index, and completes one that was restored from an
+    /// older backup. It creates nothing for an unused store.
     func open(fallback: () -> FileIndex = { FileIndex() }) throws -> FileIndex {
-        guard try self.checkFormat() || self.hasStoredData else { return FileIndex() }
+        let published = fallback()
+        guard try self.checkFormat() || self.hasStoredData else { return FileIndex(lost: self.lost(among: published.entries)) }
         let stored = try self.readIndex()
-        var index = stored ?? fallback()
+        var index = stored ?? published
+        let isTrusted = stored != nil && !self.addNewer(published, to: &index)
+        index.lost = self.lost(among: index.entries)
         let kept = Set(index.entries.flatMap(\.contentIDs).map(\.hex))
         let files = self.files()
         for file in files where Self.isUnfinished(file) {
@@ -94,17 +100,34 @@ struct FileFolder: Sendable {
         }
         for file in files where Self.isContent(file) && !kept.contains(String(file.prefix(2 * FileDigest.size))) {
             let path = "\(self.path)/\(file)"
-            if stored != nil { unlink(path) } else { try Self.move(path, to: path + Self.unlistedSuffix) }
+            if isTrusted { unlink(path) } else { try Self.move(path, to: path + Self.unlistedSuffix) }
         }
         // A full disk must not prevent the start. The next change or start repeats these writes.
         try? self.prepare()
-        if stored == nil {
+        if !isTrusted {
             // The new names must be on disk before the index, which makes the old ones leftovers.
             try Self.sync(self.path)
             try? self.write(index)
             index.isRebuilt = !index.entries.isEmpty
         }
         return index
+    }
+
+    /// Adds the published entries whose content is here and which the index does not know. Returns whether there were any.
+    private func addNewer(_ published: FileIndex, to index: inout FileIndex) -> Bool {
+        let known = Dictionary(index.entries.map { ($0.name, $0.record) }) { _, last in last }
+        let newer = published.entries.filter { entry in
+            let isNewer = known[entry.name].map { $0.revision < entry.record.revision } ?? true
+            return isNewer && entry.record.isHeld && access(self.data(entry.record.id), F_OK) == 0
+        }
+        let names = Set(newer.map(\.name))
+        index.entries = index.entries.filter { !names.contains($0.name) } + newer
+        if !newer.isEmpty { index.highestRevision = max(index.highestRevision, published.highestRevision) }
+        return !newer.isEmpty
+    }
+
+    private func lost(among entries: [FileEntry]) -> [DeltaLabel] {
+        entries.filter { $0.record.state == .complete && $0.record.size > 0 && access(self.data($0.record.id), F_OK) != 0 }.map(\.name)
     }
 
     /// Returns false if there is no format file.

@@ -22,10 +22,19 @@ extension FileStore {
             self.tasks.spawn { await self.reportUnlistedContent() }
             return
         }
+        if let first = index.lost.first {
+            return self.runtime.report(
+                .fileDamaged,
+                message: "the content of stored files is missing",
+                detail: "\(first)" + (index.lost.count > 1 ? " and \(index.lost.count - 1) more" : "") + " in \(self.folder.path)",
+                advice: "Put the files again if no other member has them, and make sure that no other program writes to this folder.",
+                quietTime: .seconds(600)
+            )
+        }
         guard index.isRebuilt else { return }
         self.runtime.report(
             .fileDamaged,
-            message: "the index of the file store was missing and has been rebuilt",
+            message: "the index of the file store was missing or out of date, and has been rebuilt",
             detail: "\(self.folder.path)/index",
             advice: "Check the disk, and make sure that no other program writes to this folder.",
             quietTime: .seconds(600)
@@ -37,7 +46,7 @@ extension FileStore {
         while let paths = try? await self.disk.run({ self.folder.unlisted }), let first = paths.first {
             self.runtime.report(
                 .fileDamaged,
-                message: "the index of the file store was missing, and some content has lost its name",
+                message: "the index of the file store was rebuilt, and some content has lost its name",
                 detail: first + (paths.count > 1 ? " and \(paths.count - 1) more" : ""),
                 advice: "Each *.data.unlisted file has the bytes of one file. Put those that you need again, then delete *.unlisted.",
                 quietTime: Self.unlistedCheckInterval * 2
