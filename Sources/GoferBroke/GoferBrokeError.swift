@@ -41,8 +41,8 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
         (self.code == .noHandler || self.code == .overloaded) && self.detail == nil
     }
 
-    /// Records that the core reported this error, so that it is never a refusal.
-    mutating func markAsReported() {
+    /// Records that the core or a library reported this error, so that it is never a refusal.
+    package mutating func markAsReported() {
         if self.isRefusal { self.detail = .refusedCall }
     }
 

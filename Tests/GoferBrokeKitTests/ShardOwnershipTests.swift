@@ -55,6 +55,8 @@ import Testing
         let changes = try test.process(nodes[2]).changes.dropFirst(before.changes.count)
         #expect(before.owned.isSubset(of: changes.flatMap(\.takenOver)))
         #expect(test.problems(.shardsTakenOver).contains { $0.contains("n2 has") })
+        // The members that stood in have the newer data, and must save it.
+        if isPaused { #expect(test.changes.flatMap(\.takenOver).count == changes.flatMap(\.takenOver).count) }
     }
 
     @Test func aShortPauseCostsNoShard() async throws {
@@ -170,6 +172,60 @@ import Testing
         }
         #expect(test.overlaps == [])
         #expect(!test.cluster.trace.contains { $0.contains("has the problem") })
+    }
+
+    @Test func epochsGrowWhenTheOnlyNodeStopsAndStartsItsShards() async throws {
+        let test = ShardsHarness(.init(count: 2, aloneTime: .zero))
+        let node = try test.add(1)[0]
+        for _ in 0..<2 {
+            try await test.settle()
+            let shards = try test.process(node).shards
+            try await test.cluster.run(within: .seconds(5)) { await shards.stop() }
+            try test.start(on: node)
+        }
+        try await test.settle()
+        #expect(test.epochs.values.allSatisfy { $0.count == 3 && zip($0, $0.dropFirst()).allSatisfy(<) })
+    }
+
+    @Test func aPausedOwnerGivesUpItsShardsIfTheOthersHaveStoppedTheirs() async throws {
+        let test = ShardsHarness()
+        let nodes = try test.add(2)
+        try await test.settle()
+        let (paused, other) = (try test.process(nodes[0]), try test.process(nodes[1]).shards)
+        test.cluster.freeze(nodes[0], for: .seconds(40))
+        try await test.cluster.run(for: .seconds(30))
+        try await test.cluster.run(within: .seconds(5)) { await other.stop() }
+        try await test.cluster.run(for: .seconds(20))
+        #expect(try Set(test.process(nodes[0]).changes.flatMap(\.takenOver)) == paused.owned)
+    }
+
+    @Test func aSlowStartIsReportedAndCostsNoShard() async throws {
+        let test = ShardsHarness()
+        let nodes = try test.add(1) + test.add(1, release: .seconds(3))
+        try await test.settle()
+        let node = try test.cluster.add("slow", seeds: nodes)
+        let (shards, runtime, lost) = (try Shards(on: node, options: test.options), try node.requireRuntime(for: "test"), Mutex(0))
+        runtime.spawn {
+            let changes = shards.changes.makeAsyncIterator()
+            while let change = try? await changes.next() {
+                lost.withLock { $0 += change.lost.count }
+                try? await runtime.sleep(for: .seconds(50))
+            }
+        }
+        try await test.cluster.run(for: .seconds(110))
+        #expect(lost.withLock { $0 } == 0 && (0..<32).allSatisfy { (shards.role(in: $0) != nil) == (shards.table.owners[$0] == ["slow"]) })
+        #expect(node.problems.map(\.code) == [.shardChangesNotRead])
+    }
+
+    @Test func aNodeThatOnlyRoutesReportsThatTheWorkersHaveGone() async throws {
+        let test = ShardsHarness()
+        let worker = try test.add(1)[0]
+        let node = try test.cluster.add("router", seeds: [worker])
+        _ = try Shards(on: node, options: test.options)
+        try await test.settle()
+        test.cluster.leave(worker)
+        try await test.cluster.run(for: .seconds(40))
+        #expect(node.problems.map(\.code) == [.shardsUnserved])
     }
 
     /// Such a node has no tag and sends the messages of release 0.2.

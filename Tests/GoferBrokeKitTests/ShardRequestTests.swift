@@ -117,6 +117,74 @@ private final class Counters: Sendable {
         }
     }
 
+    @Test func aLeavingNodeMakesRequestsAndKeepsItsLoopUntilItHasLeft() async throws {
+        let test = Counters()
+        try test.start(on: try test.add("a"))
+        let node = try test.add("b")
+        let (shards, runtime) = (try Shards(on: node, options: .init(count: 16)), try node.requireRuntime(for: "test"))
+        let steps = Mutex<[String]>([])
+        runtime.spawn {
+            let changes = shards.changes.makeAsyncIterator()
+            while (try? await changes.next()) != nil {}
+            steps.withLock { $0.append("ended") }
+        }
+        runtime.beforeLeaving {
+            try? await runtime.sleep(for: .seconds(3))
+            let count = try? await shards.request(Counters.add, key: "k", 0)
+            steps.withLock { $0.append("counted \(count ?? 0)") }
+        }
+        try await test.cluster.run(for: .seconds(10))
+        test.cluster.leave(node)
+        try await test.cluster.run(for: .seconds(6))
+        #expect(steps.withLock { $0 } == ["counted 1", "ended"])
+    }
+
+    @Test func aHandlerThatAsksItsOwnMovingShardDoesNotBlockALeave() async throws {
+        let test = Counters()
+        let (router, nodes, nested) = (try test.router(), try ["a", "b"].map(test.add), RequestKey<Int, String>("nested"))
+        for node in nodes {
+            let shards = try test.start(on: node)
+            try shards.serve(nested) { key, _ in
+                try await test.cluster.sleep(for: .milliseconds(1_500))
+                do throws(GoferBrokeError) { return "\(try await shards.request(Counters.add, key: key, 0))" } catch {
+                    return "\(error.code)"
+                }
+            }
+        }
+        try await test.cluster.run(for: .seconds(10))
+        let owner = try #require(nodes.first { router.owners(of: "k") == [$0.name] })
+        let answer = try await test.cluster.run(within: .seconds(20)) {
+            async let answer = router.request(nested, key: "k", 0)
+            try await test.cluster.sleep(for: .milliseconds(100))
+            test.cluster.leave(owner)
+            return try await answer
+        }
+        try await test.cluster.run(for: .seconds(5))
+        #expect(answer == "unreachable" && !test.cluster.trace.contains { $0.contains("has the problem") })
+    }
+
+    @Test func anOverloadedCacheDoesNotMakeAHandlerRunAgain() async throws {
+        let test = Counters()
+        let node = try test.add("a")
+        let (shards, runtime, read) = (try test.start(on: node), try node.requireRuntime(for: "test"), RequestKey<Int, String>("read"))
+        var options = CacheOptions()
+        options.concurrentLoadLimit = 2
+        let cache = try ClusterCache<String>(on: node, name: "c", options: options) { key in
+            try await runtime.sleep(for: .seconds(5))
+            return key
+        }
+        try shards.serve(read) { key, _ in
+            test.runs.withLock { $0 += 1 }
+            return try await cache.value(for: key)
+        }
+        try await test.cluster.run(for: .seconds(25))
+        for key in ["a", "b"] { runtime.spawn { _ = try? await cache.value(for: key) } }
+        let error = try await test.cluster.run(within: .seconds(20)) {
+            await #expect(throws: GoferBrokeError.self) { try await shards.request(read, key: "second", 0) }
+        }
+        #expect(error?.code == .handlerFailed && test.runs.withLock { $0 } == 1)
+    }
+
     @Test func aRequestThatMayHaveRunIsNotSentAgain() async throws {
         let test = Counters()
         let router = try test.router()
@@ -172,7 +240,9 @@ private final class Counters: Sendable {
         let shards = try Shards(on: node, options: .init(count: 4, settleTime: .zero, aloneTime: .zero))
         try shards.serve(Counters.add) { key, _ in throw Negative(key: key) }
         let loop = Task { try await shards.changes.reduce(0) { $0 + $1.lost.count } }
-        await #expect(throws: Negative(key: "k")) { try await shards.request(Counters.add, key: "k", -1, throwing: Negative.self) }
+        await #expect(throws: Negative(key: "k")) {
+            try await shards.request(Counters.add, key: "k", -1, timeout: .seconds(120), throwing: Negative.self)
+        }
         func lines() throws -> [Substring] {
             String(decoding: try node.metricsText(), as: UTF8.self).split(separator: "\n").filter { $0.hasPrefix("goferbroke_shards_") }
         }

@@ -236,6 +236,10 @@ import Testing
         #expect(ShardMessage(longer + [9]) == second)
         #expect(longer.indices.allSatisfy { ShardMessage(Array(longer[..<$0])) == nil })
         #expect(ShardMessage(longer.dropLast() + [2]) == nil)
+        for epoch in [258, UInt64.max] {
+            second.epoch = epoch
+            #expect(ShardMessage(second.bytes) == nil)
+        }
     }
 
     @Test func misuseIsRefused() async throws {

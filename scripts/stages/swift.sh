@@ -45,8 +45,8 @@ stage_swift-test() {
     local status=0 large=(--skip sixtyFourNodes) computing='GoferBrokeSimulationTests|GoferBrokeMembershipTests|GoferBrokeConfigurationTests'
     [ "$is_long" = no ] || large=()
     # Tests that only compute would hold the process's threads for minutes, while the others wait in real time.
-    swift_tests "${swift_options[@]}" -j "$jobs" --skip "$computing|GoferBrokeKitTests" "${large[@]}" || status=1
-    swift_tests "${swift_options[@]}" --skip-build --filter GoferBrokeKitTests || status=1
+    swift_tests "${swift_options[@]}" -j "$jobs" --skip "$computing|GoferBrokeKitTests(?!.*RealNode)" "${large[@]}" || status=1
+    swift_tests "${swift_options[@]}" --skip-build --filter GoferBrokeKitTests --skip RealNode || status=1
     swift_tests "${swift_options[@]}" --skip-build --filter "$computing" || status=1
     return $status
 }

@@ -119,7 +119,10 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     var stopped: GoferBrokeError { self.error(.closed, "the cache or its node has stopped") }
 
     func error(_ code: GoferBrokeError.Code, _ reason: String, verb: String = "read") -> GoferBrokeError {
-        GoferBrokeError(code: code, operation: "\(verb) a key of \(self.label)", reason: reason)
+        var error = GoferBrokeError(code: code, operation: "\(verb) a key of \(self.label)", reason: reason)
+        // A request handler that passes this on has run, so its caller must not take `overloaded` for a refusal.
+        error.markAsReported()
+        return error
     }
 
     func send(_ message: CacheMessage, to member: String, timeout: Duration) async throws(GoferBrokeError) -> CacheMessage? {

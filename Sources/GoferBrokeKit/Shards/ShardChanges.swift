@@ -15,9 +15,11 @@ public struct ShardChange: Sendable, Hashable {
     public internal(set) var demoted: [Int] = []
     /// The gained or promoted shards whose handoff reached a time limit. The old owner may still be active.
     public internal(set) var timedOut: [Int] = []
-    /// The lost shards that another member had meanwhile, for example during a partition or a pause of this process. What this node
-    /// has in memory for them may be out of date, so do not save it over the other owner's data.
+    /// The lost shards that a newer owner had meanwhile, for example during a partition or a pause of this process. What this node has
+    /// in memory for them may be out of date, so do not save it over that owner's data.
     public internal(set) var takenOver: [Int] = []
+    /// The lost shards that any other member had meanwhile, including those of which this node is the newer owner.
+    var revokedCount = 0
 }
 
 /// The changes of the shards that this node owns; see ``Shards/changes``.

@@ -21,6 +21,8 @@ struct ShardLedger {
         var held = ShardLevel.unowned
         /// Another member owned the shard meanwhile, so the application must lose it even if the table still assigns it here.
         var isRevoked = false
+        /// The epoch of that other owner is not known.
+        var mayBeOutdated = false
         var isForced = false
         /// The application has finished starting the shard as its primary.
         var isStarted = false
@@ -50,6 +52,7 @@ struct ShardLedger {
     var claims: [ShardLevel] { self.entries.map { max($0.wanted, $0.held) } }
     var waiting: [Int] { self.entries.indices.filter { self.entries[$0].wait != nil } }
     var holdsNothing: Bool { self.entries.allSatisfy { $0.held == .unowned } }
+    var owesRelease: Bool { self.entries.contains { $0.held > $0.granted } }
     /// Whether a gain or a release waits for the application.
     var needsReader: Bool { self.entries.contains { $0.granted != $0.announced || $0.held != $0.announced } }
 
@@ -62,7 +65,8 @@ struct ShardLedger {
         self.restartWait(shard, now: now)
     }
 
-    mutating func revoke(_ shard: Int, now: Duration) {
+    mutating func revoke(_ shard: Int, now: Duration, knowsEpoch: Bool = true) {
+        if !knowsEpoch { self.entries[shard].mayBeOutdated = self.entries[shard].held != .unowned }
         self.entries[shard].granted = .unowned
         self.entries[shard].isRevoked = self.entries[shard].held != .unowned
         self.restartWait(shard, now: self.entries[shard].wait?.since ?? now)
@@ -121,7 +125,7 @@ struct ShardLedger {
             guard entry.held > entry.announced else { continue }
             self.entries[shard].held = entry.announced
             self.entries[shard].releaseRound = self.round
-            if entry.announced == .unowned { self.entries[shard].isRevoked = false }
+            if entry.announced == .unowned { (self.entries[shard].isRevoked, self.entries[shard].mayBeOutdated) = (false, false) }
             self.restartWait(shard, now: now)
             hasReleased = true
         }
@@ -130,11 +134,11 @@ struct ShardLedger {
 
     /// The next change for the application. Losses come first and alone, so that slow gains do not delay their release. A loss waits
     /// for the shard's running handlers.
-    mutating func takeChange(withGains: Bool = true) -> ShardChange? {
+    mutating func takeChange() -> ShardChange? {
         var shards = self.entries.indices.filter {
             self.entries[$0].granted < self.entries[$0].announced && self.entries[$0].handlerCount == 0
         }
-        if shards.isEmpty, withGains { shards = self.entries.indices.filter { self.entries[$0].granted > self.entries[$0].announced } }
+        if shards.isEmpty { shards = self.entries.indices.filter { self.entries[$0].granted > self.entries[$0].announced } }
         guard !shards.isEmpty else { return nil }
         var change = ShardChange()
         for shard in shards {
@@ -143,7 +147,8 @@ struct ShardLedger {
             if entry.granted == .unowned { change.lost.append(shard) }
             if entry.granted == .primary { change.promoted.append(shard) }
             if entry.announced == .primary { change.demoted.append(shard) }
-            if entry.isRevoked { change.takenOver.append(shard) }
+            if entry.isRevoked { change.revokedCount += 1 }
+            if entry.isRevoked, entry.mayBeOutdated || entry.knownEpoch > entry.announcedEpoch { change.takenOver.append(shard) }
             if entry.granted > entry.announced {
                 if entry.isForced { change.timedOut.append(shard) }
                 self.entries[shard].announcedEpoch = entry.grantedEpoch

@@ -35,6 +35,8 @@ struct ShardMessage: Equatable, Sendable {
         var hasLevels: Bool { self == .claims || self == .takenOver || self == .starting }
     }
 
+    /// A message with a greater epoch is invalid, so that a node can always choose a greater one than it knows.
+    private static let epochMax: UInt64 = 1 << 62
     private static let magic = Array("GS".utf8)
     private static let headerSize = 17
 
@@ -76,14 +78,18 @@ struct ShardMessage: Equatable, Sendable {
         guard Kind(rawValue: bytes[3]) != nil else { return }
         guard bytes.count >= end + 9 else { return nil }
         self.isEstablished = bytes[end] & 1 != 0
-        self.epoch = number(at: end + 1, size: 8)
+        let epoch = number(at: end + 1, size: 8)
+        guard epoch <= Self.epochMax else { return nil }
+        self.epoch = epoch
         guard bytes[end] & 2 != 0 else { return }
         guard bytes.count >= end + 13 else { return nil }
         let (distinct, epochs) = (Int(clamping: number(at: end + 9, size: 4)), end + 13)
         guard distinct <= self.count, bytes.count >= epochs + 8 * distinct + 2 * self.count else { return nil }
         let indexes = (0..<self.count).map { Int(number(at: epochs + 8 * distinct + 2 * $0, size: 2)) }
         guard indexes.allSatisfy({ $0 < distinct }) else { return nil }
-        self.history = indexes.map { number(at: epochs + 8 * $0, size: 8) }
+        let history = indexes.map { number(at: epochs + 8 * $0, size: 8) }
+        guard history.allSatisfy({ $0 <= epoch }) else { return nil }
+        self.history = history
     }
 
     var bytes: [UInt8] {

@@ -32,8 +32,10 @@ struct ShardState {
     var hasConsumer = false
     /// When the node was synced.
     var syncTime: Duration?
-    /// When the node began to leave or the shards began to stop, and until when it keeps its shards.
-    var handOver: (isLeaving: Bool, until: Duration)?
+    /// Until when the node keeps its shards, once it leaves or the shards stop.
+    var handOverTime: Duration?
+    var isLeaving = false
+    var isStopping = false
     var hasEnded = false
     /// The handlers of requests by key, by name.
     var services: [String: RequestService] = [:]
@@ -54,11 +56,15 @@ struct ShardState {
     private var liveNames: [String] = []
     /// Since when something waits for a reader that is away.
     private var readerNeededSince: Duration?
+    /// It doubles when the reader comes back too late, so that a slow application does not lose its shards again and again.
+    private var patience: Duration
+    private var hasSeenServing = false
     private var lastTime: Duration
 
     init(options: Shards.Options, node: String, table: ShardTable, now: Duration) {
         (self.options, self.node, self.table, self.lastTime) = (options, node, table, now)
         self.handoff = ShardHandoff(options: options, node: node)
+        self.patience = options.handoffTimeout
         self.tagKey = ShardTag.key(for: options.name)
         self.tag = ShardTag(count: options.count, replicas: options.replicas, state: .idle)
     }
@@ -80,12 +86,14 @@ struct ShardState {
 
     /// The application asks for the next change. Returns whether that has released shards, or changes what this node can take.
     mutating func readerAsks(now: Duration) -> Bool {
+        if self.tag.state == .stalled, self.readerNeededSince != nil { self.patience = min(self.patience * 2, .seconds(86_400)) }
         (self.reader, self.readerNeededSince) = (.waiting, nil)
         return self.handoff.ledger.release(now: now) || self.tag.state == .idle || self.tag.state == .stalled
     }
 
     mutating func takeChange() -> ShardChange? {
-        guard let change = self.handoff.ledger.takeChange(withGains: !self.handoff.isInDoubt) else { return nil }
+        // After a pause, even a loss must wait, because the application needs to know whether it may save the shard.
+        guard !self.handoff.isInDoubt || self.hasEnded, let change = self.handoff.ledger.takeChange() else { return nil }
         self.counts.gained += change.gained.count
         self.counts.timedOut += change.timedOut.count
         self.counts.takenOver += change.takenOver.count
@@ -106,9 +114,9 @@ struct ShardState {
             due = min(due, self.updateTable(live, now: now) ?? due)
             self.updateUnserved(now: now)
         }
-        if let until = self.handOver?.until, until > now { due = min(due, until) }
+        if let until = self.handOverTime, until > now { due = min(due, until) }
         self.updateWants(now: now)
-        if self.handOver?.isLeaving == false, !self.hasConsumer {
+        if self.isStopping, !self.hasConsumer {
             while self.takeChange() != nil {}
             _ = self.handoff.ledger.release(now: now)
         }
@@ -117,17 +125,21 @@ struct ShardState {
 
     /// Whether a leave or a stop has released everything.
     func isHandedOver(now: Duration) -> Bool {
-        self.handOver.map { now >= $0.until } == true && self.handoff.ledger.holdsNothing
+        self.handOverTime.map { now >= $0 } == true && self.handoff.ledger.holdsNothing
     }
 
     private mutating func ownState(among live: [Member], now: Duration) -> ShardTag.State {
         // A leave sets the tag `draining` instead, which members of release 0.2 know too.
-        if self.handOver?.isLeaving == false { return .stopping }
+        if self.isStopping { return .stopping }
         guard self.syncTime != nil, self.reader != .notStarted else { return .idle }
         if case .away = self.reader, !self.hasConsumer || self.handoff.ledger.needsReader {
             self.readerNeededSince = self.readerNeededSince ?? now
         }
-        if let since = self.readerNeededSince, now - since >= self.options.handoffTimeout { return .stalled }
+        if let since = self.readerNeededSince {
+            // No other member waits for a gain, and a loop that starts many shards can be slow.
+            let isOnlyStarting = self.hasConsumer && !self.handoff.ledger.owesRelease
+            if self.tag.state == .stalled || now - since >= self.patience * (isOnlyStarting ? 4 : 1) { return .stalled }
+        }
         return self.isExcluded(among: live) ? .excluded : .serving
     }
 
@@ -172,7 +184,7 @@ struct ShardState {
     }
 
     private mutating func updateWants(now: Duration) {
-        let isRetiring = self.hasEnded || self.handOver.map { now >= $0.until } == true
+        let isRetiring = self.hasEnded || self.handOverTime.map { now >= $0 } == true
         let takesShards = self.handoff.isEstablished && !isRetiring && [.serving, .stopping].contains(self.tag.state)
         guard takesShards != self.wantsTable, !takesShards || self.wantsTable == nil || self.unsettled == nil else { return }
         self.wantsTable = takesShards
@@ -185,13 +197,15 @@ struct ShardState {
     private mutating func updateUnserved(now: Duration) {
         let legacy = Set(self.handoff.legacyPeers.map(\.name))
         let idle = self.members.filter { member in
-            member.weight > 0 && !member.isSelf && !legacy.contains(member.name)
+            member.weight > 0 && (!member.isSelf || self.reader == .notStarted) && !legacy.contains(member.name)
                 && ShardTag(of: member, key: self.tagKey)?.state != .serving
         }
+        // Where no member ever reads the changes, the application uses only the table.
+        self.hasSeenServing = self.hasSeenServing || self.members.contains { ShardTag(of: $0, key: self.tagKey)?.state == .serving }
         var reason: String?
         if self.candidates.isEmpty {
             reason = "no live member that matches the filter and has a weight reads the changes"
-        } else if self.reader != .notStarted, !idle.isEmpty {
+        } else if self.reader != .notStarted || self.hasSeenServing || self.counts.requests > 0, !idle.isEmpty {
             reason = "the table has members that do not read the changes: \(Shards.list(idle.map(\.name)))"
         }
         // An excluded node has its own problem, and so has a stalled one.

@@ -31,7 +31,27 @@ extension Keyed {
     }
 }
 
+/// The handler in whose task a request by key is made.
+private final class RunningHandler: Sendable {
+    @TaskLocal static var current: RunningHandler?
+
+    let shards: Shards
+    let shard: Int
+    /// A task that the handler has started can outlive it.
+    let hasReturned = Lock(false)
+
+    init(of shards: Shards, _ shard: Int) {
+        (self.shards, self.shard) = (shards, shard)
+    }
+
+    var delaysRelease: Bool {
+        !self.hasReturned.withLock { $0 } && !self.shards.state.withLock { $0.handoff.ledger.entries[self.shard].takesRequests }
+    }
+}
+
 extension Shards {
+    /// How long a handler's own request waits for an owner before it checks whether it delays the release of the handler's shard.
+    private static let nestedWaitTime = Duration.seconds(2)
     private static let probeDelays = Duration.milliseconds(10)...Duration.milliseconds(100)
     /// After these errors, the handler is known not to have run.
     private static let refusals: [GoferBrokeError.Code] = [.noHandler, .overloaded, .unknownNode, .peerTooOld]
@@ -55,7 +75,9 @@ extension Shards {
                 throw GoferBrokeError(code: .noHandler, operation: "", reason: "this node does not serve the shard")
             }
             defer { if self.state.withLock({ $0.handoff.ledger.endHandler(of: shard) }) { self.signals.consumer.raise() } }
-            return try await handler(call.key, call.input)
+            let running = RunningHandler(of: self, shard)
+            defer { running.hasReturned.withLock { $0 = true } }
+            return try await RunningHandler.$current.withValue(running) { try await handler(call.key, call.input) }
         }
         let hasEnded = self.state.withLock { state in
             if !state.hasEnded { state.services[request.name] = service }
@@ -111,13 +133,22 @@ extension Shards {
             }
             // An overloaded owner has its shard, and so has one that keeps refusing because it lacks the handler.
             if isOverloaded || attempt > 1 { await self.backOff(attempt: attempt, until: deadline) }
-            if !isOverloaded { await self.waitForOwner(of: shard, until: deadline) }
+            let caller = RunningHandler.current
+            let end = caller == nil ? deadline : min(deadline, self.runtime.now + Self.nestedWaitTime)
+            if !isOverloaded { await self.waitForOwner(of: shard, until: end) }
             self.state.withLock { $0.router.endWaiting() }
+            // The new owner of the wanted shard may in turn be waiting for this handler to return.
+            if let caller, self.runtime.now >= end, caller.delaysRelease {
+                throw failure(.unreachable, "it has not run, and cannot wait longer because its handler's shard \(caller.shard) is moving")
+            }
             (remaining, attempt) = (deadline - self.runtime.now, attempt + 1)
             guard !Task.isCancelled else { throw failure(.cancelled, "the task was cancelled") }
             guard remaining >= .milliseconds(1) else {
-                let owner = self.state.withLock { $0.router.owner(of: shard) }
-                let cause = refusal?.description ?? owner.map { "\($0) has not started the shard" } ?? "the shard has no live owner"
+                let cause = self.state.withLock { state in
+                    if state.tag.state == .excluded { return "this node has another count or replicas than the members that serve" }
+                    let owner = state.router.owner(of: shard).map { refusal?.description ?? "\($0) has not started the shard" }
+                    return state.unserved?.reason ?? owner ?? "the shard has no live owner"
+                }
                 throw failure(.unreachable, "no owner took it within \(timeout), so it has not run; \(cause)")
             }
         }

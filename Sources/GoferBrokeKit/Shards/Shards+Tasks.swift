@@ -11,12 +11,15 @@ extension Shards {
     var key: RequestKey<[UInt8], [UInt8]> { RequestKey("\(self.options.name).shards") }
 
     func start() throws(GoferBrokeError) {
+        let floor = ShardEpochFloor.of(self.node)
+        self.state.withLock { $0.handoff.greatestEpoch = floor }
         let service = try self.node.serve(self.key) { bytes, sender in self.answer(ShardMessage(bytes), from: sender).bytes }
         let metrics = self.runtime.addMetrics { [weak self] in self?.metrics ?? [] }
         self.runtime.beforeLeaving { [weak self] in await self?.leave() }
         let tasks = [self.runtime.spawn { await self.followMembers() }, self.runtime.spawn { await self.probeOwners() }]
         self.runtime.spawn {
             await self.maintain()
+            ShardEpochFloor.raise(of: self.node, to: self.state.withLock { $0.handoff.greatestEpoch })
             service.cancel()
             metrics.remove()
             for task in tasks { task.cancel() }
@@ -39,17 +42,22 @@ extension Shards {
         for await _ in self.node.liveMembers() { self.signals.review.raise() }
     }
 
-    /// Runs until a handover is complete or the node stops.
+    /// Runs until the shards or the node have stopped. A node that leaves keeps routing requests, because its other work may need that.
     private func maintain() async {
         var (published, acquiring): (ShardTag?, Task<Void, Never>?) = (nil, nil)
         var reported: [Problem.Code: Duration] = [:]
+        var hasWithdrawn = false
         defer { acquiring?.cancel() }
         while !Task.isCancelled {
             let (due, tag, isSynced, isHandedOver) = self.update { state, now in
                 (state.review(self.node.members, now: now), state.tag, state.syncTime != nil, state.isHandedOver(now: now))
             }
-            if isHandedOver { return await self.withdraw() }
-            if tag != published, await self.publish(tag) { published = tag }
+            if isHandedOver, !hasWithdrawn {
+                await self.withdraw()
+                hasWithdrawn = true
+            }
+            if hasWithdrawn, self.state.withLock({ $0.isStopping }) { return }
+            if !hasWithdrawn, tag != published, await self.publish(tag) { published = tag }
             // The first round shows the others whether this node has a tag.
             if isSynced, acquiring == nil { acquiring = self.runtime.spawn { await self.acquire() } }
             self.signals.acquire.raise()
@@ -110,6 +118,7 @@ extension Shards {
             for (index, request) in requests.enumerated() {
                 if index >= Self.requestsInFlightMax { await group.next() }
                 group.addTask {
+                    let request = self.state.withLock { $0.handoff.refreshed(request) }
                     do throws(GoferBrokeError) {
                         let (peer, bytes) = (request.peer.name, request.message.bytes)
                         let answer = ShardMessage(try await self.node.request(self.key, bytes, to: peer, timeout: Self.requestTimeout))
@@ -144,14 +153,15 @@ extension Shards {
         // Without the tag, the others reassign when they see the leave.
         try? await self.node.setTag("draining", to: "true")
         self.beginHandOver(isLeaving: true)
-        await self.ended.value()
+        await self.withdrawn.value()
     }
 
     func beginHandOver(isLeaving: Bool) {
         self.update { state, now in
             // Keep serving while the others settle, but leave most of LeaveTimeout for the release.
             let time = state.handoff.ledger.holdsNothing ? .zero : min(self.options.settleTime, .seconds(1))
-            state.handOver = state.handOver ?? (isLeaving, now + time)
+            state.handOverTime = state.handOverTime ?? now + time
+            if isLeaving { state.isLeaving = true } else { state.isStopping = true }
         }
         self.signals.review.raise()
     }
@@ -159,7 +169,8 @@ extension Shards {
     /// The new owners report an unreleased shard if this node leaves without this step.
     private func withdraw() async {
         try? await self.node.deleteTag(ShardTag.key(for: self.options.name))
-        await self.send(self.withMembers { state, _ in state.handOver?.isLeaving == true ? state.handoff.farewells : [] }) { _, _ in }
+        await self.send(self.withMembers { state, _ in state.isLeaving ? state.handoff.farewells : [] }) { _, _ in }
+        self.withdrawn.fulfill(())
     }
 
     private func end() {
@@ -171,6 +182,7 @@ extension Shards {
         for service in services { service.cancel() }
         for gate in gates { gate.fulfill(()) }
         self.signals.consumer.raise()
+        self.withdrawn.fulfill(())
         self.ended.fulfill(())
     }
 

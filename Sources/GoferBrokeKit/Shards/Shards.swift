@@ -39,7 +39,7 @@ public final class Shards: Sendable {
         public var settleTimeLimit: Duration
         /// How long a new owner waits for a release: above `settleTimeLimit`, for which the old owner may lag, and at most 24 hours.
         ///
-        /// It is also how long a change may wait for the application before this node gets no more shards.
+        /// It is also how long a loss may wait for the application before this node gets no more shards.
         public var handoffTimeout: Duration
         /// How long a node that starts without any other live member waits before it takes shards: 0 to 24 hours.
         ///
@@ -87,7 +87,9 @@ public final class Shards: Sendable {
     let state: Lock<ShardState>
     /// One for each task that waits.
     let signals = (review: NodeSignal(), acquire: NodeSignal(), consumer: NodeSignal(), router: NodeSignal())
-    /// Fulfilled when everything is released and the tag is gone, or the node has stopped.
+    /// Fulfilled when everything is released and the tag is gone, and at the end.
+    let withdrawn = NodePromise<Void>()
+    /// Fulfilled when the shards or the node have stopped.
     let ended = NodePromise<Void>()
 
     /// Starts to take part. The node takes no shard before it is synced, ``changes`` is read, and the members have settled.
@@ -133,7 +135,8 @@ public final class Shards: Sendable {
     /// A slow reader gets merged changes: a gain and a loss of the same shard that it has not seen cancel each other. When the node
     /// stops, all remaining shards are reported as lost and the sequence ends.
     ///
-    /// A node gets no shards while a change has waited for longer than ``Options/handoffTimeout``, or no loop has existed for that long.
+    /// A node gets no shards while a loss has waited for ``Options/handoffTimeout`` or a gain four times as long, or no loop has existed for
+    /// that long. These limits double each time that the loop comes back too late.
     public var changes: ShardChanges {
         ShardChanges(shards: self)
     }
@@ -188,7 +191,7 @@ public final class Shards: Sendable {
         while !Task.isCancelled {
             let (change, isOver) = self.update { state, _ in (state.takeChange(), state.hasEnded && state.handoff.ledger.holdsNothing) }
             if let change {
-                if !change.takenOver.isEmpty { self.reportTakeover(of: change.takenOver.count) }
+                if change.revokedCount > 0 { self.reportTakeover(of: change.revokedCount) }
                 return change
             }
             guard !isOver, await self.signals.consumer.wait() else { break }

@@ -44,6 +44,8 @@ struct ShardsCommand: ParsableCommand {
         if serving.isEmpty, let tag = selected.lazy.compactMap({ ShardTag(of: $0, key: key) }).first, !self.client.json {
             let settings = "--count \(tag.count) --replicas \(tag.replicas)"
             Console.complain("note: this is not the table in use; members run the shards \(self.name.quoted) with \(settings)")
+        } else if serving.isEmpty, self.name != "kit", !self.client.json {
+            Console.complain("note: no member says that it runs shards named \(self.name.quoted), so the table has all members")
         }
         let table = try ShardTable(members: members, count: count, replicas: replicas)
         guard table.owners.contains(where: { !$0.isEmpty }) else {

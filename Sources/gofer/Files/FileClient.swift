@@ -35,6 +35,10 @@ struct FileClient {
     func ask(_ request: FileRequest, _ bytes: [UInt8] = []) throws -> (answer: FileAnswer, bytes: [UInt8]) {
         var message = self.message
         if let wait = request.timeoutMilliseconds { message.timeoutMilliseconds = UInt64(wait + Int(Self.waitMargin.wholeMilliseconds)) }
+        // The node waits up to 2 s for a silent member to confirm the name, although the change has been made.
+        if request.op == .finish || request.op == .remove {
+            message.timeoutMilliseconds = message.timeoutMilliseconds.map { max($0, 4_000) }
+        }
         message.payload = ClientPayload(try FilePayload.join(request, bytes))
         let reply: ReplyAnswer
         do {
