@@ -197,8 +197,8 @@ class TLSFaultTests(TLSCase):
         flags["n2"] += ["--tls-identity", "{name}.a"]
         first = self.place.found("n1", *flags["n1"])
         configure(first, *PATIENT)
-        for name in ("n2", "n3"):
-            self.place.join(name, first, arguments=flags[name])
+        second, _ = (self.place.join(name, first, arguments=flags[name]) for name in ("n2", "n3"))
+        wait_until(lambda: "n3" in second.ask("members").output, "n2 has heard of n3")
         code, found = expect_findings(first, {"tls_refused": ["n2", "n3"]})
         self.assertEqual(code, 1)
         details = "\n".join(found["tls_refused"]["details"])

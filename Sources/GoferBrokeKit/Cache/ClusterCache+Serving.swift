@@ -129,6 +129,8 @@ extension ClusterCache {
 
     /// After `overloaded` the reader asks again. After `noHandler` it asks the next owner.
     private func refusal(_ code: GoferBrokeError.Code) -> GoferBrokeError {
-        self.error(code, code == .overloaded ? "the cache has no room for another read" : "the cache is stopping", verb: "serve")
+        // Not `self.error`, whose errors reach a caller as failures of a handler that has run.
+        let reason = code == .overloaded ? "the cache has no room for another read" : "the cache is stopping"
+        return GoferBrokeError(code: code, operation: "serve a key of \(self.label)", reason: reason)
     }
 }

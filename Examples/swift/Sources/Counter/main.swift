@@ -8,7 +8,6 @@ import GoferBrokeKit
 /// The counts of this node's shards. A folder that all nodes share stands in for a database, and has them between owners.
 actor Counts {
     var shards: [Int: [String: Int]] = [:]
-
     func add(_ amount: Int, to key: String, in shard: Int) -> Int {
         self.shards[shard, default: [:]][key, default: 0] += amount
         return self.shards[shard]?[key] ?? 0
@@ -28,7 +27,8 @@ actor Counts {
 
 let all = CommandLine.arguments.dropFirst(2).compactMap { UInt16($0) }.map { Endpoint(host: "127.0.0.1", port: $0) }
 guard let own = all.first else { throw GoferBrokeError(code: .invalidArgument, operation: "", reason: "give FOLDER and PORT") }
-let node = try GossipNode(configuration: .init(cluster: "counter", name: "n\(own.port)", listen: own, seeds: Array(all.dropFirst())))
+let configuration = GossipNode.Configuration(cluster: "counter", name: "n\(own.port)", listen: own, seeds: Array(all.dropFirst()))
+let node = try GossipNode(configuration: configuration, logger: .init(label: "counter"))
 try node.start()
 let (shards, counts, add) = (try Shards(on: node, options: .init(count: 32)), Counts(), RequestKey<Int, Int>("add"))
 try shards.serve(add) { [shards, counts] key, amount in await counts.add(amount, to: key, in: shards.shard(of: key)) }
