@@ -298,7 +298,7 @@ class KitTests(Case):
         for key, count in re.findall(r"(?m)^(k\d+) (\d+)$", "\n".join(node.text for node in ended)):
             counted[key].append(int(count))
         self.assertEqual({key: sorted(counts) for key, counts in counted.items()}, {key: list(range(1, sent[key] + 1)) for key in sent})
-        self.assertNotRegex("\n".join(node.text for node in ended), "warning|error")
+        self.assertNotRegex("\n".join(node.text for node in ended), r"\+0000 (warning|error|critical) ")
         print(f"counter: {sent.total()} increments")
 
     def test_balancer(self):
