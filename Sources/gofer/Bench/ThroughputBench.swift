@@ -117,7 +117,8 @@ extension HeardUpdates {
     /// As `gofer bench throughput` prints them; without a lag where no probe came.
     var figures: [String: Double] {
         var figures = [
-            "updates_per_s": self.perSecond.reduce(0, +) / Double(max(self.perSecond.count, 1)),
+            // Rounding can put the mean of equal rates below their minimum.
+            "updates_per_s": max(self.perSecond.reduce(0, +) / Double(max(self.perSecond.count, 1)), self.perSecond.min() ?? 0),
             "updates_per_s_min_node": self.perSecond.min() ?? 0,
             "rss_growth_mb": self.growthKilobytes / 1_000,
         ]
