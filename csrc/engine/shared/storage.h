@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* storage.h: what a driver needs to store shared values as they change. */
+#ifndef GB_ENGINE_SHARED_STORAGE_H
+#define GB_ENGINE_SHARED_STORAGE_H
+
+#include <goferbroke/shared.h>
+
+#include "state/record.h"
+
+/* `record` is lent for the call, and is what gb_engine_save_shared would visit. It is never a
+ * tombstone of a lane. Must not call the engine. */
+typedef void gb_shared_observer(void *user, const gb_record *record);
+
+/* Reports each new winner from now on. Entries that a purge removes are not reported: restoring the
+ * record of the purge removes them again. */
+void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
+/* Visits every winner, until `visit` returns false. On the engine's thread, or on any thread inside
+ * a read section; an entry that changes meanwhile is then seen once, in either state. */
+void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
+                             void *user);
+
+#endif
