@@ -16,6 +16,8 @@ public protocol ClusterNode: Sendable {
     var messenger: Messenger? { get }
     /// The node's clock, tasks and random numbers. The default is nil. A type that wraps a node returns that node's runtime.
     var runtime: (any NodeRuntime)? { get }
+    /// The values that belong to the cluster. The default throws `notSupported`. A type that wraps a node returns that node's.
+    var shared: SharedValues { get }
     /// Sets an own value given as bytes of a wire type. As ``GossipNode/set(group:key:type:bytes:expiresAfter:)``.
     func set(
         group: DeltaLabel,

@@ -112,7 +112,7 @@ extension GoferBrokeError.Code {
     public static let keySize = Self("key-size")
     /// A value over the size limit.
     public static let valueSize = Self("value-size")
-    /// One key too many for a participant.
+    /// One key too many for a participant, or a limit on shared values is reached.
     public static let tooManyKeys = Self("too-many-keys")
     /// One participant too many for the cluster map.
     public static let tooManyParticipants = Self("too-many-participants")
@@ -193,6 +193,8 @@ extension GoferBrokeError.Code {
     public static let answerLost = Self("answer-lost")
     /// A value was written, but the required members did not confirm it. See ``GoferBrokeError/receipt``.
     public static let notVisible = Self("not-visible")
+    /// The node does not know a shared key and has not caught up with the cluster, so the key may be set.
+    public static let notSynced = Self("not-synced")
     /// This kind of ``ClusterNode`` does not offer the operation.
     public static let notSupported = Self("not-supported")
     /// A call ended without all the members that it needed. Applications get a ``Receipt`` or a ``QueryAnswer`` instead.

@@ -119,6 +119,12 @@ public struct ClusterConfiguration: KeyedConfiguration {
     public var maxLinkQueueSize = 4 << 20
     /// The most connections that a node has open.
     public var maxConnections = 1_024
+    /// The most shared keys that are set. The writing node checks it.
+    public var maxSharedKeys = 200_000
+    /// The most bytes in the groups, keys and values of all shared values. The writing node checks it.
+    public var maxSharedSize = 64 << 20
+    /// The most deletions of shared values that are remembered before the older half is purged.
+    public var maxSharedTombstones = 100_000
     /// Whether this node runs only with credentials and in the TLS mode `require`. It is never taken from other nodes.
     public var isNodeMTLSRequired = false
     /// Whether this node's client port accepts only clients with a certificate or the shared key. It is never taken from other nodes.
@@ -386,6 +392,21 @@ public struct ClusterConfiguration: KeyedConfiguration {
             64...1_024,
             .restart,
             "Maximum number of open connections per node; a quarter of them are for clients"
+        ),
+        .integer("Cluster.MaxSharedKeys", \.maxSharedKeys, 1...400_000, .live, "Maximum number of shared values in the cluster"),
+        .size(
+            "Cluster.MaxSharedSize",
+            \.maxSharedSize,
+            (1 << 10)...(1 << 30),
+            .live,
+            "Maximum total size of the shared values, including their groups and keys"
+        ),
+        .integer(
+            "Cluster.MaxSharedTombstones",
+            \.maxSharedTombstones,
+            2...200_000,
+            .live,
+            "Number of deleted shared values that are remembered before the older half is purged"
         ),
     ]
 

@@ -33,6 +33,11 @@ struct KeyConsumerTests {
     }
     private static let detector: Consumer = { cluster, _ in String(describing: DetectorSettings(cluster)) }
     private static let sizes: Consumer = { cluster, _ in String(describing: SizeLimits(cluster)) }
+    /// The limits on shared values reach the core as entries of the cluster configuration. SharedValueTests shows their effect.
+    private static let sharedLimits: Consumer = { cluster, _ in
+        let given = cluster.differences(from: ClusterConfiguration()).map(\.key.path).filter { $0.hasPrefix("Cluster.MaxShared") }
+        return String(describing: ParsedConfiguration(cluster, givenKeys: given).sharedEntries)
+    }
     /// What the node tells of its machine in two minutes.
     private static let facts: Consumer = { cluster, node in
         var facts = SystemFacts()
@@ -125,6 +130,9 @@ struct KeyConsumerTests {
         "cluster Cluster.MaxValueSize": sizes,
         "cluster Cluster.MaxLinkQueueSize": engine,
         "cluster Cluster.MaxConnections": options,
+        "cluster Cluster.MaxSharedKeys": sharedLimits,
+        "cluster Cluster.MaxSharedSize": sharedLimits,
+        "cluster Cluster.MaxSharedTombstones": sharedLimits,
         "cluster Cluster.NodeMTLSRequired": security,
         "cluster Cluster.ClientMTLSRequired": security,
         "node Name": options,
@@ -179,7 +187,9 @@ struct KeyConsumerTests {
 
     /// The consumers that are asked again when the cluster's configuration changes.
     private static func live(_ cluster: ClusterConfiguration) throws -> String {
-        try [self.engine, self.detector, self.sizes, self.facts].map { try $0(cluster, NodeConfiguration()) }.joined(separator: "\n")
+        try [self.engine, self.detector, self.sizes, self.sharedLimits, self.facts].map { try $0(cluster, NodeConfiguration()) }.joined(
+            separator: "\n"
+        )
     }
 
     /// A value that is not the default.

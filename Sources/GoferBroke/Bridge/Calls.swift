@@ -6,7 +6,7 @@ internal import CGoferBroke
 /// A call to start. messaging.h says which kind uses which field.
 package struct Call: Sendable {
     package enum Kind: Sendable, Hashable {
-        case request, query, event, receipt, sync
+        case request, query, event, receipt, sharedReceipt, sync
     }
 
     /// The most calls of other members that a node handles at once, and the most payload bytes that they hold.
@@ -61,6 +61,7 @@ package struct Call: Sendable {
         case .query: return "query \(self.topic)"
         case .event: return "broadcast \(self.topic)"
         case .receipt: return "confirm \(self.group):\(self.key)"
+        case .sharedReceipt: return "confirm shared \(self.group):\(self.key)"
         case .sync: return "wait until the node is synced"
         }
     }
@@ -101,6 +102,7 @@ extension Call.Kind {
         case .query: return GB_CALL_QUERY
         case .event: return GB_CALL_EVENT
         case .receipt: return GB_CALL_RECEIPT
+        case .sharedReceipt: return GB_CALL_SHARED_RECEIPT
         case .sync: return GB_CALL_SYNC
         }
     }

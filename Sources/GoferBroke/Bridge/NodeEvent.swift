@@ -32,6 +32,8 @@ package enum NodeEvent: Sendable {
     case generation(UInt64)
     case member(Member, MemberNews, time: UInt64)
     case delta(DeltaNews)
+    /// A shared value was set, was deleted or has expired.
+    case shared(SharedName)
     case lagged(Int)
     case load(GossipLoad)
     case limit(GoferBrokeError, participant: String?)
@@ -62,6 +64,8 @@ package struct WatchedDeltas: Sendable, Hashable {
         Self(bits: self.bits | other.bits)
     }
 
+    /// The changes of all shared values.
+    package static let shared = Self(bits: gb_shared_watch_bit())
     package static let nothing = Self(bits: 0)
 }
 
@@ -121,6 +125,9 @@ extension NodeEvent {
         case GB_EVENT_DELTA:
             guard let news = DeltaNews(event, participant: name, watcher: watcher) else { return nil }
             self = .delta(news)
+        case GB_EVENT_SHARED:
+            guard let changed = SharedName(event) else { return nil }
+            self = .shared(changed)
         case GB_EVENT_LAGGED:
             self = .lagged(Int(clamping: event.count))
         case GB_EVENT_PACING:

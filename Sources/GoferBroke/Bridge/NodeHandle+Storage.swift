@@ -14,7 +14,7 @@ internal import Dispatch
 
 /// Runs a node's blocking `gb_node_sync` outside the cooperative thread pool.
 ///
-/// All tasks that arrive before a call starts share that call, so a node occupies at most one thread however many tasks wait.
+/// All tasks that arrive before a call starts share that call, so a queue occupies at most one thread however many tasks wait.
 final class SyncQueue: Sendable {
     typealias Round = Mailbox<Once<Result<Void, GoferBrokeError>>>
 
@@ -72,6 +72,11 @@ extension NodeHandle {
             }
             try await Self.outcome(of: round)
         }
+    }
+
+    /// Waits until all shared values that readers could see before the call are on disk.
+    func syncShared() async throws(GoferBrokeError) {
+        try await Self.outcome(of: self.sharedSyncQueue.join { self.callSync { gb_node_sync_shared($0, &$1) } })
     }
 
     private func callSync(_ call: (OpaquePointer, inout gb_err_info) -> gb_err) -> Result<Void, GoferBrokeError> {

@@ -129,6 +129,7 @@ final class NodeHandle: @unchecked Sendable {
     let port: UInt16
     let clientPort: UInt16?
     let syncQueue = SyncQueue()
+    let sharedSyncQueue = SyncQueue()
     private let node: OpaquePointer
     /// Held so that the loop outlives the node.
     private let loop: LoopHandle

@@ -23,6 +23,8 @@ package enum NodeCommand: Sendable {
     case memberChanged(Member, MemberNews)
     /// Report a change to the consumers that watch its key.
     case deltaChanged(DeltaNews)
+    /// Report a change of a shared value to the consumers that watch it.
+    case sharedChanged(SharedName)
     /// Offer a member's current values to the consumers that watch them.
     case offerValues(owner: String)
     /// Remove a member's values from the consumers' state.

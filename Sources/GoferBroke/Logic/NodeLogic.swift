@@ -46,6 +46,7 @@ package struct NodeLogic: Sendable {
             default: break
             }
         case .delta(let news): self.commands.append(.deltaChanged(news))
+        case .shared(let name): self.commands.append(.sharedChanged(name))
         case .member(let member, let news, let time): self.onMember(member, news, time: time)
         case .joined(let memberCount, _):
             // A node that starts a cluster is settled at once, and its application may rely on that when it hears of the join.

@@ -112,7 +112,7 @@ extension ClusterNode {
         timeout: Duration = .seconds(10)
     ) async throws(GoferBrokeError) -> Receipt {
         // A wrong argument must fail before anything is written.
-        let call = try Call(receiptFor: key.group, key.key, visibility, timeout: timeout)
+        let call = try Call(.receipt, for: key.group, key.key, visibility, timeout: timeout)
         try call.check()
         _ = try self.requireMessenger(call.operation)
         try await self.set(key, to: value, expiresAfter: time)
@@ -133,7 +133,7 @@ extension ClusterNode {
         visibleOn visibility: Visibility = .all,
         timeout: Duration = .seconds(10)
     ) async throws(GoferBrokeError) -> Receipt {
-        try await self.open(Call(receiptFor: group, key, visibility, timeout: timeout)).receipt()
+        try await self.open(Call(.receipt, for: group, key, visibility, timeout: timeout)).receipt()
     }
 
     /// Waits until this node has joined, has seen `MinimumMembers`, and holds everything that its linked members held then.
@@ -147,7 +147,7 @@ extension ClusterNode {
 
     // MARK: Starting a call
 
-    private func open(_ call: Call) throws(GoferBrokeError) -> OpenCall {
+    func open(_ call: Call) throws(GoferBrokeError) -> OpenCall {
         guard !Task.isCancelled else {
             throw GoferBrokeError(code: .cancelled, operation: call.operation, reason: "the task was cancelled")
         }
@@ -162,10 +162,11 @@ extension ClusterNode {
 }
 
 extension Call {
-    fileprivate init(receiptFor group: DeltaLabel, _ key: DeltaLabel, _ visibility: Visibility, timeout: Duration) throws(GoferBrokeError) {
+    /// A receipt for an own or a shared value.
+    init(_ kind: Kind, for group: DeltaLabel, _ key: DeltaLabel, _ visibility: Visibility, timeout: Duration) throws(GoferBrokeError) {
         // The core reads a count of 0 as "all", so a receipt that needs no member asks none.
         let filter = visibility.count == 0 ? MemberFilter(names: []) : visibility.filter
-        self.init(.receipt, timeout: timeout, filter: filter, group: group, key: key, needed: visibility.count ?? 0)
+        self.init(kind, timeout: timeout, filter: filter, group: group, key: key, needed: visibility.count ?? 0)
         guard self.needed >= 0 else {
             let reason = "the number of members must not be negative, but is \(self.needed)"
             throw GoferBrokeError(code: .invalidArgument, operation: self.operation, reason: reason)

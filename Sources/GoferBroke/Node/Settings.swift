@@ -92,16 +92,28 @@ package struct SizeLimits: Sendable {
         try self.check(group: group, key: key, valueSize: valueSize)
         guard group != SystemFacts.group else { throw SystemFacts.reserved("set \(group):\(key)") }
         guard let time else { return 0 }
-        guard time > .zero, time <= Self.timeToLiveMax else {
-            let reason = "the time to live must be positive and at most 49.7 days, but it is \(time)"
-            throw GoferBrokeError(code: .invalidArgument, operation: "set \(group):\(key)", reason: reason)
-        }
+        try Self.check(timeToLive: time, "set \(group):\(key)")
         // 0 would mean that it stays.
         return max(1, time.clampedMilliseconds)
     }
 
-    private func check(group: DeltaLabel, key: DeltaLabel, valueSize: Int) throws(GoferBrokeError) {
-        let operation = { "set \(group):\(key)" }
+    /// Checks what the core does not: the time to live, and the sizes that only Swift nodes limit.
+    package func check(_ write: SharedWrite) throws(GoferBrokeError) {
+        // A key from before a limit was lowered can still be deleted. The core's error names its own bound on groups.
+        guard write.value != nil, (1...SharedName.groupSizeMax).contains(write.name.group.bytes.count) else { return }
+        try self.check(group: write.name.group, key: write.name.key, valueSize: 0, verb: "set shared")
+        if let time = write.timeToLive { try Self.check(timeToLive: time, write.operation) }
+    }
+
+    private static func check(timeToLive time: Duration, _ operation: @autoclosure () -> String) throws(GoferBrokeError) {
+        guard time > .zero, time <= Self.timeToLiveMax else {
+            let reason = "the time to live must be positive and at most 49.7 days, but it is \(time)"
+            throw GoferBrokeError(code: .invalidArgument, operation: operation(), reason: reason)
+        }
+    }
+
+    private func check(group: DeltaLabel, key: DeltaLabel, valueSize: Int, verb: String = "set") throws(GoferBrokeError) {
+        let operation = { "\(verb) \(group):\(key)" }
         guard (1...self.group).contains(group.bytes.count) else {
             let reason = "the key group has \(group.bytes.count) bytes, but MaxKeyGroupSize allows 1 to \(self.group)"
             throw GoferBrokeError(code: .groupSize, operation: operation(), reason: reason)

@@ -13,6 +13,7 @@ final class Hub: Sendable {
     /// Something to tell consumers of changes, in its order.
     private enum Telling: Sendable {
         case news(DeltaNews)
+        case shared(SharedName)
         case forget(String)
         case offer(@Sendable (ChangeFilter) -> [Delta])
         case relist
@@ -65,6 +66,9 @@ final class Hub: Sendable {
                 self.tellWatched()
             }
         }
+        var sharedWatches: [(id: UInt64, watch: SharedWatch)] = [] {
+            didSet { self.tellWatched() }
+        }
         /// Of all consumers, each once.
         private(set) var filters: [ChangeFilter] = []
         /// Told which deltas somebody waits for.
@@ -74,7 +78,9 @@ final class Hub: Sendable {
         var isFinished = false
 
         private func tellWatched() {
-            self.onWatched?(self.filters.reduce(.nothing) { $0.union(.group($1.group, lane: $1.lane)) })
+            self.onWatched?(
+                self.filters.reduce(self.sharedWatches.isEmpty ? .nothing : .shared) { $0.union(.group($1.group, lane: $1.lane)) }
+            )
         }
     }
 
@@ -181,12 +187,28 @@ final class Hub: Sendable {
         return consumer.id
     }
 
+    /// Registers a consumer of shared values, until ``unsubscribe(_:)``.
+    func subscribe(_ watch: SharedWatch) -> UInt64 {
+        let (id, isFinished) = self.state.withLock { state in
+            state.nextID += 1
+            if !state.isFinished {
+                state.sharedWatches.append((state.nextID, watch))
+            }
+            return (state.nextID, state.isFinished)
+        }
+        if isFinished {
+            watch.finish()
+        }
+        return id
+    }
+
     func unsubscribe(_ id: UInt64) {
         self.state.withLock { state in
             state.events[id] = nil
             state.members[id] = nil
             state.liveViews[id] = nil
             state.changes.removeAll { $0.id == id }
+            state.sharedWatches.removeAll { $0.id == id }
         }
     }
 
@@ -217,13 +239,22 @@ final class Hub: Sendable {
     }
 
     func tell(_ news: DeltaNews) {
-        let consumers = self.state.withLock { $0.changes }
+        self.tellSoon(.news(news))
+    }
+
+    /// A shared value has changed.
+    func tell(_ name: SharedName) {
+        self.tellSoon(.shared(name))
+    }
+
+    private func tellSoon(_ telling: Telling) {
+        let (consumers, count) = self.state.withLock { ($0.changes, $0.changes.count + $0.sharedWatches.count) }
         let now = DispatchTime.now().uptimeNanoseconds
-        guard consumers.count <= Self.consumersAtOnceMax, self.backlog.withLock({ $0.beginAtOnce(now: now) }) else {
-            return self.tellLater(.news(news))
+        guard count <= Self.consumersAtOnceMax, self.backlog.withLock({ $0.beginAtOnce(now: now) }) else {
+            return self.tellLater(telling)
         }
         // On the queue, which is free: who waits for it waits for this.
-        self.queue.sync { self.carryOut(.news(news), consumers) }
+        self.queue.sync { self.carryOut(telling, consumers) }
         self.tellRest()
     }
 
@@ -264,7 +295,7 @@ final class Hub: Sendable {
 
     private func tellLater(_ telling: Telling) {
         // No thread is woken for nobody: who subscribes later begins with what is there.
-        guard self.state.withLock({ !$0.changes.isEmpty }) else { return }
+        guard self.state.withLock({ !$0.changes.isEmpty || !$0.sharedWatches.isEmpty }) else { return }
         let isFirst = self.backlog.withLock { backlog in
             if backlog.waiting.count >= Self.backlogMax || backlog.byteCount >= Self.backlogBytesMax {
                 backlog.waiting = [.relist]
@@ -318,6 +349,10 @@ final class Hub: Sendable {
             for consumer in consumers where consumer.filter.matches(lane: news.lane, group: news.group, key: news.key) {
                 consumer.offer(news)
             }
+        case .shared(let name):
+            for (_, watch) in self.state.withLock({ $0.sharedWatches }) {
+                watch.note(name)
+            }
         case .offer(let read):
             // They wait since before it is read: of what goes after that they hear by an event.
             for consumer in consumers {
@@ -332,6 +367,9 @@ final class Hub: Sendable {
         case .relist:
             for consumer in consumers {
                 consumer.lag()
+            }
+            for (_, watch) in self.state.withLock({ $0.sharedWatches }) {
+                watch.lag()
             }
         }
     }
@@ -353,9 +391,12 @@ final class Hub: Sendable {
         }
         self.queue.async {
             self.tellWaiting()
-            let consumers = self.state.withLock { state in
-                defer { state.changes = [] }
-                return state.changes
+            let (consumers, sharedWatches) = self.state.withLock { state in
+                defer { (state.changes, state.sharedWatches) = ([], []) }
+                return (state.changes, state.sharedWatches)
+            }
+            for (_, watch) in sharedWatches {
+                watch.finish()
             }
             for consumer in consumers {
                 consumer.finish()

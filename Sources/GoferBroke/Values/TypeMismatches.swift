@@ -32,10 +32,7 @@ extension ClusterNode {
     {
         guard let delta = self.delta(group: key.group, key: key.key, from: participant, lane: key.lane) else { return nil }
         if let value: Value = self.decode(delta) { return value }
-        let reason =
-            delta.type == Value.deltaValueType
-            ? "the \(delta.type) value is not a valid \(Value.self)" : "expected the type \(Value.deltaValueType), but found \(delta.type)"
-        throw GoferBrokeError(code: .wrongType, operation: "read \(key) of \(delta.participant)", reason: reason)
+        throw GoferBrokeError(found: delta.type, expected: Value.self, operation: "read \(key) of \(delta.participant)")
     }
 
     /// Decodes a delta for a typed reader. A real node logs the first failure for each key; a simulated node has no log.
@@ -43,6 +40,16 @@ extension ClusterNode {
         if let value = delta.value(as: Value.self) { return value }
         (self as? GossipNode)?.logMismatch(delta, expected: Value.self)
         return nil
+    }
+}
+
+extension GoferBrokeError {
+    /// The error for a value of the wire type `type` that does not decode as `Value`.
+    init<Value: DeltaValue>(found type: DeltaValueType, expected: Value.Type, operation: String) {
+        let reason =
+            type == Value.deltaValueType
+            ? "the \(type) value is not a valid \(Value.self)" : "expected the type \(Value.deltaValueType), but found \(type)"
+        self.init(code: .wrongType, operation: operation, reason: reason)
     }
 }
 

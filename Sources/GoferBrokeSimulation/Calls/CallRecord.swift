@@ -100,7 +100,7 @@ final class CallRecord {
             default: return "got an answer that \(member) did not give"
             }
         case .event: return self.reached.contains(member) ? nil : "was acknowledged by \(member), but not delivered there"
-        case .receipt, .sync: return nil
+        case .receipt, .sharedReceipt, .sync: return nil
         }
     }
 

@@ -363,7 +363,7 @@ final class ClusterHost {
             self.offer(at: place) { $0.inbox.lag() }
             self.note(.lagged(count), at: place)
         case .configurationDiffers, .configurationSettled: break  // A simulated node has no log, and no caller waits for it to settle.
-        case .detect, .resynchroniseDetector, .applySettings, .housekeeping: break
+        case .detect, .resynchroniseDetector, .applySettings, .housekeeping, .sharedChanged: break
         }
     }
 

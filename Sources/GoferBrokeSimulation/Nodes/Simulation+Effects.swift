@@ -94,7 +94,7 @@ extension Simulation {
             self.tell { "\(place.name) left" }
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
-        case .problem, .call, .configuration: break
+        case .shared, .problem, .call, .configuration: break
         }
     }
 
@@ -117,7 +117,7 @@ extension Simulation {
                 self.checkStamps([event], at: place)
                 self.onCommand?(place, command)
             case .housekeeping: self.carryOut(place.logic.handle(localHealth: place.detector.localHealth), at: place, engine)
-            case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
+            case .emit, .memberChanged, .deltaChanged, .sharedChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
                 .configurationSettled:
                 self.onCommand?(place, command)
             }

@@ -34,7 +34,7 @@ extension GossipNode {
         case .configurationEvent(let event):
             // Sent under the lock, so that consumers see changes from different threads in the order in which they took effect.
             self.hub.tell(GossipEvent(event))
-        case .emit, .memberChanged, .deltaChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
+        case .emit, .memberChanged, .deltaChanged, .sharedChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
             .configurationSettled, .housekeeping:
             break
         }
@@ -49,6 +49,7 @@ extension GossipNode {
             self.hub.tell(event)
         case .memberChanged(let member, let news): self.report(member, news)
         case .deltaChanged(let news): self.hub.tell(news)
+        case .sharedChanged(let name): self.hub.tell(name)
         case .offerValues(let owner): self.hub.offer { [weak self] in self?.deltas(of: [owner], matching: $0) ?? [] }
         case .forgetValues(let owner): self.hub.forget(owner)
         case .lagged(let count): self.reportLag(count)

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shared values (shared.h) as Swift values, and their functions on a node of the core.
+
+internal import CGoferBroke
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+extension SharedName {
+    static let groupSizeMax = Int(GB_SHARED_GROUP_SIZE_MAX)
+
+    init(_ view: gb_shared_value) {
+        self.init(group: DeltaLabel(bytes: view.group.bytes), key: DeltaLabel(bytes: view.key.bytes))
+    }
+
+    /// The key of a `GB_EVENT_SHARED`.
+    init?(_ event: gb_event) {
+        guard let record = event.record ?? event.before else { return nil }
+        var view = gb_shared_value()
+        gb_shared_view(record, event.time_us, &view)
+        self.init(view)
+    }
+
+    /// Lends the group and the key.
+    func withC(_ body: (gb_slice, gb_slice) -> gb_err) -> gb_err {
+        self.group.bytes.withUnsafeBufferPointer { group in
+            self.key.bytes.withUnsafeBufferPointer { key in body(gb_slice(group), gb_slice(key)) }
+        }
+    }
+}
+
+extension SharedEntry {
+    init(_ view: gb_shared_value) {
+        self.init(
+            group: DeltaLabel(bytes: view.group.bytes),
+            key: DeltaLabel(bytes: view.key.bytes),
+            type: DeltaValueType(rawValue: view.type),
+            bytes: view.value.bytes,
+            writer: view.writer.text,
+            stamp: view.stamp,
+            written: Date(timeIntervalSince1970: Double(view.written_ms) / 1_000),
+            timeToLive: view.ttl_ms == 0 ? nil : .milliseconds(view.ttl_ms)
+        )
+    }
+
+    /// Converts the result of a get. Nil if the key is not set.
+    init?(_ err: gb_err, _ view: gb_shared_value, name: SharedName) throws(GoferBrokeError) {
+        guard err != GB_ENOTFOUND else { return nil }
+        guard err != GB_EAGAIN else {
+            let reason = "this node has not caught up with the cluster, so it cannot tell whether the key is set"
+            throw GoferBrokeError(code: .notSynced, operation: "read shared \(name)", reason: reason)
+        }
+        try GoferBrokeError.check(err, "read shared \(name)")
+        self.init(view)
+    }
+}
+
+extension SharedStatistics {
+    /// Calls a function of the core that fills `gb_shared_stats`.
+    init(reading read: (inout gb_shared_stats) -> gb_err) throws(GoferBrokeError) {
+        var stats = gb_shared_stats()
+        stats.size = MemoryLayout<gb_shared_stats>.stride
+        try GoferBrokeError.check(read(&stats), "read the statistics of shared values")
+        self.init()
+        self.keyCount = Int(clamping: stats.key_count)
+        self.keyCountMax = Int(clamping: stats.key_count_max)
+        self.byteCount = Int(clamping: stats.bytes)
+        self.byteCountMax = Int(clamping: stats.bytes_max)
+        self.tombstoneCount = Int(clamping: stats.tombstone_count)
+        self.purgedUntil = stats.purged_until
+        self.writes = stats.writes
+        self.refusedWrites = stats.refused
+        self.isSynced = stats.is_synced
+    }
+}
+
+extension SharedWrite {
+    /// 0 if the value does not expire.
+    var milliseconds: UInt64 {
+        self.timeToLive.map { max(1, $0.clampedMilliseconds) } ?? 0
+    }
+}
+
+/// A function of the core that lists shared values and returns whether the node is synced.
+typealias SharedLister = (
+    gb_slice, @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_shared_value>?) -> Bool, UnsafeMutableRawPointer
+)
+    -> Bool
+
+/// Converts each value of a group, or of all groups, that `list` visits.
+func collectShared<Element>(
+    group: DeltaLabel?,
+    _ convert: @escaping (gb_shared_value) -> Element,
+    from list: SharedLister
+) -> (elements: [Element], isSynced: Bool) {
+    var elements: [Element] = []
+    // The core reads an empty group as "all groups", but no value is in that group.
+    let isEmptyGroup = group?.bytes.isEmpty == true
+    let visitor = SharedVisitor { view in
+        if !isEmptyGroup { elements.append(convert(view)) }
+    }
+    let isSynced = visitor.run(group: group ?? "", list)
+    return (elements, isSynced)
+}
+
+/// Carries a closure through the `user` pointer of a C visitor.
+private final class SharedVisitor {
+    private let visit: (gb_shared_value) -> Void
+
+    init(_ visit: @escaping (gb_shared_value) -> Void) {
+        self.visit = visit
+    }
+
+    func run(group: DeltaLabel, _ list: SharedLister) -> Bool {
+        defer { withExtendedLifetime(self) {} }
+        return group.bytes.withUnsafeBufferPointer { group in
+            list(
+                gb_slice(group),
+                { user, view in
+                    guard let user, let view else { return false }
+                    Unmanaged<SharedVisitor>.fromOpaque(user).takeUnretainedValue().visit(view.pointee)
+                    return true
+                },
+                Unmanaged.passUnretained(self).toOpaque()
+            )
+        }
+    }
+}
+
+extension NodeHandle {
+    /// Waits for the loop.
+    func writeShared(_ write: SharedWrite) throws(GoferBrokeError) {
+        try self.withNode(write.operation) { node throws(GoferBrokeError) in
+            var info = gb_err_info()
+            let err = write.name.withC { group, key in
+                guard let (type, bytes) = write.value else { return gb_node_delete_shared(node, group, key, &info) }
+                return bytes.withUnsafeBufferPointer {
+                    gb_node_set_shared(node, group, key, type.rawValue, gb_slice($0), write.milliseconds, &info)
+                }
+            }
+            try GoferBrokeError.check(err, info, write.operation)
+        }
+    }
+
+    func readShared(_ name: SharedName) throws(GoferBrokeError) -> SharedEntry? {
+        try self.withNode("read shared \(name)") { node throws(GoferBrokeError) in
+            var view = gb_shared_value()
+            var record: OpaquePointer?
+            let err = name.withC { gb_node_get_shared(node, $0, $1, &view, &record) }
+            defer { if err == GB_OK { gb_node_record_release(node, record) } }
+            return try SharedEntry(err, view, name: name)
+        }
+    }
+
+    func listShared(group: DeltaLabel?) throws(GoferBrokeError) -> SharedListing {
+        try self.withNode("list shared values") { node in
+            let (entries, isSynced) = collectShared(group: group, SharedEntry.init) { gb_node_list_shared(node, $0, $1, $2) }
+            return SharedListing(entries: entries, isSynced: isSynced)
+        }
+    }
+
+    /// Nil if the node is closed.
+    func sharedNames(group: DeltaLabel?) -> [SharedName]? {
+        self.withCore { node in collectShared(group: group, { SharedName($0) }) { gb_node_list_shared(node, $0, $1, $2) }.elements }
+    }
+
+    /// Waits for the loop.
+    func sharedStatistics() throws(GoferBrokeError) -> SharedStatistics {
+        try self.withNode("read the statistics of shared values") { node throws(GoferBrokeError) in
+            try SharedStatistics { gb_node_read_shared(node, &$0) }
+        }
+    }
+}

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+// What SharedValues needs from a real or a simulated node.
+
+/// A set or a deletion of a shared value.
+package struct SharedWrite: Sendable {
+    package var name: SharedName
+    /// Nil deletes the key.
+    package var value: (type: DeltaValueType, bytes: [UInt8])?
+    package var timeToLive: Duration?
+
+    package init(_ name: SharedName, value: (type: DeltaValueType, bytes: [UInt8])?, timeToLive: Duration? = nil) {
+        self.name = name
+        self.value = value
+        self.timeToLive = timeToLive
+    }
+
+    /// What the write attempts, for errors.
+    package var operation: String {
+        "\(self.value == nil ? "delete" : "set") shared \(self.name)"
+    }
+}
+
+/// A node that keeps shared values. Every function throws `closed` once the node has stopped.
+package protocol SharedBackend: ClusterNode {
+    func writeShared(_ write: SharedWrite) async throws(GoferBrokeError)
+    /// Nil if the key is not set. Throws `notSynced` if the node cannot know that yet.
+    func readShared(_ name: SharedName) throws(GoferBrokeError) -> SharedEntry?
+    /// The entries of a group, or of all groups, in any order.
+    func listShared(group: DeltaLabel?) throws(GoferBrokeError) -> SharedListing
+    func sharedStatistics() throws(GoferBrokeError) -> SharedStatistics
+    func syncShared() async throws(GoferBrokeError)
+    /// Reports the changes that `watch` selects to it, until the node's process ends or the result is released.
+    func subscribeShared(_ watch: SharedWatch) -> SharedFeed
+}
+
+/// One subscription to shared values, and the way to read the process that it belongs to.
+package struct SharedFeed: Sendable {
+    /// The names of the values in a group, or in all groups; nil if the process has ended.
+    let names: @Sendable (DeltaLabel?) -> [SharedName]?
+    /// As ``SharedBackend/readShared(_:)``.
+    let read: @Sendable (SharedName) throws(GoferBrokeError) -> SharedEntry?
+
+    package init(
+        names: @escaping @Sendable (DeltaLabel?) -> [SharedName]?,
+        read: @escaping @Sendable (SharedName) throws(GoferBrokeError) -> SharedEntry?
+    ) {
+        self.names = names
+        self.read = read
+    }
+}
