@@ -236,9 +236,9 @@ uint32_t gb_map_waiting_count(const gb_map *map)
 
 uint32_t gb_map_own_key_count(const gb_map *map)
 {
-    return map->self == NULL
-               ? 0
-               : (uint32_t)gb_map_keys_counted(map->self, GB_LANE_USER) + map->waiting.new_count;
+    return map->self == NULL ? 0
+                             : (uint32_t)gb_map_keys_counted(map->self, GB_LANE_USER) +
+                                   map->waiting.new_count - gb_map_exempt_key_count(map);
 }
 
 uint32_t gb_map_own_config_key_count(const gb_map *map)

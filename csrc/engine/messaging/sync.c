@@ -128,7 +128,7 @@ static bool has_met_goals(gb_engine *e)
     return are_known && e->sync.goals_met == e->sync.goal_count;
 }
 
-bool gb_sync_has_config_lanes(gb_engine *e)
+bool gb_sync_has_lanes(gb_engine *e, gb_lane last)
 {
     if (e->sync.is_synced) {
         return true;
@@ -137,7 +137,7 @@ bool gb_sync_has_config_lanes(gb_engine *e)
         return false;
     }
     for (uint32_t slot = e->sync.goals_met; slot < e->sync.goal_count; slot++) {
-        if (!is_met(e, slot, GB_LANE_CONFIG + 1)) {
+        if (!is_met(e, slot, last + 1)) {
             return false;
         }
     }
@@ -219,7 +219,9 @@ bool sync_check(gb_engine *e)
     if (e->sync.is_synced) {
         return true;
     }
-    if (!has_caught_up(e)) {
+    bool is_caught_up = has_caught_up(e);
+    atomic_store_explicit(&e->shared.is_synced, is_caught_up, memory_order_release);
+    if (!is_caught_up) {
         return false;
     }
     /* A node that has always been alone may be a restarted seed. When its cluster finds it, it has

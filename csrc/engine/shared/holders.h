@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* holders.h: keeps each winner of a shared table published by two live members.
+/* holders.h: keeps each winner of a shared table published by two live members, in two zones if the
+ * members have the tag `zone` with at least two values.
  *
  * A holder is a live member that keeps the table and has the winner in its own lane. Every node
  * decides from its own copy of the map, so no messages are needed. Too many holders do no harm, and
@@ -9,13 +10,22 @@
 
 #include "engine/shared/table.h"
 
-/* Counts the other holders of each entry. Costs one pass over the members and the copies. */
-void gb_holders_count(const gb_engine *e, gb_shared_table *table);
-/* After gb_holders_count: publishes or withdraws this node's copies. Returns when to call both
- * again if nothing changes before. */
+/* Call after merging each change of a lane under the entry's key. `record` is what the lane has
+ * now, or NULL. `publisher` is NULL if the winner came from no lane. Publishes nothing. */
+void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
+                     const gb_participant *publisher, const gb_record *record);
+/* Publishes or withdraws this node's copies of the entries that have changed, or of all if the
+ * members have. Returns when to call it again if nothing changes before. */
 gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table);
+/* The number of other holders, which may be too low above 2. */
+uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry);
+/* Publishes the winner now, unless some lane has it. Errors: as gb_engine_set. */
+gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
+                              const gb_shared_entry *entry);
 /* Before a leave: publishes the entries that have no other holder, so that the leave delivers them.
  */
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);
+/* The number of other live members that keep the table and sort before this node by name. */
+uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
 
 #endif

@@ -1,98 +1,156 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* table.c: the winner of each key, in a sorted array. The order makes publishing repeatable. */
+/* table.c: the winner of each key. */
 #include "engine/shared/table.h"
 
+#include "engine/core/context.h"
 #include "platform/alloc.h"
 #include "platform/planted.h"
 
-void gb_shared_deinit(gb_shared_table *table)
+void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_rules *rules)
 {
-    for (uint32_t i = 0; i < table->count; i++) {
-        gb_record_release(table->allocator, table->entries[i].record);
-    }
-    gb_free(table->allocator, table->entries);
+    *table = (gb_shared_table){.allocator = e->allocator,
+                               .map = e->map,
+                               .rules = rules,
+                               .changed_at = GB_NO_TIME,
+                               .waiting_at = GB_NO_TIME,
+                               .epoch = e->calls.epoch - 1};
+    gb_table_init(&table->index);
+    gb_list_init(&table->changed);
+    gb_list_init(&table->waiting);
 }
 
-bool gb_shared_covers(const gb_shared_table *table, const gb_record *record)
+static void release_entry(const gb_allocator *allocator, void *entry)
 {
-    return !gb_record_is_tombstone(record) && gb_slice_equal(gb_record_group(record), table->group);
+    gb_record_release(allocator, gb_shared_record(entry));
+    gb_free(allocator, entry);
+}
+
+void gb_shared_deinit(gb_shared_table *table)
+{
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        release_entry(table->allocator, entry);
+    }
+    gb_table_deinit(&table->index, table->allocator);
+    gb_free(table->allocator, table->sorted);
+    gb_free(table->allocator, table->spare);
+}
+
+static gb_shared_entry *find(const gb_shared_table *table, uint32_t hash, gb_slice group,
+                             gb_slice key)
+{
+    gb_table_probe probe = gb_table_probe_start(&table->index, hash);
+    for (gb_shared_entry *entry; (entry = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_record_has_key(gb_shared_record(entry), group, key)) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice group, gb_slice key)
+{
+    return find(table, gb_map_key_hash(table->map, group, key), group, key);
+}
+
+gb_shared_entry *gb_shared_find_for(const gb_shared_table *table, const gb_record *record)
+{
+    return find(table, record->hash, gb_record_group(record), gb_record_key(record));
+}
+
+bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value)
+{
+    if (entry == NULL) {
+        return true;
+    }
+    const gb_stamped winner = gb_shared_winner(entry);
+    int order = gb_stamped_compare(value, &winner);
+    return order > 0 || (GB_PLANTED(GB_PLANTED_STAMP_IGNORED) && order != 0);
+}
+
+static uint32_t hash_of(const void *entry)
+{
+    return gb_shared_record(entry)->hash;
+}
+
+gb_err gb_shared_reserve(gb_shared_table *table)
+{
+    if (table->count == table->rules->count_max) {
+        return GB_EKEYS;
+    }
+    if (table->spare != NULL) {
+        return GB_OK;
+    }
+    if (table->rules->is_sorted) {
+        gb_shared_entry **sorted = gb_realloc_array(table->allocator, table->sorted,
+                                                    table->count + 1, sizeof(gb_shared_entry *));
+        if (sorted == NULL) {
+            return GB_ENOMEM;
+        }
+        table->sorted = sorted;
+    }
+    if (gb_table_reserve(&table->index, table->allocator, 1, hash_of,
+                         gb_map_table_retire(table->map)) == GB_OK) {
+        table->spare = gb_alloc_zeroed(table->allocator, table->rules->entry_size);
+    }
+    return table->spare != NULL ? GB_OK : GB_ENOMEM;
 }
 
 /* The position of the first entry whose key is not less. */
-static uint32_t position_of(const gb_shared_table *table, gb_slice key)
+static gb_shared_entry **sorted_place(const gb_shared_table *table, const gb_shared_entry *entry)
 {
-    uint32_t from = 0;
-    uint32_t to = table->count;
-    while (from < to) {
-        uint32_t middle = from + (to - from) / 2;
-        if (gb_slice_compare(gb_record_key(table->entries[middle].record), key) < 0) {
-            from = middle + 1;
-        } else {
-            to = middle;
-        }
+    gb_slice key = gb_record_key(gb_shared_record(entry));
+    uint32_t at = 0;
+    while (at < table->count &&
+           gb_slice_compare(gb_record_key(gb_shared_record(table->sorted[at])), key) < 0) {
+        at++;
     }
-    return from;
+    return &table->sorted[at];
 }
 
-gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice key)
+static void insert(gb_shared_table *table, gb_shared_entry *entry)
 {
-    uint32_t at = position_of(table, key);
-    bool is_found =
-        at < table->count && gb_slice_equal(gb_record_key(table->entries[at].record), key);
-    return is_found ? &table->entries[at] : NULL;
-}
-
-static gb_err add_entry(gb_shared_table *table, gb_slice key, gb_shared_entry **out)
-{
-    if (table->count == table->count_max) {
-        return GB_EKEYS;
+    if (table->rules->is_sorted) {
+        gb_shared_entry **place = sorted_place(table, entry);
+        memmove(place + 1, place,
+                (size_t)(table->sorted + table->count - place) * sizeof(gb_shared_entry *));
+        *place = entry;
     }
-    if (table->count == table->capacity) {
-        uint32_t capacity = table->capacity == 0 ? 2 : 2 * table->capacity;
-        gb_shared_entry *entries =
-            gb_realloc_array(table->allocator, table->entries, capacity, sizeof *entries);
-        if (entries == NULL) {
-            return GB_ENOMEM;
-        }
-        table->entries = entries;
-        table->capacity = capacity;
-    }
-    uint32_t at = position_of(table, key);
-    gb_shared_entry *entry = &table->entries[at];
-    memmove(entry + 1, entry, (table->count - at) * sizeof *entry);
+    gb_table_insert(&table->index, hash_of(entry), entry);
     table->count++;
-    *entry = (gb_shared_entry){.record = NULL};
-    *out = entry;
-    return GB_OK;
+    table->spare = NULL;
 }
 
-gb_err gb_shared_merge(gb_shared_table *table, const gb_record *record, const gb_stamped *value)
+gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_record *record)
 {
-    gb_shared_entry *entry = gb_shared_find(table, gb_record_key(record));
-    gb_err err = GB_OK;
-    if (entry == NULL) {
-        err = add_entry(table, gb_record_key(record), &entry);
-    } else {
-        int order = gb_stamped_compare(value, &entry->winner);
-        bool wins = order > 0 || (GB_PLANTED(GB_PLANTED_STAMP_IGNORED) && order != 0);
-        err = wins ? GB_OK : GB_EDUPLICATE;
-    }
+    gb_err err = *entry == NULL ? gb_shared_reserve(table) : GB_OK;
     if (err != GB_OK) {
         return err;
     }
-    gb_record_release(table->allocator, entry->record);
+    *entry = *entry != NULL ? *entry : table->spare;
     /* Only the reference count of a record is ever written. */
-    entry->record = gb_record_ref((gb_record *)(uintptr_t)record);
-    entry->winner = *value;
-    entry->short_since = GB_NO_TIME;
-    entry->fresh_until = 0;
-    table->stamp_seen = value->stamp > table->stamp_seen ? value->stamp : table->stamp_seen;
+    gb_record *before =
+        atomic_exchange(&(*entry)->record, gb_record_ref((gb_record *)(uintptr_t)record));
+    (*entry)->short_since = GB_NO_TIME;
+    (*entry)->copy_count = 0;
+    (*entry)->has_more_copies = false;
+    (*entry)->is_marked = false;
+    if (before == NULL) {
+        insert(table, *entry);
+    }
+    gb_map_retire_record(table->map, before);
     return GB_OK;
 }
 
 void gb_shared_remove(gb_shared_table *table, gb_shared_entry *entry)
 {
-    gb_record_release(table->allocator, entry->record);
+    if (table->rules->is_sorted) {
+        gb_shared_entry **place = sorted_place(table, entry);
+        memmove(place, place + 1,
+                (size_t)(table->sorted + table->count - 1 - place) * sizeof(gb_shared_entry *));
+    }
+    gb_list_remove(&entry->in_work);
+    gb_table_remove(&table->index, hash_of(entry), entry);
     table->count--;
-    memmove(entry, entry + 1, (size_t)(table->entries + table->count - entry) * sizeof *entry);
+    gb_map_retire(table->map, release_entry, entry);
 }

@@ -21,6 +21,7 @@
  *   authorize.c   what a connection's credentials allow
  *   traversal.c   hole punches and tunnels
  *   cluster_config.c  following and reading the cluster configuration
+ *   shared.c      reading and writing shared values
  *   persist.c     what the node keeps in its data directory
  *   sync.c        waiting until own changes are on disk
  *   socket_folder.c  the folder of the client socket
@@ -422,6 +423,9 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
 void gb_node_follow_settings(gb_node *node);
 /* The same, and replaces what gb_node_read_config returns. */
 void gb_node_follow_config(gb_node *node, gb_time_us now);
+
+/* shared.c. Gives the engine the time of the wall clock. */
+void gb_node_set_clock(gb_node *node);
 
 /* problems.c. Finds the problems that exist at the start, once the node has its engine. */
 void gb_node_start_checks(gb_node *node);

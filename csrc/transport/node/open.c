@@ -526,6 +526,8 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
         err = node_open_engine(node, options, info);
     }
     if (err == GB_OK) {
+        gb_engine_keep_shared(node->engine);
+        gb_node_set_clock(node);
         err = node_set_tags(node, options, info);
     }
     if (err == GB_OK && node->store != NULL) {

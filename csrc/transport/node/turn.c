@@ -464,6 +464,7 @@ static void node_publish_stats(gb_node *node, gb_time_us now)
         node->is_stats_dirty = true;
         return;
     }
+    gb_node_set_clock(node); /* often enough to follow a clock that was set */
     gb_engine_stats stats;
     gb_engine_read_stats(node->engine, &stats);
     if (pthread_mutex_trylock(&node->stats_mutex) != 0) {

@@ -314,7 +314,7 @@ static void node_dial(world_node *node, const gb_effect *effect)
 
 static void node_note(world_node *node, const gb_event *event)
 {
-    GB_ASSERT(event->kind < 64);
+    GB_ASSERT(event->kind < 80);
     node->events[event->kind]++;
     if (event->kind == GB_EVENT_PROBE_RESULT) {
         node->last_outcome = event->outcome;

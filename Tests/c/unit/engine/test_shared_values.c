@@ -1,0 +1,636 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shared values: their order, holders, limits and purges. */
+#include "world.h"
+
+#include <goferbroke/cluster_config.h>
+#include <goferbroke/messaging.h>
+
+#include "engine/core/context.h"
+#include "engine/shared/purge.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define TEXT(string) gb_slice_from_str(string)
+#define GROUP TEXT("g")
+#define HOUR (3600 * WORLD_S)
+#define EPOCH (UINT64_C(1800000000) * WORLD_S)
+
+/* What a data directory would hold. */
+typedef struct directory {
+    const gb_allocator *allocator;
+    gb_record *records[64];
+    uint32_t count;
+} directory;
+
+typedef struct start_options {
+    const directory *stored;
+    const char *zone;
+    int64_t clock_us;
+    bool is_released;
+} start_options;
+
+static world *open_world(gb_test *t, uint32_t count)
+{
+    return world_open(t, &(world_options){.node_count = count, .has_detector = true});
+}
+
+static gb_engine *engine(world *w, uint32_t index)
+{
+    return w->nodes[index].engine;
+}
+
+/* A node that is its own seed has none. */
+static void start(world *w, uint32_t index, uint32_t seed, start_options options)
+{
+    gb_test *t = w->test;
+    char name[16];
+    (void)snprintf(name, sizeof name, "n%02u", (unsigned)index);
+    w->nodes[index].is_join_deferred = true;
+    world_start_with(w, index, name, 0, &seed, seed == index ? 0 : 1);
+    gb_engine *e = engine(w, index);
+    if (!options.is_released) {
+        expect_ok(gb_engine_keep_config(e));
+        gb_engine_keep_shared(e);
+    }
+    gb_engine_set_clock(e, w->now, EPOCH + w->now + (uint64_t)options.clock_us);
+    if (options.zone != NULL) {
+        expect_ok(gb_engine_set_tag(e, w->now, TEXT("zone"), TEXT(options.zone)));
+    }
+    for (uint32_t i = 0; options.stored != NULL && i < options.stored->count; i++) {
+        const gb_record *r = options.stored->records[i];
+        const gb_delta delta = {.type = r->type,
+                                .group = gb_record_group(r),
+                                .key = gb_record_key(r),
+                                .value = gb_record_value(r)};
+        expect_ok(gb_engine_restore_shared(e, w->now, &delta, r->has_ttl));
+    }
+    gb_engine_join(e, w->now);
+    world_flush(w, index);
+}
+
+/* Returns at the very moment at which the node is synced. */
+static void join(world *w, uint32_t index, uint32_t seed, start_options options)
+{
+    gb_test *t = w->test;
+    start(w, index, seed, options);
+    for (gb_time_us end = w->now + 60 * WORLD_S; !engine(w, index)->sync.is_synced;) {
+        expect_true(w->now < end);
+        world_run(w, 100);
+    }
+}
+
+static world *open_cluster(gb_test *t, uint32_t count, uint32_t room)
+{
+    world *w = open_world(t, room);
+    start(w, 0, 0, (start_options){0});
+    for (uint32_t i = 1; i < count; i++) {
+        join(w, i, 0, (start_options){0});
+    }
+    world_run(w, WORLD_S);
+    return w;
+}
+
+static void act_on(world *w, uint32_t judge, uint32_t index, uint8_t kind)
+{
+    const gb_action action = {
+        .kind = kind, .name = TEXT(w->nodes[index].name), .generation = w->nodes[index].generation};
+    gb_engine_act(engine(w, judge), w->now, &action);
+    world_flush(w, judge);
+}
+
+static void leave(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    gb_engine_leave(engine(w, index), w->now);
+    world_flush(w, index);
+    for (gb_time_us end = w->now + 10 * WORLD_S; w->nodes[index].events[GB_EVENT_LEFT] == 0;) {
+        expect_true(w->now < end);
+        world_run(w, 100);
+    }
+    world_kill(w, index);
+}
+
+static void forget(world *w, uint32_t through, uint32_t index)
+{
+    gb_test *t = w->test;
+    world_run(w, 10 * WORLD_MS);
+    expect_ok(gb_engine_forget(engine(w, through), w->now, TEXT(w->nodes[index].name)));
+    world_flush(w, through);
+    world_run(w, 10 * WORLD_MS);
+}
+
+/* NULL deletes. */
+static gb_err try_set(world *w, uint32_t index, const char *key, const char *value, uint32_t ttl_ms,
+                      gb_err_info *info)
+{
+    gb_engine *e = engine(w, index);
+    gb_err err = value == NULL ? gb_engine_delete_shared(e, w->now, GROUP, TEXT(key), info)
+                               : gb_engine_set_shared(e, w->now, GROUP, TEXT(key), GB_VALUE_STRING,
+                                                      TEXT(value), ttl_ms, info);
+    world_flush(w, index);
+    return err;
+}
+
+static void set(world *w, uint32_t index, const char *key, const char *value)
+{
+    gb_test *t = w->test;
+    expect_ok(try_set(w, index, key, value, 0, NULL));
+    world_run(w, 10 * WORLD_MS);
+}
+
+static void configure(world *w, uint32_t index, const char *key, const char *text)
+{
+    gb_test *t = w->test;
+    expect_ok(gb_engine_set_config(engine(w, index), w->now, TEXT(key), TEXT(text)));
+    world_flush(w, index);
+    world_run(w, 100 * WORLD_MS);
+}
+
+/* "not set" and "not synced" stand for those errors. */
+static gb_slice get(world *w, uint32_t index, const char *key)
+{
+    gb_shared_value value;
+    gb_err err = gb_engine_get_shared(engine(w, index), w->now, GROUP, TEXT(key), &value);
+    return err == GB_OK ? value.value : TEXT(err == GB_ENOTFOUND ? "not set" : "not synced");
+}
+
+static void expect_everywhere(world *w, const char *key, const char *value)
+{
+    gb_test *t = w->test;
+    for (uint32_t i = 0; i < w->options.node_count; i++) {
+        if (engine(w, i) != NULL && engine(w, i)->shared.is_kept) {
+            expect_slice(get(w, i, key), TEXT(value));
+        }
+    }
+}
+
+/* A bit for each running node that has the key in its own lane. */
+static uint32_t publishers(world *w, const char *key)
+{
+    uint32_t bits = 0;
+    for (uint32_t i = 0; i < w->options.node_count; i++) {
+        gb_delta delta;
+        if (engine(w, i) != NULL &&
+            gb_engine_get_own(engine(w, i), GB_LANE_SYSTEM, TEXT("shared/g"), TEXT(key), &delta) ==
+                GB_OK) {
+            bits |= 1u << i;
+        }
+    }
+    return bits;
+}
+
+static gb_shared_stats stats(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    gb_shared_stats out = {.size = sizeof out};
+    expect_ok(gb_engine_read_shared(engine(w, index), &out));
+    return out;
+}
+
+static bool store_delta(void *user, const gb_delta *delta)
+{
+    directory *d = user;
+    return d->count < 64 && gb_record_open(d->allocator, delta, &d->records[d->count++]) == GB_OK;
+}
+
+static directory save(world *w, uint32_t index)
+{
+    directory d = {.allocator = w->allocator};
+    gb_engine_save_shared(engine(w, index), w->now, store_delta, &d);
+    return d;
+}
+
+static void discard(directory *d)
+{
+    for (uint32_t i = 0; i < d->count; i++) {
+        gb_record_release(d->allocator, d->records[i]);
+    }
+}
+
+static const char *numbered(uint32_t number)
+{
+    static char key[16];
+    (void)snprintf(key, sizeof key, "k%u", (unsigned)number);
+    return key;
+}
+
+/* Purges every deletion so far. */
+static void force_purge(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    uint64_t before = stats(w, index).purged_until;
+    configure(w, index, "Cluster.MaxSharedTombstones", "100");
+    for (uint32_t i = 0; i < 5; i++) {
+        set(w, index, numbered(1000 + i), NULL);
+    }
+    configure(w, index, "Cluster.MaxSharedTombstones", "4");
+    world_run(w, 12 * WORLD_S);
+    expect_true(stats(w, index).purged_until > before);
+    expect_uint(stats(w, index).tombstone_count, 2);
+}
+
+static void meet(world *w, uint32_t index, uint32_t other)
+{
+    gb_test *t = w->test;
+    const gb_address seed = {.host = TEXT(w->nodes[other].host), .port = 7000};
+    expect_ok(gb_engine_set_seeds(engine(w, index), w->now, &seed, 1));
+    world_flush(w, index);
+    world_run(w, 20 * WORLD_S);
+}
+
+/* ---- Order ----------------------------------------------------------------------------------- */
+
+GB_TEST(shared_values, a_write_is_pushed_and_reported_once)
+{
+    world *w = open_cluster(t, 20, 20);
+    expect_null(engine(w, 3)->shared.values);
+    for (uint32_t i = 0; i < 3; i++) {
+        world_run(w, 10 * WORLD_S);
+        set(w, 7, "k", numbered(i));
+        expect_everywhere(w, "k", numbered(i));
+    }
+    set(w, 9, "k", NULL);
+    expect_everywhere(w, "k", "not set");
+    world_run(w, 10 * WORLD_S);
+    expect_uint(w->nodes[3].events[GB_EVENT_SHARED], 4);
+    expect_uint(w->nodes[3].events[GB_EVENT_DELTA], 0);
+    expect_uint(stats(w, 3).tombstone_count, 1);
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_wrong_clock_is_reported_and_neither_spreads_nor_locks_a_key)
+{
+    world *w = open_cluster(t, 2, 4);
+    join(w, 2, 0, (start_options){.clock_us = INT64_MAX / 2});
+    join(w, 3, 0, (start_options){.clock_us = -(int64_t)HOUR});
+    world_run(w, WORLD_S);
+    set(w, 2, "k", "from the future");
+    expect_str(stats(w, 0).clock_writer, "n02");
+    set(w, 3, "k", "later");
+    expect_everywhere(w, "k", "later");
+    set(w, 0, "other", "1");
+    gb_shared_value value;
+    expect_ok(gb_engine_get_shared(engine(w, 1), w->now, GROUP, TEXT("other"), &value));
+    expect_true(value.stamp <= EPOCH + w->now && value.written_ms == value.stamp / 1000);
+    gb_engine_set_clock(engine(w, 2), w->now, EPOCH + w->now);
+    set(w, 2, "k", "corrected");
+    expect_everywhere(w, "k", "corrected");
+    expect_uint(stats(w, 0).clock_lead_us, 0);
+    expect_true(stats(w, 3).clock_lead_us > HOUR - WORLD_S);
+    world_close(w);
+}
+
+GB_TEST(shared_values, an_expired_value_hides_the_one_before_it_for_good)
+{
+    world *w = open_cluster(t, 3, 5);
+    set(w, 0, "k", "old");
+    directory old = save(w, 2);
+    expect_ok(try_set(w, 1, "k", "brief", 5000, NULL));
+    gb_time_us end = w->now + 5 * WORLD_S;
+    world_run(w, 2 * WORLD_S);
+    directory brief = save(w, 2);
+    leave(w, 1);
+    world_run(w, end - 100 * WORLD_MS - w->now);
+    expect_everywhere(w, "k", "brief");
+    world_run(w, 200 * WORLD_MS);
+    expect_uint(w->nodes[2].events[GB_EVENT_SHARED], 3);
+    join(w, 1, 0, (start_options){.stored = &old});
+    expect_everywhere(w, "k", "not set");
+    start(w, 3, 3, (start_options){.stored = &brief});
+    join(w, 4, 3, (start_options){.stored = &old});
+    expect_everywhere(w, "k", "not set");
+    discard(&old);
+    discard(&brief);
+    world_close(w);
+}
+
+GB_TEST(shared_values, not_set_differs_from_not_synced)
+{
+    world *w = open_cluster(t, 2, 3);
+    set(w, 0, "k", "v");
+    start(w, 2, 0, (start_options){0});
+    while (!gb_slice_equal(get(w, 2, "other"), TEXT("not set"))) {
+        expect_slice(get(w, 2, "other"), TEXT("not synced"));
+        expect_true(w->now < 60 * WORLD_S);
+        world_run(w, 100);
+    }
+    expect_slice(get(w, 2, "k"), TEXT("v"));
+    world_close(w);
+}
+
+/* ---- Holders --------------------------------------------------------------------------------- */
+
+GB_TEST(shared_values, two_members_in_different_zones_hold_each_key)
+{
+    const char *zones[] = {"a", "a", "a", NULL, "b", "a", "c", "a"};
+    world *w = open_world(t, 8);
+    start(w, 0, 0, (start_options){.zone = zones[0]});
+    for (uint32_t i = 1; i < 8; i++) {
+        join(w, i, 0, (start_options){.zone = zones[i]});
+        for (uint32_t k = 0; k < 6; k++) {
+            set(w, i, numbered(i * 6 + k), "v");
+        }
+    }
+    for (uint32_t round = 0; round < 2; round++) {
+        world_run(w, 5 * WORLD_S);
+        uint32_t all = 0;
+        for (uint32_t k = 6; k < 48; k++) {
+            uint32_t bits = publishers(w, numbered(k));
+            expect_int(__builtin_popcount(bits), 2);
+            expect_true((bits & 1u << 3) == 0 && (bits & (1u << 4 | 1u << 6)) != 0);
+            all |= bits;
+        }
+        expect_true(__builtin_popcount(all) >= 5);
+        leave(w, round == 0 ? 4 : 0);
+    }
+    world_close(w);
+}
+
+GB_TEST(shared_values, they_outlive_the_replacement_of_every_node_without_a_pause)
+{
+    world *w = open_cluster(t, 2, 8);
+    for (uint32_t k = 0; k < 30; k++) {
+        set(w, k % 2, numbered(k), "v");
+    }
+    set(w, 1, "k0", NULL);
+    for (uint32_t i = 2; i < 8; i++) {
+        leave(w, i - 2);
+        forget(w, i - 1, i - 2);
+        join(w, i, i - 1, (start_options){0});
+        expect_uint(stats(w, i).key_count, 29);
+        expect_uint(stats(w, i).tombstone_count, 1);
+    }
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_released_member_relays_them_and_holds_none)
+{
+    world *w = open_world(t, 3);
+    w->nodes[1].lan = 1;
+    w->nodes[2].lan = 2;
+    start(w, 0, 0, (start_options){.is_released = true});
+    join(w, 1, 0, (start_options){0});
+    join(w, 2, 0, (start_options){0});
+    set(w, 1, "k", "v");
+    world_run(w, 20 * WORLD_S);
+    expect_uint(world_links(w, 2), 1);
+    expect_everywhere(w, "k", "v");
+    expect_uint(publishers(w, "k"), 6);
+    world_close(w);
+}
+
+typedef struct receipt {
+    uint32_t confirmed;
+    uint32_t too_old;
+    gb_err code;
+} receipt;
+
+static void on_receipt(world_node *node, const gb_event *event, void *user)
+{
+    (void)node;
+    receipt *r = user;
+    r->confirmed += event->kind == GB_EVENT_ANSWER && event->code == GB_OK;
+    r->too_old += event->kind == GB_EVENT_ANSWER && event->code == GB_ETOO_OLD;
+    r->code = event->kind == GB_EVENT_CALL_DONE ? event->code : r->code;
+}
+
+GB_TEST(shared_values, a_receipt_waits_for_the_members_that_keep_them)
+{
+    world *w = open_cluster(t, 3, 4);
+    join(w, 3, 0, (start_options){.is_released = true});
+    set(w, 2, "k", "first");
+    world_run(w, WORLD_S);
+    receipt r = {.code = GB_EAGAIN};
+    w->options.on_event = on_receipt;
+    w->options.on_event_user = &r;
+    gb_call call = {.size = sizeof call,
+                    .kind = GB_CALL_SHARED_RECEIPT,
+                    .timeout_us = 5 * WORLD_S,
+                    .group = GROUP,
+                    .key = TEXT("none")};
+    expect_err(gb_engine_call(engine(w, 1), w->now, 1, &call), GB_ENOTFOUND);
+    w->nodes[2].is_frozen = true;
+    expect_ok(try_set(w, 1, "k", NULL, 0, NULL));
+    call.key = TEXT("k");
+    expect_ok(gb_engine_call(engine(w, 1), w->now, 1, &call));
+    world_flush(w, 1);
+    world_run(w, WORLD_S);
+    expect_true(r.confirmed < 2);
+    expect_uint(r.too_old, 1);
+    expect_err(r.code, GB_EAGAIN);
+    w->nodes[2].is_frozen = false;
+    world_run(w, 100 * WORLD_MS);
+    expect_true(r.confirmed == 2 && r.code == GB_OK);
+    expect_everywhere(w, "k", "not set");
+    world_close(w);
+}
+
+/* ---- Limits ---------------------------------------------------------------------------------- */
+
+GB_TEST(shared_values, a_refusal_names_its_limit)
+{
+    world *w = open_cluster(t, 2, 2);
+    static char large[1100];
+    memset(large, 'x', sizeof large - 1);
+    gb_err_info info;
+    set(w, 0, "a", large);
+    set(w, 0, "b", "v");
+    configure(w, 0, "Cluster.MaxSharedKeys", "2");
+    configure(w, 0, "Cluster.MaxSharedSize", "1KiB");
+    expect_err(try_set(w, 1, "c", "v", 0, &info), GB_EKEYS);
+    expect_not_null(strstr(info.text, "Cluster.MaxSharedKeys"));
+    expect_err(try_set(w, 1, "b", "longer", 0, &info), GB_EKEYS);
+    expect_not_null(strstr(info.text, "Cluster.MaxSharedSize"));
+    expect_err(try_set(w, 1, large, "v", 0, &info), GB_EKEY_SIZE);
+    set(w, 1, "b", "w");
+    set(w, 1, "a", NULL);
+    set(w, 1, "c", "v");
+    expect_true(stats(w, 0).key_count == 2 && stats(w, 0).bytes == 6 && stats(w, 1).refused == 2);
+    world_close(w);
+}
+
+GB_TEST(shared_values, copies_do_not_count_against_the_limits_of_own_values)
+{
+    world *w = open_cluster(t, 2, 2);
+    static char large[2000];
+    memset(large, 'x', sizeof large - 1);
+    configure(w, 0, "Cluster.MaxKeysPerParticipant", "128");
+    configure(w, 0, "Cluster.MaxValueSize", "1KiB");
+    for (uint32_t k = 0; k < 200; k++) {
+        set(w, 0, numbered(k), large);
+    }
+    world_run(w, WORLD_S);
+    expect_uint(publishers(w, "k199"), 3);
+    for (uint32_t k = 0; k < 129; k++) {
+        expect_err(gb_engine_set(engine(w, 1), w->now, GB_LANE_USER, GROUP, TEXT(numbered(k)),
+                                 GB_VALUE_STRING, TEXT("v"), 0),
+                   k < 128 ? GB_OK : GB_EKEYS);
+    }
+    world_close(w);
+}
+
+/* ---- Purges ---------------------------------------------------------------------------------- */
+
+/* The purging members never see the deleted value or its writer. */
+GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_and_loses_nothing)
+{
+    world *w = open_cluster(t, 2, 5);
+    set(w, 0, "kept", "v");
+    set(w, 0, "deleted", "first");
+    directory old = save(w, 0);
+    set(w, 1, "deleted", "second");
+    set(w, 1, "deleted", NULL);
+    for (uint32_t i = 2; i < 4; i++) {
+        leave(w, i - 2);
+        forget(w, i - 1, i - 2);
+        join(w, i, i - 1, (start_options){0});
+    }
+    force_purge(w, 3);
+    force_purge(w, 2);
+    directory recent = save(w, 2);
+    expect_true(recent.count == 4); /* one value, two deletions and one purge record */
+    world_kill(w, 2);
+    world_kill(w, 3);
+
+    start(w, 0, 0, (start_options){.stored = &old, .clock_us = -(int64_t)HOUR});
+    join(w, 4, 0, (start_options){0});
+    expect_everywhere(w, "deleted", "first");
+    set(w, 0, "new", "v");
+    start(w, 2, 2, (start_options){.stored = &recent});
+    meet(w, 2, 0);
+    expect_everywhere(w, "deleted", "not set");
+    expect_everywhere(w, "kept", "v");
+    expect_everywhere(w, "new", "v");
+    expect_uint(publishers(w, "deleted"), 0);
+    set(w, 0, "deleted", "again");
+    expect_everywhere(w, "deleted", "again");
+    discard(&old);
+    discard(&recent);
+    world_close(w);
+}
+
+GB_TEST(shared_values, both_sides_of_a_partition_may_write_delete_and_purge)
+{
+    world *w = open_cluster(t, 4, 4);
+    const char *keys[] = {"common", "deleted by 0", "deleted by 2"};
+    for (uint32_t i = 0; i < 3; i++) {
+        set(w, i, keys[i], "v");
+    }
+    world_run(w, WORLD_S);
+    w->nodes[2].part = w->nodes[3].part = 1;
+    for (uint32_t i = 0; i < 16; i++) {
+        if (i / 4 / 2 != i % 4 / 2) {
+            (void)world_cut_link(w, i / 4, i % 4);
+            act_on(w, i / 4, i % 4, GB_ACT_DEAD);
+        }
+    }
+    for (uint32_t i = 0; i < 4; i += 2) {
+        set(w, i + 1, numbered(i), "written apart");
+        set(w, i, keys[1 + i / 2], NULL);
+    }
+    force_purge(w, 0);
+    force_purge(w, 2);
+    w->nodes[2].part = w->nodes[3].part = 0;
+    world_run(w, 30 * WORLD_S);
+    for (uint32_t round = 0; round < 2; round++) {
+        expect_everywhere(w, keys[0], "v");
+        expect_everywhere(w, keys[1], "not set");
+        expect_everywhere(w, keys[2], "not set");
+        expect_everywhere(w, "k0", "written apart");
+        expect_everywhere(w, "k2", "written apart");
+        force_purge(w, 1);
+    }
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_purge_record_drops_the_oldest_idle_processes_beyond_its_limit)
+{
+    static gb_write_id covers[GB_PURGE_PROCESSES_MAX + 1];
+    for (uint32_t i = 0; i <= GB_PURGE_PROCESSES_MAX; i++) {
+        covers[i] = (gb_write_id){i, 5};
+    }
+    gb_buf out;
+    gb_buf_init(&out, t->allocator, GB_VALUE_SIZE_MAX);
+    gb_purge_record_encode(&out, covers, GB_PURGE_PROCESSES_MAX + 1, &(gb_write_id){0, 3}, 1);
+    gb_slice bytes = gb_slice_make(out.base, out.len);
+    expect_true(gb_purge_record_is_valid(bytes));
+    expect_false(gb_purge_record_is_valid(gb_slice_make(out.base, out.len - 1)));
+    const struct {
+        gb_write_id id;
+        bool is_obsolete;
+    } cases[] = {{{0, 2}, true}, {{0, 3}, false}, {{0, 6}, false}, {{1, 1}, false}, {{2, 5}, true}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        expect_true(gb_purge_record_makes_obsolete(bytes, &(gb_write){.id = cases[i].id}) ==
+                    cases[i].is_obsolete);
+    }
+    gb_buf_deinit(&out);
+}
+
+/* ---- Bad input and memory -------------------------------------------------------------------- */
+
+GB_TEST(shared_values, damaged_deltas_are_refused_or_harmless)
+{
+    world *w = open_cluster(t, 2, 3);
+    set(w, 0, "k", "v");
+    force_purge(w, 0);
+    set(w, 1, "k", "w");
+    directory good = save(w, 0);
+    start(w, 2, 2, (start_options){0});
+    uint32_t refused = 0;
+    for (uint32_t round = 0; round < 5000; round++) {
+        const gb_record *r = good.records[round % good.count];
+        uint8_t bytes[256];
+        gb_slice value = gb_record_value(r);
+        memcpy(bytes, value.base, value.len);
+        bytes[gb_rng_below(&t->rng, value.len)] = (uint8_t)gb_rng_below(&t->rng, 256);
+        const gb_delta delta = {.type = r->type,
+                                .group = gb_record_group(r),
+                                .key = gb_record_key(r),
+                                .value = gb_slice_make(bytes, value.len - round % 7 / 6)};
+        refused += gb_engine_restore_shared(engine(w, 2), w->now, &delta, false) == GB_EMALFORMED;
+    }
+    expect_true(refused > 500);
+    meet(w, 2, 0);
+    world_check(w);
+    discard(&good);
+    world_close(w);
+}
+
+static bool attempt(gb_test *t, const gb_allocator *allocator)
+{
+    gb_rng_init(&t->rng, 77);
+    world *w = world_open(
+        t, &(world_options){.node_count = 2, .engine_allocator = allocator, .may_fail = true});
+    bool is_done = true;
+    for (uint32_t i = 0; i < 2 && is_done; i++) {
+        w->nodes[i].is_join_deferred = true;
+        is_done = world_try_start(w, i, i == 0 ? "a" : "b", 0, &(uint32_t){0}, i) == GB_OK &&
+                  gb_engine_keep_config(engine(w, i)) == GB_OK;
+        if (is_done) {
+            gb_engine_keep_shared(engine(w, i));
+            gb_engine_join(engine(w, i), w->now);
+            is_done = try_set(w, i, "k", numbered(i), 0, NULL) == GB_OK;
+            world_run(w, 15 * WORLD_S);
+        }
+    }
+    is_done =
+        is_done && gb_engine_set_config(engine(w, 0), w->now, TEXT("Cluster.MaxSharedTombstones"),
+                                        TEXT("2")) == GB_OK;
+    for (uint32_t k = 0; k < 2 && is_done; k++) {
+        is_done = try_set(w, 1, numbered(k), NULL, 0, NULL) == GB_OK;
+    }
+    if (is_done) {
+        world_run(w, 30 * WORLD_S);
+        expect_everywhere(w, "k", "k1");
+        expect_uint(publishers(w, "k"), 3);
+        expect_true(stats(w, 0).tombstone_count == 1 && stats(w, 1).tombstone_count == 1);
+    }
+    world_close(w);
+    return is_done;
+}
+
+GB_TEST(shared_values, survives_the_failure_of_any_allocation)
+{
+    gb_test_each_allocation_failure(t, attempt);
+}

@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* values_write.c: this node's writes of shared values. */
+#include "engine/replication/admission.h"
+#include "engine/shared/holders.h"
+#include "engine/shared/values.h"
+#include "platform/alloc.h"
+#include "platform/err_info.h"
+
+#include <inttypes.h>
+
+/* Leaves room in the table for what other members write meanwhile. */
+#define OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
+#define SMALL_VALUE_SIZE 256u
+
+static gb_write_id next_id(const gb_engine *e)
+{
+    gb_write_id last = gb_values_of(e)->last_id;
+    if (last.number == 0) {
+        uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
+        return (gb_write_id){second << 32 | gb_values_process_tag(e->instance), 1};
+    }
+    return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
+                                    : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
+}
+
+/* Publishes a write in this node's lane, from where it is merged. */
+static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                      uint32_t ttl_ms)
+{
+    uint8_t small[GB_WRITE_HEADER_SIZE_MAX + SMALL_VALUE_SIZE];
+    uint8_t *large = write->value.len > SMALL_VALUE_SIZE
+                         ? gb_alloc(e->allocator, GB_WRITE_HEADER_SIZE_MAX + write->value.len)
+                         : NULL;
+    gb_err err = write->value.len > SMALL_VALUE_SIZE && large == NULL
+                     ? GB_ENOMEM
+                     : gb_shared_reserve(&gb_values_of(e)->table);
+    if (err == GB_OK) {
+        err = self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
+                       gb_write_encode(write, large != NULL ? large : small), ttl_ms);
+    }
+    if (err == GB_OK) {
+        gb_values_of(e)->last_id = write->id;
+    }
+    gb_free(e->allocator, large);
+    return err;
+}
+
+gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
+{
+    const gb_write write = {.stamp = until,
+                            .writer = engine_name(e),
+                            .type = GB_WRITE_PURGE,
+                            .id = next_id(e),
+                            .value = record};
+    char key[GB_WRITE_OWN_KEY_SIZE];
+    return publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
+}
+
+static gb_err check_write(gb_slice group, gb_slice key, uint8_t type, gb_slice value,
+                          gb_err_info *info)
+{
+    if (group.len == 0 || group.len > GB_SHARED_GROUP_SIZE_MAX) {
+        return gb_err_info_set(info, GB_EGROUP, 0,
+                               "the group of a shared value must have 1 to %d bytes, not %zu",
+                               GB_SHARED_GROUP_SIZE_MAX, group.len);
+    }
+    if (key.len > GB_KEY_SIZE_MAX) {
+        return gb_err_info_set(info, GB_EKEY_SIZE, 0, "the key has %zu bytes, but the limit is %d",
+                               key.len, GB_KEY_SIZE_MAX);
+    }
+    if (value.len > GB_SHARED_VALUE_SIZE_MAX) {
+        return gb_err_info_set(info, GB_EVALUE_SIZE, 0,
+                               "the value has %zu bytes, but the limit for a shared value is %zu",
+                               value.len, GB_SHARED_VALUE_SIZE_MAX);
+    }
+    gb_err err = type == GB_VALUE_TOMBSTONE ? GB_OK : gb_value_check(type, value);
+    return err == GB_OK ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));
+}
+
+/* `held` is the winner of the key, or NULL. A write that adds nothing is always allowed, so a
+ * cluster that is over a limit can get back under it. */
+static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size_t name_size,
+                           const gb_write *write, gb_err_info *info)
+{
+    bool is_new = held == NULL || !gb_write_is_value(held);
+    uint64_t freed = is_new ? 0 : name_size + held->value.len;
+    uint64_t added = gb_write_is_value(write) ? name_size + write->value.len : 0;
+    if (is_new && gb_write_is_value(write) && v->key_count >= v->key_limit) {
+        return gb_err_info_set(info, GB_EKEYS, 0,
+                               "the cluster has %" PRIu64
+                               " shared values, and the limit is %" PRIu64 " (" GB_LIMIT_KEYS ")",
+                               v->key_count, v->key_limit);
+    }
+    if (added > freed && v->bytes - freed + added > v->bytes_limit) {
+        return gb_err_info_set(info, GB_EKEYS, 0,
+                               "the shared values would have %" PRIu64
+                               " bytes, but the limit is %" PRIu64 " (" GB_LIMIT_SIZE ")",
+                               v->bytes - freed + added, v->bytes_limit);
+    }
+    if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
+        return gb_err_info_set(info, GB_EKEYS, 0,
+                               "the limit of %u shared values and deletions is reached; deletions "
+                               "are purged some seconds after the members have stopped changing",
+                               OWN_ENTRIES_MAX);
+    }
+    return GB_OK;
+}
+
+static uint64_t next_stamp(const gb_engine *e, const gb_write *held)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    uint64_t wall = gb_values_wall_us(e);
+    /* The second condition fails after a wrong clock was corrected. */
+    bool is_behind = v->clock >= wall && v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX;
+    uint64_t stamp = is_behind ? v->clock + 1 : wall;
+    /* Other members may still have a deletion that was purged here. */
+    uint64_t to_beat = held != NULL ? held->stamp : v->purged_until;
+    return stamp > to_beat ? stamp : to_beat + 1;
+}
+
+/* The mark goes first, so that no member can purge the write without covering what it replaced. */
+static gb_err publish_mark(gb_engine *e, gb_write_id replaced)
+{
+    gb_shared_entry *mark = NULL;
+    gb_err err = gb_values_mark(e, replaced, &mark);
+    return err == GB_OK && mark != NULL ? gb_holders_ensure_copy(e, &gb_values_of(e)->table, mark)
+                                        : err;
+}
+
+static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
+                            uint32_t ttl_ms, gb_err_info *info)
+{
+    gb_shared_values *v = gb_values_of(e);
+    uint8_t buffer[GB_GROUP_SIZE_MAX];
+    gb_slice full_group = gb_shared_group(group, buffer);
+    const gb_shared_entry *entry = gb_shared_find(&v->table, full_group, key);
+    const gb_write winner = entry != NULL ? gb_write_view(gb_shared_record(entry)) : (gb_write){0};
+    const gb_write *held = entry != NULL ? &winner : NULL;
+    gb_err err = check_limits(v, held, group.len + key.len, write, info);
+    if (err != GB_OK) {
+        v->refused++;
+        return err;
+    }
+    write->stamp = next_stamp(e, held);
+    write->writer = engine_name(e);
+    write->id = next_id(e);
+    write->written_ms = gb_values_wall_us(e) / 1000;
+    if (write->stamp > GB_STAMP_MAX) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
+    }
+    if (held != NULL && held->id.process != write->id.process) {
+        err = publish_mark(e, held->id);
+    }
+    if (err == GB_OK) {
+        err = publish(e, full_group, key, write, ttl_ms);
+    }
+    if (err == GB_EKEYS) {
+        v->refused++;
+        return gb_err_info_set(info, err, 0,
+                               "this node publishes %d keys, which is the limit; that includes "
+                               "those withdrawn within Cluster.TombstoneGrace",
+                               GB_KEYS_PER_PARTICIPANT_MAX);
+    }
+    v->writes += err == GB_OK ? 1 : 0;
+    return err == GB_OK ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));
+}
+
+static gb_err write_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key, uint8_t type,
+                           gb_slice value, uint32_t ttl_ms, gb_err_info *info)
+{
+    engine_at(e, now);
+    gb_err_info_clear(info);
+    if (!e->shared.is_kept) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "the engine keeps no shared values");
+    }
+    if (e->is_stopped || e->is_leaving) {
+        return gb_err_info_set(info, GB_ECLOSED, 0, "the node has stopped");
+    }
+    gb_err err = check_write(group, key, type, value, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    /* The second condition: an earlier allocation has failed, and is not made up for yet. */
+    if (gb_values_open(e) != GB_OK || e->own.kept != NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "%s", gb_strerror(GB_ENOMEM));
+    }
+    return write_checked(e, group, key, &(gb_write){.type = type, .value = value}, ttl_ms, info);
+}
+
+gb_err gb_engine_set_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
+                            uint8_t type, gb_slice value, uint32_t ttl_ms, gb_err_info *info)
+{
+    return type == GB_VALUE_TOMBSTONE
+               ? gb_err_info_set(info, GB_ETYPE, 0, "%s", gb_strerror(GB_ETYPE))
+               : write_shared(e, now, group, key, type, value, ttl_ms, info);
+}
+
+gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
+                               gb_err_info *info)
+{
+    return write_shared(e, now, group, key, GB_VALUE_TOMBSTONE, gb_slice_make(NULL, 0), 0, info);
+}
