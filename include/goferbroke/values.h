@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* values.h: typed access to the values in GB_LANE_USER. All functions are thread-safe. */
+/* values.h: typed access to the values in GB_LANE_USER and to shared values. All functions are
+ * thread-safe. */
 #ifndef GOFERBROKE_VALUES_H
 #define GOFERBROKE_VALUES_H
 
@@ -44,6 +45,36 @@ GB_EXTERN gb_err gb_node_get_string(gb_node *node, const char *member, const cha
                                     const char *key, char *out, size_t capacity, size_t *size);
 GB_EXTERN gb_err gb_node_get_bytes(gb_node *node, const char *member, const char *group,
                                    const char *key, void *out, size_t capacity, size_t *size);
+
+/* The same for shared values (shared.h). The setters wait for the node's thread, and have the
+ * errors of gb_node_set_shared. */
+GB_EXTERN gb_err gb_node_set_shared_string(gb_node *node, const char *group, const char *key,
+                                           const char *value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_shared_bytes(gb_node *node, const char *group, const char *key,
+                                          const void *value, size_t size, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_shared_int(gb_node *node, const char *group, const char *key,
+                                        gb_value_type type, int64_t value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_shared_uint(gb_node *node, const char *group, const char *key,
+                                         gb_value_type type, uint64_t value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_shared_double(gb_node *node, const char *group, const char *key,
+                                           double value, uint64_t ttl_ms);
+GB_EXTERN gb_err gb_node_set_shared_bool(gb_node *node, const char *group, const char *key,
+                                         bool value, uint64_t ttl_ms);
+
+/* Errors: GB_ENOTFOUND, GB_EAGAIN (the key is not known here, and the node is not synced yet),
+ * GB_ETYPE, GB_ETOOBIG. */
+GB_EXTERN gb_err gb_node_get_shared_int(gb_node *node, const char *group, const char *key,
+                                        int64_t *out);
+GB_EXTERN gb_err gb_node_get_shared_uint(gb_node *node, const char *group, const char *key,
+                                         uint64_t *out);
+GB_EXTERN gb_err gb_node_get_shared_double(gb_node *node, const char *group, const char *key,
+                                           double *out);
+GB_EXTERN gb_err gb_node_get_shared_bool(gb_node *node, const char *group, const char *key,
+                                         bool *out);
+GB_EXTERN gb_err gb_node_get_shared_string(gb_node *node, const char *group, const char *key,
+                                           char *out, size_t capacity, size_t *size);
+GB_EXTERN gb_err gb_node_get_shared_bytes(gb_node *node, const char *group, const char *key,
+                                          void *out, size_t capacity, size_t *size);
 
 #ifdef __cplusplus
 }

@@ -50,7 +50,7 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let revocationListOutdated = Self(rawValue: "revocation_list_outdated")
         /// The node has revocation lists, but none from a CA that it knows.
         public static let revocationListUnmatched = Self(rawValue: "revocation_list_unmatched")
-        /// The data directory had been used before, but had no journal when the node started.
+        /// The data directory had been used before, but had lost its journal or its shared values when the node started.
         public static let dataDirectoryIncomplete = Self(rawValue: "data_directory_incomplete")
         /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.
         public static let tlsFilesUnusable = Self(rawValue: "tls_files_unusable")
@@ -68,6 +68,10 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let discoveryFailed = Self(rawValue: "discovery_failed")
         /// The node has joined, but has waited for `MinimumMembers` for at least 10 seconds and is not ready.
         public static let tooFewMembers = Self(rawValue: "too_few_members")
+        /// A member's latest write of a shared value is dated more than 5 minutes ahead of this node's clock.
+        public static let sharedClockSkew = Self(rawValue: "shared_clock_skew")
+        /// The shared values have reached 90% of `Cluster.MaxSharedKeys` or `Cluster.MaxSharedSize`.
+        public static let sharedNearLimit = Self(rawValue: "shared_near_limit")
     }
 
     /// How urgent a problem is. Later releases may add severities, so a `switch` needs a `default`.

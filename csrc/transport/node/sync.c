@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sync.c: lets threads of the host wait until the node's own changes are on disk.
+/* sync.c: lets threads of the host wait until own or shared values are on disk.
  *
  * A round has two phases. First the loop applies the changes that were accepted before the calls it
  * serves. Then the store writes them. Calls that arrive during a round share the next one. */
@@ -7,8 +7,8 @@
 
 #include "platform/err_info.h"
 
-/* With a `group`, only the outcome for that group and `key` counts. */
-static gb_err sync_wait(gb_node *node, const gb_slice *group, gb_slice key, gb_err_info *info)
+/* Waits for a round that begins after this call. On success it returns with loop->mutex held. */
+static gb_err await_round(gb_node *node, uint64_t *call, gb_err_info *info)
 {
     gb_loop *loop = node->loop;
     gb_err_info_clear(info);
@@ -20,19 +20,31 @@ static gb_err sync_wait(gb_node *node, const gb_slice *group, gb_slice key, gb_e
         return gb_err_info_set(info, GB_EBUSY, 0, "cannot sync on the loop's thread");
     }
     gb_sync_state *sync = &node->sync;
-    uint64_t call = atomic_fetch_add(&sync->requested, 1) + 1;
+    *call = atomic_fetch_add(&sync->requested, 1) + 1;
     gb_loop_post(loop, &node->task);
     (void)pthread_mutex_lock(&loop->mutex);
-    while (sync->finished < call) {
+    while (sync->finished < *call) {
         (void)pthread_cond_wait(&loop->changed, &loop->mutex);
     }
+    return GB_OK;
+}
+
+/* With a `group`, only the outcome for that group and `key` counts. */
+static gb_err sync_wait(gb_node *node, const gb_slice *group, gb_slice key, gb_err_info *info)
+{
+    uint64_t call = 0;
+    gb_err err = await_round(node, &call, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    const gb_sync_state *sync = &node->sync;
     bool is_spared = group != NULL && call > sync->failed_wholly &&
                      !gb_key_filter_may_hold(&sync->unwritten, *group, key);
-    gb_err err = call <= sync->failed && !is_spared ? sync->error.code : GB_OK;
+    err = call <= sync->failed && !is_spared ? sync->error.code : GB_OK;
     if (err != GB_OK && info != NULL) {
         *info = sync->error;
     }
-    (void)pthread_mutex_unlock(&loop->mutex);
+    (void)pthread_mutex_unlock(&node->loop->mutex);
     return err;
 }
 
@@ -44,6 +56,18 @@ gb_err gb_node_sync(gb_node *node, gb_err_info *info)
 gb_err gb_node_sync_key(gb_node *node, gb_slice group, gb_slice key, gb_err_info *info)
 {
     return sync_wait(node, &group, key, info);
+}
+
+gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info)
+{
+    uint64_t call = 0;
+    gb_err err = await_round(node, &call, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    int status = call <= node->sync.shared_failed ? node->sync.shared_status : 0;
+    (void)pthread_mutex_unlock(&node->loop->mutex);
+    return gb_store_describe(node->store, status, info);
 }
 
 gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info)
@@ -72,7 +96,7 @@ void gb_node_advance_sync(gb_node *node)
     }
 }
 
-void gb_node_on_synced(void *user, int status)
+void gb_node_on_synced(void *user, int status, int shared_status)
 {
     gb_node *node = user;
     gb_sync_state *sync = &node->sync;
@@ -95,6 +119,10 @@ void gb_node_on_synced(void *user, int status)
         } else {
             sync->failed_wholly = sync->serving;
         }
+    }
+    if (shared_status != 0) {
+        sync->shared_failed = sync->serving;
+        sync->shared_status = shared_status;
     }
     (void)pthread_cond_broadcast(&node->loop->changed);
     (void)pthread_mutex_unlock(&node->loop->mutex);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* journal.h: the format of the file `journal`: own user deltas, appended as they are set.
+/* journal.h: the format of the files `journal` and `shared`: deltas, appended as they are set.
  *
- *   file:  "GBDJ", u32 format version 1, u32 CRC-32C of these 8 bytes; then entries
+ *   file:  "GBDJ" (`shared`: "GBDS"), u32 format version 1, u32 CRC-32C of these 8 bytes; entries
  *   entry: u32 body size, u32 CRC-32C of the 4 bytes before, u32 CRC-32C of the body; then the body
  *   body:  u8 kind (1 set, 2 delete, 3 seal), u8 value type, u64 expiry (milliseconds since 1970,
  * 0: never), u32 TTL as set in milliseconds, u8 group size, u16 key size, u32 value size, the bytes
@@ -28,6 +28,18 @@
 /* The largest offset that a gap header can hold. */
 #define GB_JOURNAL_GAP_END_MAX ((UINT64_C(1) << 40) - 1)
 
+typedef enum gb_journal_kind {
+    GB_JOURNAL_OWN, /* the node's own user deltas */
+    /* The deltas that carry shared values. Their deletions and purges are set entries too, and an
+     * expired entry is kept, because it counts as a deletion. */
+    GB_JOURNAL_SHARED,
+    GB_JOURNAL_KIND_COUNT,
+} gb_journal_kind;
+
+/* The file's name in the data directory, and its name while it is being rewritten. */
+const char *gb_journal_name(gb_journal_kind kind);
+const char *gb_journal_new_name(gb_journal_kind kind);
+
 /* Bytes of the file that are not part of the journal. */
 typedef struct gb_journal_gap {
     uint64_t start;
@@ -38,7 +50,8 @@ typedef struct gb_journal_gap {
 } gb_journal_gap;
 
 /* With NULL, encodes the ordinary header. */
-void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], const gb_journal_gap *gap);
+void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], gb_journal_kind kind,
+                              const gb_journal_gap *gap);
 /* Returns false if this is not a gap header that fits a file of this size. */
 bool gb_journal_decode_gap(const uint8_t header[GB_JOURNAL_HEADER_SIZE], uint64_t file_size,
                            gb_journal_gap *gap);
@@ -50,7 +63,7 @@ typedef struct gb_journal_delta {
 } gb_journal_delta;
 
 typedef struct gb_journal_content {
-    gb_journal_delta *deltas; /* in the order of their last change; expired ones are left out */
+    gb_journal_delta *deltas; /* in the order of their last change; without expired own ones */
     size_t count;
     uint64_t size;      /* of the file up to the last whole entry */
     uint64_t live_size; /* of the entries of `deltas` */
@@ -60,7 +73,7 @@ typedef struct gb_journal_content {
 
 /* Bytes that a delta's entry takes. */
 size_t gb_journal_entry_size(const gb_record *record);
-void gb_journal_append_header(gb_buf *out);
+void gb_journal_append_header(gb_buf *out, gb_journal_kind kind);
 void gb_journal_append_set(gb_buf *out, const gb_record *record, uint64_t expires_ms);
 void gb_journal_append_delete(gb_buf *out, gb_slice group, gb_slice key);
 /* `at`: where it will stand in the file. */
@@ -87,8 +100,8 @@ bool gb_journal_next_entry(gb_slice *entries, gb_journal_entry *out);
 /* Read all of `file`, from its beginning. `now_ms`: since 1970. `content` is to be given to
  * gb_journal_content_deinit also on failure.
  * Errors: GB_ESTORE with "journal: damaged at byte N" or so, GB_EIO, GB_ENOMEM. */
-gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, uint64_t now_ms,
-                       gb_journal_content *content, gb_err_info *info);
+gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, gb_journal_kind kind,
+                       uint64_t now_ms, gb_journal_content *content, gb_err_info *info);
 void gb_journal_content_deinit(const gb_allocator *allocator, gb_journal_content *content);
 
 #endif

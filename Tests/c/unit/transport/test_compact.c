@@ -38,7 +38,7 @@ static void history_open(history *h, gb_test *t, uint64_t seed)
     *h = (history){.t = t};
     gb_rng_init(&h->rng, seed);
     gb_buf_init(&h->journal, t->allocator, GB_MIB);
-    gb_journal_append_header(&h->journal);
+    gb_journal_append_header(&h->journal, GB_JOURNAL_OWN);
 }
 
 static void history_close(history *h)
@@ -84,7 +84,7 @@ static void load(gb_test *t, const gb_buf *bytes, gb_journal_content *content)
 {
     FILE *file = fmemopen(bytes->base, bytes->len, "rb");
     expect_not_null(file);
-    gb_err err = gb_journal_load(t->allocator, file, 0, content, NULL);
+    gb_err err = gb_journal_load(t->allocator, file, GB_JOURNAL_OWN, 0, content, NULL);
     (void)fclose(file);
     expect_ok(err);
     expect_uint(content->torn_size, 0);
@@ -175,8 +175,9 @@ static int disk_sync(void *user)
 
 static void disk_open(disk *d, history *h, const gb_buf *bytes)
 {
-    *d = (disk){.history = h,
-                .file = {disk_read, disk_write, disk_truncate, disk_sync, d, bytes->len}};
+    *d = (disk){
+        .history = h,
+        .file = {disk_read, disk_write, disk_truncate, disk_sync, d, bytes->len, GB_JOURNAL_OWN}};
     gb_buf_init(&d->cache, h->t->allocator, GB_MIB);
     gb_buf_init(&d->stable, h->t->allocator, GB_MIB);
     copy(&d->cache, bytes);
@@ -346,11 +347,12 @@ GB_TEST(compact, damage_in_a_journal_with_a_gap_is_refused)
     history_open(&h, t, 1);
     set_synced(&h, 0, 10);
     gb_buf_truncate(&h.journal, h.journal.len - GB_JOURNAL_ENTRY_FIXED_SIZE);
-    gb_journal_encode_header(h.journal.base, &(gb_journal_gap){.start = 20, .end = 21});
+    gb_journal_encode_header(h.journal.base, GB_JOURNAL_OWN,
+                             &(gb_journal_gap){.start = 20, .end = 21});
     FILE *file = fmemopen(h.journal.base, h.journal.len, "rb");
     expect_not_null(file);
     gb_journal_content content;
-    expect_err(gb_journal_load(t->allocator, file, 0, &content, NULL), GB_ESTORE);
+    expect_err(gb_journal_load(t->allocator, file, GB_JOURNAL_OWN, 0, &content, NULL), GB_ESTORE);
     (void)fclose(file);
     gb_journal_content_deinit(t->allocator, &content);
     history_close(&h);

@@ -68,7 +68,7 @@ static long size_on_disk(const stored_node *s, const char *key)
     }
     gb_journal_content content;
     long size = -1;
-    if (gb_journal_load(gb_allocator_default(), file, 0, &content, NULL) == GB_OK) {
+    if (gb_journal_load(gb_allocator_default(), file, GB_JOURNAL_OWN, 0, &content, NULL) == GB_OK) {
         for (size_t i = 0; i < content.count; i++) {
             const gb_record *record = content.deltas[i].record;
             if (gb_slice_equal(gb_record_key(record), gb_slice_from_str(key))) {

@@ -28,7 +28,7 @@ static gb_err load(gb_test *t, const uint8_t *bytes, size_t len, gb_journal_cont
     FILE *file = tmpfile();
     expect_not_null(file);
     expect_uint(fwrite(bytes, 1, len, file), len);
-    gb_err err = gb_journal_load(t->allocator, file, NOW_MS, content, info);
+    gb_err err = gb_journal_load(t->allocator, file, GB_JOURNAL_OWN, NOW_MS, content, info);
     (void)fclose(file);
     return err;
 }
@@ -37,7 +37,7 @@ static gb_err load(gb_test *t, const uint8_t *bytes, size_t len, gb_journal_cont
 static void sample(gb_test *t, gb_buf *buf)
 {
     gb_buf_init(buf, t->allocator, 100000);
-    gb_journal_append_header(buf);
+    gb_journal_append_header(buf, GB_JOURNAL_OWN);
     append(t, buf, "a", "1", 0);
     append(t, buf, "b", "2", 0);
     append(t, buf, "a", "3", 0);
@@ -153,7 +153,7 @@ GB_TEST(journal, an_unknown_version_is_refused)
 {
     gb_buf buf;
     gb_buf_init(&buf, t->allocator, 100);
-    gb_journal_append_header(&buf);
+    gb_journal_append_header(&buf, GB_JOURNAL_OWN);
     /* Version 2 with a right checksum. */
     static const uint8_t header[] = {'G', 'B', 'D', 'J', 0, 0, 0, 2, 0, 0, 0, 0};
     uint8_t changed[sizeof header];
@@ -174,7 +174,7 @@ static bool attempt_load(gb_test *t, const gb_allocator *allocator)
     uint8_t bytes[4096];
     gb_buf buf;
     gb_buf_init(&buf, gb_allocator_default(), sizeof bytes);
-    gb_journal_append_header(&buf);
+    gb_journal_append_header(&buf, GB_JOURNAL_OWN);
     gb_journal_append_delete(&buf, gb_slice_from_str("g"), gb_slice_from_str("x"));
     const gb_delta delta = {.type = GB_VALUE_STRING,
                             .group = gb_slice_from_str("g"),
@@ -191,7 +191,7 @@ static bool attempt_load(gb_test *t, const gb_allocator *allocator)
     gb_buf_deinit(&buf);
     gb_journal_content content;
     gb_err_info info;
-    gb_err err = gb_journal_load(allocator, file, NOW_MS, &content, &info);
+    gb_err err = gb_journal_load(allocator, file, GB_JOURNAL_OWN, NOW_MS, &content, &info);
     (void)fclose(file);
     gb_journal_content_deinit(allocator, &content);
     expect_true(err == GB_OK || err == GB_ENOMEM);
