@@ -156,6 +156,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     if (node->store != NULL) {
         err = gb_store_finish(node->store, info);
         gb_store_close(node->store);
+        node->store = NULL;
     }
     if (err == GB_OK && node->sync.ever_dropped != GB_OK) {
         err = gb_err_info_set(info, GB_ESTORE, 0, "an accepted change was dropped: %s",

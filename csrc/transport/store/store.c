@@ -2,6 +2,7 @@
 /* store.c: loading the data directory, and writing it from the loop. */
 #include "transport/store/store.h"
 
+#include "engine/shared/value_form.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "transport/store/backlog.h"
@@ -345,13 +346,8 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
      */
     journal->is_behind = journal->is_behind || journal->fd < 0 ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
+    journal->should_shrink = journal->should_shrink || gb_write_view(record).type == GB_WRITE_PURGE;
     journal->change_count++;
-    store_schedule(store, GB_JOURNAL_SYNC_MS);
-}
-
-void gb_store_shrink_shared(gb_store *store)
-{
-    store->journals[GB_JOURNAL_SHARED].should_shrink = true;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 

@@ -76,10 +76,8 @@ void gb_store_stop(gb_store *store);
 bool gb_store_is_running(const gb_store *store);
 /* An own user delta was set or deleted in the map. */
 void gb_store_changed(gb_store *store, const gb_record *record);
-/* The engine has a new winner among the shared values. */
+/* The engine has a new winner among the shared values. After a purge the file is rewritten. */
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
-/* A purge has removed shared values, so their file is rewritten. */
-void gb_store_shrink_shared(gb_store *store);
 /* Writes all changes so far without the usual pause, then calls the `synced` hook. */
 void gb_store_sync(gb_store *store);
 /* Call from the `synced` hook with its `status`. If the write only ran out of room, returns true

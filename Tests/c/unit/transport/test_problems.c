@@ -115,6 +115,24 @@ GB_TEST(conditions, too_few_members_is_a_problem_after_10_seconds)
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, shared_values_near_a_limit_are_one_problem_while_they_hover)
+{
+    gb_problems p;
+    open_virtual(t, &p);
+    gb_shared_stats stats = {.key_count_max = 10, .bytes = 899, .bytes_max = 1000};
+    expect_true(gb_check_shared(&p, &stats));
+    expect_at(t, &p, 0, "", "");
+    stats.bytes = 900;
+    expect_true(gb_check_shared(&p, &stats));
+    stats.bytes = 850;
+    expect_true(gb_check_shared(&p, &stats));
+    expect_at(t, &p, 1, "shared_near_limit", "(900 of 1000 bytes; Cluster.MaxSharedSize)");
+    stats.bytes = 849;
+    expect_false(gb_check_shared(&p, &stats));
+    expect_at(t, &p, 2, "", "");
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, each_limit_and_each_stalling_member_is_one_problem_for_2_minutes)
 {
     gb_problems p;
