@@ -10,6 +10,7 @@
 #include <signal.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 typedef struct path {
@@ -362,6 +363,7 @@ static rlim_t limit_files(gb_test *t, rlim_t size)
 static bool has_recovered(void *node)
 {
     return gb_node_storage_error(node, NULL) == GB_OK &&
+           !shared_has_problem(node, "data_directory_full") &&
            !shared_has_problem(node, "data_directory_unwritable");
 }
 
@@ -422,5 +424,135 @@ GB_TEST(shared_storage, closing_reports_a_value_that_could_not_be_stored)
     (void)limit_files(t, before);
     expect_ok(set);
     expect_err(closed, GB_ESTORE);
+    kit_close(&k);
+}
+
+static bool has_tried_to_mount(void *k)
+{
+    return size_of(k, "tried") >= 0;
+}
+
+/* Makes the directory "a" a file system of 1 MiB, which exists in a private mount namespace until
+ * the result is closed with pclose. Returns NULL where that is not allowed. */
+static FILE *mount_small_disk(kit *k)
+{
+    gb_test *t = k->t;
+    char line[512];
+    (void)snprintf(
+        line, sizeof line,
+        "cd '%s' && mkdir disk && unshare --mount sh -c 'mount -t tmpfs -o size=1m tmpfs "
+        "disk && ln -s /proc/$$/root$PWD/disk a && touch tried && exec cat' 2>/dev/null "
+        "|| touch tried",
+        kit_directory(k));
+    FILE *holder = popen(line, "w");
+    expect_not_null(holder);
+    kit_wait(k, "the mount", has_tried_to_mount, k);
+    struct statvfs disk;
+    if (statvfs(path_of(k, "a").text, &disk) != 0) {
+        (void)pclose(holder);
+        return NULL;
+    }
+    expect_uint((uint64_t)disk.f_blocks * disk.f_frsize, GB_MIB);
+    return holder;
+}
+
+static void expect_stored(kit *k, uint64_t count, size_t first_size)
+{
+    gb_test *t = k->t;
+    gb_node *copy = open_copy(k);
+    expect_uint(shared_stats(copy).key_count, count);
+    expect_uint(sized(copy, "0"), first_size);
+    expect_ok(gb_node_close(copy));
+}
+
+GB_TEST(shared_storage, a_disk_without_room_for_a_second_copy_is_compacted_in_place)
+{
+    enum { SIZE = 160000 };
+    kit k;
+    kit_open(&k, t);
+    FILE *holder = mount_small_disk(&k);
+    if (holder == NULL) {
+        (void)printf("skipped: mounting a tmpfs needs root on Linux\n");
+        kit_close(&k);
+        return;
+    }
+    shell(&k, "head -c 262144 /dev/zero > a/filler");
+    gb_node *a = open_stored(&k, "a", NULL);
+    shared_found(&k, a, "Cluster.MaxSharedTombstones", "2");
+    expect_ok(set_sized(a, "1", SIZE));
+    expect_ok(set_sized(a, "2", SIZE));
+    for (size_t i = 1; i <= 8; i++) {
+        expect_ok(set_sized(a, "0", SIZE + i));
+        expect_ok(gb_node_sync_shared(a, NULL));
+    }
+    expect_ok(set_sized(a, "3", SIZE));
+    expect_ok(gb_node_sync_shared(a, NULL));
+
+    /* The purge cannot be stored, so the file must keep the key that it removes from memory. */
+    expect_ok(set_sized(a, "4", SIZE));
+    expect_ok(shared_delete(a, "0"));
+    expect_ok(shared_delete(a, "x"));
+    expect_ok(shared_delete(a, "y"));
+    kit_wait(&k, "a purges", has_purged, a);
+    gb_err_info info;
+    expect_err(gb_node_sync_shared(a, &info), GB_ESTORE);
+    expect_int(info.system_code, -ENOSPC);
+    expect_true(shared_has_problem(a, "data_directory_full"));
+    expect_stored(&k, 4, SIZE + 8);
+
+    shell(&k, "rm a/filler");
+    kit_wait(&k, "the retry succeeds", has_recovered, a);
+    expect_true(size_of(&k, "a/shared") < 4 * SIZE + 2000);
+    expect_stored(&k, 4, 0);
+    expect_ok(gb_node_close(a));
+    expect_int(pclose(holder), 0);
+    kit_close(&k);
+}
+
+/* ---- Format 1 -------------------------------------------------------------------------------- */
+
+/* Tests/Compatibility/README.md describes the files. */
+static gb_node *open_fixture(kit *k, const char *name, const gb_node *seed)
+{
+    char line[400];
+    (void)snprintf(line, sizeof line,
+                   "mkdir %s && cat '%s/../Compatibility/shared-values-1/%s' > %s/shared", name,
+                   GB_VECTORS_DIR, name, name);
+    shell(k, line);
+    return open_stored(k, name, seed);
+}
+
+GB_TEST(shared_storage, format_1_keeps_its_values_and_deletions)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *newer = open_fixture(&k, "newer", NULL);
+    gb_node *older = open_fixture(&k, "older", newer);
+    int64_t integer = 0;
+    expect_ok(gb_node_get_shared_int(newer, "numbers", "int", &integer));
+    expect_int(integer, -42);
+    expect_uint(sized(newer, "bytes"), 300);
+    gb_shared_value value;
+    gb_record *record;
+    expect_ok(gb_node_get_shared(newer, S("test"), S("ttl"), &value, &record));
+    expect_slice(value.writer, S("a"));
+    expect_true(value.ttl_ms > 0 && value.written_ms > UINT64_C(1700000000000));
+    gb_node_record_release(newer, record);
+    expect_uint(shared_stats(newer).key_count, 4);
+    expect_true(shared_has(newer, "replaced", "new") && has_purged(newer));
+
+    static const char *const gone[] = {"purged", "deleted", "expired"};
+    for (size_t i = 0; i < 3; i++) {
+        expect_true(shared_has(older, gone[i], "old"));
+    }
+    expect_ok(gb_node_join(newer));
+    expect_ok(gb_node_join(older));
+    shared_wait(&k, older, "replaced", "new");
+    for (size_t i = 0; i < 3; i++) {
+        shared_wait(&k, older, gone[i], NULL);
+        expect_true(shared_has(newer, gone[i], NULL));
+    }
+    expect_ok(gb_node_close(older));
+    expect_ok(gb_node_close(newer));
     kit_close(&k);
 }
