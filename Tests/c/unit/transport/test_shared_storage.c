@@ -36,6 +36,7 @@ static void shell(kit *k, const char *commands)
     gb_test *t = k->t;
     char line[512];
     (void)snprintf(line, sizeof line, "cd '%s' && %s", kit_directory(k), commands);
+    /* NOLINTNEXTLINE(cert-env33-c): the test wrote the command */
     expect_int(system(line), 0);
 }
 
@@ -444,6 +445,7 @@ static FILE *mount_small_disk(kit *k)
         "disk && ln -s /proc/$$/root$PWD/disk a && touch tried && exec cat' 2>/dev/null "
         "|| touch tried",
         kit_directory(k));
+    /* NOLINTNEXTLINE(cert-env33-c): the test wrote the command */
     FILE *holder = popen(line, "w");
     expect_not_null(holder);
     kit_wait(k, "the mount", has_tried_to_mount, k);
