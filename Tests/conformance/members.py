@@ -18,6 +18,7 @@ LANGUAGES = ("swift", "c", "go", "python")
 TIMEOUT_MS = int(PATIENCE * 1000)
 
 View = collections.namedtuple("View", "name status generation port tags")
+Shared = collections.namedtuple("Shared", "kind value writer written stamp ttl_ms")
 Problem = collections.namedtuple("Problem", "code severity since summary advice")
 
 
@@ -35,6 +36,15 @@ def to_word(value):
 
 def text_of(word):
     return bytes.fromhex(word).decode()
+
+
+def value_of(kind, word):
+    parsers = {"string": text_of, "bytes": bytes.fromhex, "float64": float, "bool": {"true": True, "false": False}.get}
+    return parsers.get(kind, int)(word)
+
+
+def shared_of(kind, word, writer, written, stamp, ttl_ms):
+    return Shared(kind, value_of(kind, word), writer, int(written) / 1000, int(stamp), int(ttl_ms))
 
 
 def view_of(name, status, generation, port, *tags):
@@ -119,8 +129,7 @@ class Member(Process):
     def get(self, owner, group, key):
         """Returns the type and the value."""
         [[kind, word]] = self.do("get", owner, group, key)
-        parsers = {"string": text_of, "bytes": bytes.fromhex, "float64": float, "bool": {"true": True, "false": False}.get}
-        return kind, parsers.get(kind, int)(word)
+        return kind, value_of(kind, word)
 
     def value(self, owner, group, key):
         """None if the member or the key is unknown."""
@@ -130,6 +139,19 @@ class Member(Process):
             if refusal.kind not in ("not-found", "unknown-node"):
                 raise
             return None
+
+    def set_shared(self, group, key, value, kind="string", ttl_ms=0):
+        self.do("shared-set", group, key, kind, to_word(value), ttl_ms)
+
+    def get_shared(self, group, key):
+        [[_, *words]] = self.do("shared-get", group, key)
+        return shared_of(*words)
+
+    def list_shared(self, group):
+        return {key: shared_of(*words) for key, *words in self.do("shared-list", group)}
+
+    def shared_values(self, group):
+        return {key: shared.value for key, shared in self.list_shared(group).items()}
 
     def members(self):
         return {item[0]: view_of(*item) for item in self.do("members")}
@@ -152,6 +174,9 @@ class Member(Process):
 
     def receipt(self, group, key, timeout_ms=TIMEOUT_MS):
         return self._outcomes("receipt", group, key, timeout_ms)
+
+    def shared_receipt(self, group, key):
+        return self._outcomes("shared-receipt", group, key, TIMEOUT_MS)
 
     def _outcomes(self, *words):
         return {name: bytes.fromhex(payload) if kind == "ok" else kind for name, kind, payload in self.do(*words)}
@@ -207,6 +232,14 @@ class Member(Process):
 
     def expect_change(self, *change):
         self._wait(lambda: change in self.changes(), f"change {change}")
+
+    def shared_changes(self):
+        """What the watch of shared values has reported: (key, text), with None for a deletion."""
+        found = [words for words in self.events() if words[0] in ("shared", "shared-deleted")]
+        return [(words[1], text_of(words[2]) if words[0] == "shared" else None) for words in found]
+
+    def expect_shared_change(self, *change):
+        self._wait(lambda: change in self.shared_changes(), f"shared change {change}")
 
     def log_levels(self, code):
         """The levels of the log lines that name a problem's code."""

@@ -77,6 +77,35 @@ static inline gb_err bridge_delete(gb_node *node, _GoString_ group, _GoString_ k
     return gb_node_delete(node, GB_LANE_USER, bridge_slice(group), bridge_slice(key));
 }
 
+static inline gb_err bridge_set_shared(gb_node *node, _GoString_ group, _GoString_ key,
+                                       uint8_t type, _GoString_ value, uint64_t ttl_ms,
+                                       gb_err_info *info)
+{
+    return gb_node_set_shared(node, bridge_slice(group), bridge_slice(key), type,
+                              bridge_slice(value), ttl_ms, info);
+}
+
+static inline gb_err bridge_delete_shared(gb_node *node, _GoString_ group, _GoString_ key,
+                                          gb_err_info *info)
+{
+    return gb_node_delete_shared(node, bridge_slice(group), bridge_slice(key), info);
+}
+
+/* The caller releases `record`, which `value` points into. */
+typedef struct bridge_shared {
+    gb_shared_value value;
+    gb_record *record;
+    gb_err err;
+} bridge_shared;
+
+static inline bridge_shared bridge_get_shared(gb_node *node, _GoString_ group, _GoString_ key)
+{
+    bridge_shared out = {0};
+    out.err =
+        gb_node_get_shared(node, bridge_slice(group), bridge_slice(key), &out.value, &out.record);
+    return out;
+}
+
 static inline gb_err bridge_set_tag(gb_node *node, _GoString_ key, _GoString_ value)
 {
     return gb_node_set_tag(node, bridge_slice(key), bridge_slice(value));
@@ -132,6 +161,7 @@ static inline const gb_event *bridge_next_event(gb_node *node, const gb_event *p
 void goferbrokeVisitRecord(uintptr_t visitor, gb_record *record);
 void goferbrokeVisitMember(uintptr_t visitor, gb_member *member);
 void goferbrokeVisitProblem(uintptr_t visitor, gb_problem *problem);
+void goferbrokeVisitShared(uintptr_t visitor, gb_shared_value *value);
 
 static inline bool bridge_visit_record(void *visitor, const gb_record *record)
 {
@@ -149,6 +179,17 @@ static inline bool bridge_visit_problem(void *visitor, const gb_problem *problem
 {
     goferbrokeVisitProblem(*(uintptr_t *)visitor, (gb_problem *)problem);
     return true;
+}
+
+static inline bool bridge_visit_shared(void *visitor, const gb_shared_value *value)
+{
+    goferbrokeVisitShared(*(uintptr_t *)visitor, (gb_shared_value *)value);
+    return true;
+}
+
+static inline bool bridge_list_shared(gb_node *node, _GoString_ group, uintptr_t visitor)
+{
+    return gb_node_list_shared(node, bridge_slice(group), bridge_visit_shared, &visitor);
 }
 
 static inline gb_err bridge_problems(gb_node *node, uintptr_t visitor)

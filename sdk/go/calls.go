@@ -160,10 +160,7 @@ func (n *Node) beginCall(pending *pendingCall, timeout time.Duration, start call
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	code := start(&memory, C.uint64_t((timeout+time.Microsecond-1)/time.Microsecond), &id, &info)
-	if code == C.GB_ECLOSED {
-		return 0, n.stoppedError(pending.op)
-	}
-	err := checkInfo(pending.op, code, &info)
+	err := n.checkWithInfo(pending.op, code, &info)
 	if err == nil {
 		n.calls[id] = pending
 	}

@@ -24,9 +24,10 @@ const (
 	ErrGroup         Code = C.GB_EGROUP                // a key group is empty, too long or reserved
 	ErrKeySize       Code = C.GB_EKEY_SIZE             // a key is too long
 	ErrValueSize     Code = C.GB_EVALUE_SIZE           // a value or payload is too large
-	ErrTooManyKeys   Code = C.GB_EKEYS                 // the limit of keys or tags is reached
+	ErrTooManyKeys   Code = C.GB_EKEYS                 // a limit of keys, tags or shared values is reached
 	ErrType          Code = C.GB_ETYPE                 // the value has another or an unsupported type
 	ErrNotFound      Code = C.GB_ENOTFOUND             // there is no such key or tag
+	ErrNotSynced     Code = C.GB_EAGAIN                // shared values may be missing, because the node is not synced yet
 	ErrFull          Code = C.GB_EFULL                 // a queue is full; try again later
 	ErrTimeout       Code = C.GB_ETIMEDOUT             // no answer in time; the handler may have run
 	ErrUnknownMember Code = C.GB_EUNKNOWN_NODE         // there is no such member
@@ -36,7 +37,7 @@ const (
 	ErrNoHandler     Code = C.GB_ENO_HANDLER           // the member does not serve the topic, or is leaving
 	ErrHandler       Code = C.GB_EHANDLER              // the handler returned an error or panicked
 	ErrOverloaded    Code = C.GB_EOVERLOADED           // too many calls; the handler did not run
-	ErrTooOld        Code = C.GB_ETOO_OLD              // the member's release cannot answer calls
+	ErrTooOld        Code = C.GB_ETOO_OLD              // the member's release cannot answer calls or confirm shared values
 	ErrMemberDied    Code = C.GB_EDIED                 // the member went away; the handler may have run
 	ErrAnswerLost    Code = C.GB_EANSWER_LOST          // the handler may have run
 	ErrIncomplete    Code = C.GB_EINCOMPLETE           // not all required members succeeded
@@ -86,6 +87,14 @@ func checkInfo(op string, code C.gb_err, info *C.gb_err_info) error {
 		return nil
 	}
 	return &Error{op, Code(code), C.GoString(&info.text[0])}
+}
+
+// checkWithInfo is check for a function that can explain its error.
+func (n *Node) checkWithInfo(op string, code C.gb_err, info *C.gb_err_info) error {
+	if code == C.GB_ECLOSED {
+		return n.stoppedError(op)
+	}
+	return checkInfo(op, code, info)
 }
 
 func closedError(op string) error { return &Error{op, ErrClosed, "the node has stopped"} }

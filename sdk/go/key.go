@@ -44,11 +44,15 @@ func (k Key[T]) Get(n *Node, member string) (T, error) {
 	}
 	value, ok := decode[T](ValueType(raw._type), data)
 	if !ok {
-		wanted, _, _ := encode(value)
-		message := fmt.Sprintf("cannot read a value of type %v as %v", ValueType(raw._type), wanted)
-		return value, &Error{n.getOp(member, k.Group, k.Name), ErrType, message}
+		return value, wrongType[T](n.getOp(member, k.Group, k.Name), ValueType(raw._type))
 	}
 	return value, nil
+}
+
+func wrongType[T Value](op string, found ValueType) error {
+	var zero T
+	wanted, _, _ := encode(zero)
+	return &Error{op, ErrType, fmt.Sprintf("cannot read a value of type %v as %v", found, wanted)}
 }
 
 // Selector selects this key of every member, for Node.List and Node.Watch.
@@ -62,4 +66,42 @@ func (k Key[T]) From(delta Delta) (T, bool) {
 	}
 	value, ok := delta.Value.(T)
 	return value, ok
+}
+
+// A SharedKey names a shared value and fixes its type. The cluster has one value for it.
+type SharedKey[T Value] struct {
+	Group string
+	Name  string
+}
+
+// NewSharedKey returns the shared key name in group.
+func NewSharedKey[T Value](group, name string) SharedKey[T] { return SharedKey[T]{group, name} }
+
+// Set is Node.SetShared for this key.
+func (k SharedKey[T]) Set(n *Node, value T) error { return n.SetShared(k.Group, k.Name, value) }
+
+// SetWithTTL is Node.SetSharedWithTTL for this key.
+func (k SharedKey[T]) SetWithTTL(n *Node, value T, ttl time.Duration) error {
+	return n.SetSharedWithTTL(k.Group, k.Name, value, ttl)
+}
+
+// Delete is Node.DeleteShared for this key.
+func (k SharedKey[T]) Delete(n *Node) error { return n.DeleteShared(k.Group, k.Name) }
+
+// Get is Node.GetShared for this key. It returns ErrType unless the value has exactly the type T.
+func (k SharedKey[T]) Get(n *Node) (T, error) {
+	found, err := n.GetShared(k.Group, k.Name)
+	value, ok := found.Value.(T)
+	if err == nil && !ok {
+		err = wrongType[T](keyOp("get shared", k.Group, k.Name), found.ValueType)
+	}
+	return value, err
+}
+
+// Selector selects this key, for Node.ListShared and Node.WatchShared.
+func (k SharedKey[T]) Selector() Selector { return Key[T](k).Selector() }
+
+// From returns the Go value of a shared value, and whether it belongs to this key and has its type.
+func (k SharedKey[T]) From(shared SharedValue) (T, bool) {
+	return Key[T](k).From(Delta{KeyGroup: shared.KeyGroup, Key: shared.Key, Value: shared.Value})
 }

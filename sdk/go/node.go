@@ -4,8 +4,9 @@
 // core through cgo, which needs a C compiler and the system's libuv, c-ares and OpenSSL. With the
 // build tag goferbroke_installed, it links the installed C library instead.
 //
-// Every member writes its own values and reads everyone's from a local copy. All methods of Node
-// are safe for concurrent use. The package client talks to a separate `gofer node` without cgo.
+// Every member writes its own values and reads everyone's from a local copy. Shared values belong to
+// the cluster, and any member may write them. All methods of Node are safe for concurrent use. The
+// package client talks to a separate `gofer node` without cgo.
 package goferbroke
 
 // #include "bridge.h"
@@ -67,6 +68,8 @@ type Node struct {
 	running     map[C.uint64_t]*runningCall
 	listeners   map[*queue[Event]]struct{}
 	watchers    map[*watcher]struct{}
+
+	sharedWatchers map[*sharedWatcher]struct{}
 }
 
 // Start opens a node and begins to join its cluster. It does not wait for that; see WaitSynced.
@@ -100,6 +103,8 @@ func Start(config Config) (*Node, error) {
 		running:      map[C.uint64_t]*runningCall{},
 		listeners:    map[*queue[Event]]struct{}{},
 		watchers:     map[*watcher]struct{}{},
+
+		sharedWatchers: map[*sharedWatcher]struct{}{},
 	}
 	n.life, n.endLife = context.WithCancel(context.Background())
 	n.problemReports = reportProblems(config.OnProblem)
@@ -263,7 +268,11 @@ func (n *Node) Join(ctx context.Context, addresses ...string) (int, error) {
 
 // Sync waits until all earlier changes are on disk. Without a data directory it returns ErrInvalid.
 func (n *Node) Sync(ctx context.Context) error {
-	const op = "sync"
+	return n.waitForDisk(ctx, "sync", func(info *C.gb_err_info) C.gb_err { return C.gb_node_sync(n.c, info) })
+}
+
+// waitForDisk runs a blocking function of the library on its own goroutine, so that ctx can end the wait.
+func (n *Node) waitForDisk(ctx context.Context, op string, wait func(*C.gb_err_info) C.gb_err) error {
 	if err := n.checkWait(ctx, op); err != nil {
 		return err
 	}
@@ -281,7 +290,7 @@ func (n *Node) Sync(ctx context.Context) error {
 		}
 		defer n.exit()
 		var info C.gb_err_info
-		result <- checkInfo(op, C.gb_node_sync(n.c, &info), &info)
+		result <- checkInfo(op, wait(&info), &info)
 	}()
 	select {
 	case err := <-result:

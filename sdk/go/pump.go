@@ -58,6 +58,8 @@ func (n *Node) dispatch(e *C.gb_event) {
 	switch e.kind {
 	case C.GB_EVENT_DELTA:
 		n.dispatchDelta(e)
+	case C.GB_EVENT_SHARED:
+		n.dispatchShared(e)
 	case C.GB_EVENT_CALL:
 		n.dispatchRequest(e)
 	case C.GB_EVENT_CALL_CANCELLED:

@@ -69,28 +69,49 @@ func (n *Node) SetOrdered(group, key string, value any) error {
 	return n.set(group, key, value, 0, true)
 }
 
-func (n *Node) set(group, key string, value any, ttl time.Duration, isOrdered bool) error {
+// A write holds the checked arguments of a set, as the library takes them.
+type write struct {
+	valueType C.uint8_t
+	data      string
+	ttlMs     C.uint64_t
+}
+
+func newWrite(verb, group, key string, value any, ttl time.Duration) (write, error) {
 	valueType, data, ok := encode(value)
 	if !ok {
 		message := fmt.Sprintf("cannot store a %T; use one of %s", value, strings.Join(typeNames[:], ", "))
-		return &Error{keyOp("set", group, key), ErrType, message}
+		return write{}, &Error{keyOp(verb, group, key), ErrType, message}
 	}
 	if ttl < 0 || ttl > maxTTL {
-		return &Error{keyOp("set", group, key), ErrInvalid, fmt.Sprintf("the TTL %v is not between 0 and %v", ttl, maxTTL)}
+		return write{}, &Error{keyOp(verb, group, key), ErrInvalid, fmt.Sprintf("the TTL %v is not between 0 and %v", ttl, maxTTL)}
 	}
-	if err := checkText("set", group, key); err != nil {
+	milliseconds := (ttl + time.Millisecond - 1) / time.Millisecond // Rounding down could give "never".
+	return write{C.uint8_t(valueType), data, C.uint64_t(milliseconds)}, checkText(verb, group, key)
+}
+
+// explain returns the error for a value that the library refused, if this package can say more.
+func (w write) explain(op string, code C.gb_err) error {
+	if code == C.GB_ETYPE && ValueType(w.valueType) == TypeString {
+		return &Error{op, ErrType, "a string must be valid UTF-8; use []byte for other data"}
+	}
+	return nil
+}
+
+func (n *Node) set(group, key string, value any, ttl time.Duration, isOrdered bool) error {
+	w, err := newWrite("set", group, key, value, ttl)
+	if err != nil {
 		return err
 	}
 	if !n.enter() {
 		return n.stoppedError("set")
 	}
 	defer n.exit()
-	milliseconds := (ttl + time.Millisecond - 1) / time.Millisecond // Rounding down could give "never".
-	if code := C.bridge_set(n.c, group, key, C.uint8_t(valueType), data, C.uint64_t(milliseconds), C.bool(isOrdered)); code != C.GB_OK {
-		if code == C.GB_ETYPE && valueType == TypeString {
-			return &Error{keyOp("set", group, key), ErrType, "a string must be valid UTF-8; use []byte for other data"}
+	if code := C.bridge_set(n.c, group, key, w.valueType, w.data, w.ttlMs, C.bool(isOrdered)); code != C.GB_OK {
+		op := keyOp("set", group, key)
+		if err := w.explain(op, code); err != nil {
+			return err
 		}
-		return n.check(keyOp("set", group, key), code)
+		return n.check(op, code)
 	}
 	return nil
 }

@@ -17,6 +17,11 @@ func goferbrokeVisitMember(visitor C.uintptr_t, member *C.gb_member) {
 	cgo.Handle(visitor).Value().(func(*C.gb_member))(member)
 }
 
+//export goferbrokeVisitShared
+func goferbrokeVisitShared(visitor C.uintptr_t, value *C.gb_shared_value) {
+	cgo.Handle(visitor).Value().(func(*C.gb_shared_value))(value)
+}
+
 //export goferbrokeVisitProblem
 func goferbrokeVisitProblem(visitor C.uintptr_t, problem *C.gb_problem) {
 	cgo.Handle(visitor).Value().(func(*C.gb_problem))(problem)

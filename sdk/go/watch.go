@@ -64,16 +64,18 @@ func (n *Node) Watch(ctx context.Context, selector Selector) (<-chan Change, err
 	return out, nil
 }
 
-// setWatching also tells the library which groups need events. The library then updates its list
+func (n *Node) setWatching(w *watcher, isWatching bool) { setWatcher(n, n.watchers, w, isWatching) }
+
+// setWatcher also tells the library which groups need events. The library then updates its list
 // of members, so that a following List includes a member that is just joining.
-func (n *Node) setWatching(w *watcher, isWatching bool) {
+func setWatcher[W comparable](n *Node, watchers map[W]struct{}, w W, isWatching bool) {
 	n.watchMu.Lock()
 	defer n.watchMu.Unlock()
 	n.mu.Lock()
 	if isWatching {
-		n.watchers[w] = struct{}{}
+		watchers[w] = struct{}{}
 	} else {
-		delete(n.watchers, w)
+		delete(watchers, w)
 	}
 	var bits C.uint64_t
 	for other := range n.watchers {
@@ -82,6 +84,9 @@ func (n *Node) setWatching(w *watcher, isWatching bool) {
 		}
 		bits |= C.bridge_watch_bit(other.selector.KeyGroup)
 	}
+	if len(n.sharedWatchers) > 0 {
+		bits |= C.gb_shared_watch_bit()
+	}
 	n.mu.Unlock()
 	if n.enter() {
 		C.gb_node_watch(n.c, bits)
@@ -89,17 +94,20 @@ func (n *Node) setWatching(w *watcher, isWatching bool) {
 	}
 }
 
+// deliver waits until the consumer takes the item. It returns false if the watch ends first.
+func deliver[T any](ctx context.Context, n *Node, out chan<- T, item T) bool {
+	select {
+	case out <- item:
+		return true
+	case <-ctx.Done():
+	case <-n.life.Done():
+	}
+	return false
+}
+
 // forward sends the current values and then the changes, until the watch ends.
 func (n *Node) forward(ctx context.Context, w *watcher, current []Delta, out chan<- Change) {
-	send := func(change Change) bool {
-		select {
-		case out <- change:
-			return true
-		case <-ctx.Done():
-		case <-n.life.Done():
-		}
-		return false
-	}
+	send := func(change Change) bool { return deliver(ctx, n, out, change) }
 	sent := snapshot{}
 	for {
 		for _, delta := range current {
@@ -197,5 +205,8 @@ func (n *Node) resetWatchers() {
 	defer n.mu.Unlock()
 	for w := range n.watchers {
 		w.changes.push(Change{Kind: ChangeReset})
+	}
+	for w := range n.sharedWatchers {
+		w.lag()
 	}
 }

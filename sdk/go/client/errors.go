@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 )
 
 // Error is a failure that the node or this package reports. Match it with errors.Is and one of the Err values,
@@ -51,6 +53,7 @@ var (
 	ErrWrongType     = &Error{Code: "wrong_type"}
 	ErrBusy          = &Error{Code: "busy"}
 	ErrNotJoined     = &Error{Code: "not_joined"}
+	ErrNotSynced     = &Error{Code: "not_synced"}
 	ErrGroupSize     = &Error{Code: "group_size"}
 	ErrKeySize       = &Error{Code: "key_size"}
 	ErrValueSize     = &Error{Code: "value_size"}
@@ -91,6 +94,14 @@ var (
 
 func failure(kind *Error, format string, arguments ...any) *Error {
 	return &Error{Code: kind.Code, Message: fmt.Sprintf(format, arguments...)}
+}
+
+// explainRefusal says what it means if the node does not know a verb for shared values.
+func explainRefusal(verb string, err error) error {
+	if strings.HasPrefix(verb, "shared_") && errors.Is(err, ErrUnknownVerb) {
+		return failure(ErrUnknownVerb, "the node is too old for shared values (it does not know the verb %q); upgrade it", verb)
+	}
+	return err
 }
 
 func wrap(kind *Error, what string, cause error) *Error {

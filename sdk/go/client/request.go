@@ -92,7 +92,7 @@ func decodeAnswer(payload []byte, result any) error {
 	return unmarshal(payload, result)
 }
 
-func (c *Client) roundTrip(ctx context.Context, class class, payload []byte, result any) error {
+func (c *Client) roundTrip(ctx context.Context, class class, verb string, payload []byte, result any) error {
 	x, err := c.start(ctx, class, typeRequest, payload)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (c *Client) roundTrip(ctx context.Context, class class, payload []byte, res
 	if err != nil {
 		return err
 	}
-	return decodeAnswer(answer, result)
+	return explainRefusal(verb, decodeAnswer(answer, result))
 }
 
 // do runs a verb for which `busy` means only that the node's queue for this connection was full. The node has done
@@ -113,7 +113,7 @@ func (c *Client) do(ctx context.Context, class class, verb string, fields reques
 		return err
 	}
 	for pause := time.Millisecond; ; {
-		if err := c.roundTrip(ctx, class, payload, result); !errors.Is(err, ErrBusy) {
+		if err := c.roundTrip(ctx, class, verb, payload, result); !errors.Is(err, ErrBusy) {
 			return err
 		}
 		if err := sleep(ctx, pause); err != nil {
@@ -183,7 +183,7 @@ func (c *Client) Call(ctx context.Context, verb string, fields map[string]any, r
 	if err != nil {
 		return err
 	}
-	return c.roundTrip(ctx, classCall, payload, result)
+	return c.roundTrip(ctx, classCall, verb, payload, result)
 }
 
 // CallStream sends any verb that answers with a stream. Each element is one JSON object.

@@ -29,26 +29,40 @@ type Entry struct {
 	Receipt *Receipt
 }
 
+// wireValue has the fields that a node's values and shared values have in common.
+type wireValue struct {
+	Event, Type string
+	Group, Key  blob
+	Value       json.RawMessage
+	TTL         uint32 `json:"ttl_ms"`
+}
+
+func (w *wireValue) entry() (e Entry, err error) {
+	e = Entry{
+		Group: string(w.Group), Key: string(w.Key), Type: w.Type,
+		TTL: time.Duration(w.TTL) * time.Millisecond, Deleted: w.Event == "deleted",
+	}
+	if len(w.Value) > 0 {
+		e.Value, err = decodeValue(w.Type, w.Value)
+	}
+	return e, err
+}
+
 // UnmarshalJSON reads the node's form of a value.
 func (e *Entry) UnmarshalJSON(data []byte) error {
 	var w struct {
-		Event, Node, Type   string
-		Group, Key          blob
-		Value               json.RawMessage
+		wireValue
+		Node                string
 		Version, Generation uint64
-		TTL                 uint32 `json:"ttl_ms"`
 		OwnerStatus         Status `json:"owner_status"`
 		Receipt             *Receipt
 	}
 	err := json.Unmarshal(data, &w)
-	*e = Entry{
-		Node: w.Node, Group: string(w.Group), Key: string(w.Key), Type: w.Type,
-		Version: w.Version, Generation: w.Generation, TTL: time.Duration(w.TTL) * time.Millisecond,
-		OwnerStatus: w.OwnerStatus, Deleted: w.Event == "deleted", Receipt: w.Receipt,
+	if err != nil {
+		return err
 	}
-	if err == nil && len(w.Value) > 0 {
-		e.Value, err = decodeValue(w.Type, w.Value)
-	}
+	*e, err = w.entry()
+	e.Node, e.Version, e.Generation, e.OwnerStatus, e.Receipt = w.Node, w.Version, w.Generation, w.OwnerStatus, w.Receipt
 	return err
 }
 
@@ -57,7 +71,7 @@ type Receipt struct {
 	// Complete is true if the required members have confirmed.
 	Complete  bool     `json:"complete"`
 	Confirmed []string `json:"confirmed"`
-	// TooOld lists the members of release 0.1, which cannot confirm.
+	// TooOld lists the members of release 0.1, which cannot confirm, or for a shared value those that keep none.
 	TooOld []string `json:"too_old"`
 	// Missing has the error code of each other member, such as "timed_out".
 	Missing map[string]string `json:"missing"`
@@ -76,9 +90,9 @@ func (r *Receipt) err() error {
 // AllMembers as WriteOptions.Wait means every other member that is alive or suspect.
 const AllMembers = -1
 
-// WriteOptions are the options of Set and Delete. They may be nil.
+// WriteOptions are the options of Set, Delete, SetShared and DeleteShared. They may be nil.
 type WriteOptions struct {
-	// TTL deletes the value after this time, which is at most 49 days. Only for Set.
+	// TTL deletes the value after this time, which is at most 49 days. Only for Set and SetShared.
 	TTL time.Duration
 	// Sync waits until the change is on the node's disk. The node needs a data directory.
 	Sync bool
@@ -127,13 +141,17 @@ func keyFields(group, key string) request {
 
 // Set sets one of the node's own values. A type outside the constraint Value gives ErrWrongType.
 func (c *Client) Set(ctx context.Context, group, key string, value any, options *WriteOptions) (Entry, error) {
+	return c.set(ctx, "set", group, key, value, options)
+}
+
+func (c *Client) set(ctx context.Context, verb, group, key string, value any, options *WriteOptions) (Entry, error) {
 	typeName, encoded, err := encodeValue(value)
 	if err != nil {
 		return Entry{}, err
 	}
 	fields := keyFields(group, key)
 	fields["type"], fields["value"] = typeName, encoded
-	return c.write(ctx, "set", fields, options)
+	return c.write(ctx, verb, fields, options)
 }
 
 // Delete deletes one of the node's own values. A key that does not exist gives ErrNotFound.

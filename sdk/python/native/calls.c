@@ -25,14 +25,16 @@ static PyObject *handle_next_event(handle *self, PyObject *unused)
         return Py_NewRef(Py_None);
     }
     int was_enabled = PyGC_Disable();
+    bool is_delta = event->kind == GB_EVENT_DELTA;
     PyObject *fields = Py_BuildValue(
-        "INKiiiIKKiNNiNNNKNi", (unsigned)event->kind, to_text(event->name),
+        "INKiiiIKKiNNiNNNKNiN", (unsigned)event->kind, to_text(event->name),
         (unsigned long long)event->generation, (int)event->status, (int)event->change,
         (int)event->lane, (unsigned)event->flags, (unsigned long long)event->duration_us,
         (unsigned long long)event->count, (int)event->code, to_text(event->text),
-        to_text(event->host), (int)event->port, to_bytes(event->payload), to_record(event->record),
-        to_record(event->before), (unsigned long long)event->call, to_bytes(event->context),
-        (int)event->reason);
+        to_text(event->host), (int)event->port, to_bytes(event->payload),
+        to_record(is_delta ? event->record : NULL), to_record(is_delta ? event->before : NULL),
+        (unsigned long long)event->call, to_bytes(event->context), (int)event->reason,
+        to_shared_key(event));
     gb_event_release(self->node, event);
     restore_collector(was_enabled);
     return fields;

@@ -46,6 +46,18 @@ void end_blocking(handle *self, blocking section)
     PyEval_RestoreThread(section.thread);
 }
 
+PyObject *wait_for_disk(handle *self, gb_err (*sync)(gb_node *, gb_err_info *))
+{
+    if (!is_usable(self)) {
+        return NULL;
+    }
+    gb_err_info info = {0};
+    blocking section = begin_blocking(self);
+    gb_err err = sync(section.node, &info);
+    end_blocking(self, section);
+    return none_or_fail(self, err, info.text);
+}
+
 /* gb_node_start reports the errors of `set`. */
 static bool configure(gb_config *config, PyObject *pairs,
                       gb_err (*set)(gb_config *, const char *, const char *, gb_err_info *))

@@ -24,6 +24,13 @@ static PyObject *watch_bit(PyObject *module, PyObject *name)
     return PyLong_FromUnsignedLongLong(gb_watch_bit(GB_LANE_USER, group));
 }
 
+static PyObject *shared_watch_bit(PyObject *module, PyObject *unused)
+{
+    (void)module;
+    (void)unused;
+    return PyLong_FromUnsignedLongLong(gb_shared_watch_bit());
+}
+
 static PyType_Slot handle_slots[] = {
     {Py_tp_new, (void *)handle_new},
     {Py_tp_dealloc, (void *)handle_dealloc},
@@ -41,6 +48,7 @@ static PyType_Spec handle_spec = {
 static PyMethodDef functions[] = {
     {"describe_error", describe_error, METH_VARARGS, NULL},
     {"watch_bit", watch_bit, METH_O, NULL},
+    {"shared_watch_bit", shared_watch_bit, METH_NOARGS, NULL},
     {0},
 };
 
@@ -70,7 +78,7 @@ PyMODINIT_FUNC PyInit__native(void)
     PyObject *module = PyModule_Create(&definition);
     PyObject *type = module == NULL ? NULL : PyType_FromSpec(&handle_spec);
     if (type == NULL || !add_methods(type, value_methods) || !add_methods(type, call_methods) ||
-        !add_methods(type, monitoring_methods) ||
+        !add_methods(type, monitoring_methods) || !add_methods(type, shared_methods) ||
         PyModule_AddFunctions(module, placement_functions) != 0 ||
         PyModule_AddObjectRef(module, "Handle", type) != 0 ||
         PyModule_AddStringConstant(module, "VERSION", gb_version_string()) != 0) {

@@ -47,11 +47,15 @@ bool is_open(const handle *self);
 bool is_usable(const handle *self);
 blocking begin_blocking(handle *self);
 void end_blocking(handle *self, blocking section);
+PyObject *wait_for_disk(handle *self, gb_err (*sync)(gb_node *, gb_err_info *));
 PyObject *handle_new(PyTypeObject *type, PyObject *args, PyObject *keywords);
 void handle_dealloc(handle *self);
 
+/* shared.c: the group and key of a GB_EVENT_SHARED. None for other events. */
+PyObject *to_shared_key(const gb_event *event);
+
 /* The methods of Handle, by file, and the functions of placement.c. */
 extern PyMethodDef handle_methods[], value_methods[], call_methods[], monitoring_methods[];
-extern PyMethodDef placement_functions[];
+extern PyMethodDef shared_methods[], placement_functions[];
 
 #endif

@@ -166,14 +166,7 @@ static PyObject *handle_delete_tag(handle *self, PyObject *name)
 static PyObject *handle_flush(handle *self, PyObject *unused)
 {
     (void)unused;
-    if (!is_usable(self)) {
-        return NULL;
-    }
-    gb_err_info info = {0};
-    blocking section = begin_blocking(self);
-    gb_err err = gb_node_sync(section.node, &info);
-    end_blocking(self, section);
-    return none_or_fail(self, err, info.text);
+    return wait_for_disk(self, gb_node_sync);
 }
 
 PyMethodDef value_methods[] = {

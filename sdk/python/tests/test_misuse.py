@@ -19,6 +19,12 @@ def operations(node):
         lambda: node.query("t", timeout=PATIENCE),
         lambda: node.watch().close(),
         lambda: node.stop_serving("other"),
+        lambda: node.set_shared("g", "k", 1),
+        lambda: node.get_shared("g", "k"),
+        lambda: node.delete_shared("g", "other"),
+        lambda: node.shared_entries(partial=True),
+        lambda: node.watch_shared().close(),
+        node.flush_shared,
         node.entries,
         node.members,
         node.wait_joined,
@@ -78,8 +84,9 @@ class Misuse(NodeTest):
         for leave in (True, False) * 2:
             a = self.node("a", data_directory=self.folder())
             a.serve("t", lambda _: b"")
+            a.set_shared("g", "k", 0)
             running = threading.Semaphore(0)
-            with ThreadPoolExecutor(16) as pool:
+            with ThreadPoolExecutor(len(operations(a)) + 3) as pool:
                 work = [pool.submit(repeat, operation, running) for operation in operations(a)]
                 for _ in work:
                     running.acquire(timeout=PATIENCE)

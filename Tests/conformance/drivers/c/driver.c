@@ -28,6 +28,8 @@ static const char *const changes[] = {"", "joined", "restarted", "updated", "sta
 
 static gb_node *node;
 static char watched[64];
+static char watched_shared[64];
+static uint64_t watch_bits;
 static uint64_t held_call;
 static unsigned long leave_command;
 /* The commands that wait for GB_EVENT_CALL_DONE. `kind` is 0 for a join. */
@@ -93,6 +95,8 @@ static const char *error_word(int code)
         {GB_EBUSY, "busy"},
         {GB_EGROUP, "group-size"},
         {GB_EVALUE_SIZE, "value-size"},
+        {GB_EKEYS, "too-many-keys"},
+        {GB_EAGAIN, "not-synced"},
         {GB_ENOTFOUND, "not-found"},
         {GB_ETIMEDOUT, "timed-out"},
         {GB_EUNKNOWN_NODE, "unknown-node"},
@@ -127,13 +131,19 @@ static void finish(unsigned long command, gb_err code)
 
 /* ---- Values ---------------------------------------------------------------------------------- */
 
-static gb_err set(const char *group, const char *key, const char *name, char *value,
-                  uint64_t ttl_ms)
+static gb_value_type type_named(const char *name)
 {
     gb_value_type type = 0;
     while (strcmp(types[type], name) != 0) {
         require(++type < COUNT_OF(types), "unknown type");
     }
+    return type;
+}
+
+static gb_err set(const char *group, const char *key, const char *name, char *value,
+                  uint64_t ttl_ms)
+{
+    gb_value_type type = type_named(name);
     if (type == GB_VALUE_STRING || type == GB_VALUE_BYTES) {
         size_t size = from_hex(value).len;
         return type == GB_VALUE_STRING ? gb_node_set_string(node, group, key, value, ttl_ms)
@@ -227,9 +237,124 @@ static gb_err watch(const char *group)
 {
     (void)snprintf(watched, sizeof watched, "%s", group);
     bool is_all = strcmp(group, "*") == 0;
-    gb_node_watch(node, is_all ? UINT64_MAX : gb_watch_bit(GB_LANE_USER, gb_slice_from_str(group)));
+    watch_bits |= is_all ? UINT64_MAX : gb_watch_bit(GB_LANE_USER, gb_slice_from_str(group));
+    gb_node_watch(node, watch_bits);
     gb_node_members(node, report_records_of, NULL);
     return GB_OK;
+}
+
+/* ---- Shared values --------------------------------------------------------------------------- */
+
+/* Writes a value that is neither a string nor bytes as on the wire, to the end of `out`. */
+static gb_slice encode_number(gb_value_type type, const char *word, uint8_t out[8])
+{
+    static const uint8_t sizes[COUNT_OF(types)] = {0, 0, 8, 1, 8, 2, 4, 1, 2, 4, 8, 8, 1};
+    /* strtoull gives the two's complement of a negative number. */
+    uint64_t bits = type == GB_VALUE_BOOL ? strcmp(word, "true") == 0 : number(word);
+    if (type == GB_VALUE_FLOAT64) {
+        double value = strtod(word, NULL);
+        memcpy(&bits, &value, sizeof bits);
+    }
+    for (size_t i = 0; i < 8; i++) {
+        out[i] = (uint8_t)(bits >> (56 - 8 * i));
+    }
+    return gb_slice_make(out + 8 - sizes[type], sizes[type]);
+}
+
+static void put_number(uint8_t type, gb_slice bytes)
+{
+    bool is_signed = types[type][0] == 'i';
+    uint64_t bits = is_signed && bytes.base[0] >= 0x80 ? UINT64_MAX : 0;
+    for (size_t i = 0; i < bytes.len; i++) {
+        bits = bits << 8 | bytes.base[i];
+    }
+    if (type == GB_VALUE_FLOAT64) {
+        double value;
+        memcpy(&value, &bits, sizeof value);
+        printf("%.17g", value);
+    } else if (type == GB_VALUE_BOOL) {
+        printf("%s", bits != 0 ? "true" : "false");
+    } else if (is_signed) {
+        printf("%" PRId64, (int64_t)bits);
+    } else {
+        printf("%" PRIu64, bits);
+    }
+}
+
+static bool put_shared(void *command, const gb_shared_value *shared)
+{
+    printf("%lu item %.*s %s ", *(unsigned long *)command, TEXT(shared->key), types[shared->type]);
+    if (shared->type == GB_VALUE_STRING || shared->type == GB_VALUE_BYTES) {
+        put_hex(shared->value);
+    } else {
+        put_number(shared->type, shared->value);
+    }
+    printf(" %.*s %" PRIu64 " %" PRIu64 " %" PRIu32 "\n", TEXT(shared->writer), shared->written_ms,
+           shared->stamp, shared->ttl_ms);
+    return true;
+}
+
+static bool report_shared(void *user, const gb_shared_value *shared)
+{
+    (void)user;
+    if (!is(shared->group, watched_shared)) {
+        return true;
+    }
+    if (shared->type == GB_VALUE_TOMBSTONE) {
+        printf("* shared-deleted %.*s\n", TEXT(shared->key));
+    } else {
+        printf("* shared %.*s ", TEXT(shared->key));
+        end_with_hex(shared->type == GB_VALUE_STRING ? shared->value : (gb_slice){0});
+    }
+    return true;
+}
+
+static void on_shared(const gb_event *event)
+{
+    gb_shared_value shared;
+    gb_shared_view(event->record != NULL ? event->record : event->before, event->time_us, &shared);
+    if (event->record == NULL) {
+        shared.type = GB_VALUE_TOMBSTONE;
+    }
+    (void)report_shared(NULL, &shared);
+}
+
+static gb_err perform_shared(unsigned long command, gb_slice verb, char **word, gb_err_info *info)
+{
+    gb_slice group = gb_slice_from_str(word[0]);
+    gb_slice key = gb_slice_from_str(word[1]);
+    if (is(verb, "shared-set")) {
+        uint8_t bytes[8];
+        gb_value_type type = type_named(word[2]);
+        bool is_hex = type == GB_VALUE_STRING || type == GB_VALUE_BYTES;
+        gb_slice value = is_hex ? from_hex(word[3]) : encode_number(type, word[3], bytes);
+        return gb_node_set_shared(node, group, key, type, value, number(word[4]), info);
+    }
+    if (is(verb, "shared-get")) {
+        gb_shared_value shared;
+        gb_record *record;
+        gb_err err = gb_node_get_shared(node, group, key, &shared, &record);
+        if (err == GB_OK) {
+            (void)put_shared(&command, &shared);
+            gb_node_record_release(node, record);
+        }
+        return err;
+    }
+    if (is(verb, "shared-list")) {
+        return gb_node_list_shared(node, group, put_shared, &command) ? GB_OK : GB_EAGAIN;
+    }
+    if (is(verb, "shared-delete")) {
+        return gb_node_delete_shared(node, group, key, info);
+    }
+    if (is(verb, "shared-watch")) {
+        (void)snprintf(watched_shared, sizeof watched_shared, "%s", word[0]);
+        watch_bits |= gb_shared_watch_bit();
+        gb_node_watch(node, watch_bits);
+        (void)gb_node_list_shared(node, group, report_shared, NULL);
+        return GB_OK;
+    }
+    require(is(verb, "shared-flush"), "unknown verb");
+    return gb_node_sync_shared(node, info);
 }
 
 /* ---- Members --------------------------------------------------------------------------------- */
@@ -406,6 +531,9 @@ static bool begin(unsigned long command, gb_slice verb, char **word)
         call_many(command, GB_CALL_EVENT, word);
     } else if (is(verb, "receipt")) {
         start_call(command, GB_CALL_RECEIPT, (gb_call){.group = first, .key = second}, word[2]);
+    } else if (is(verb, "shared-receipt")) {
+        gb_call call = {.group = first, .key = second};
+        start_call(command, GB_CALL_SHARED_RECEIPT, call, word[2]);
     } else if (is(verb, "synced")) {
         start_call(command, GB_CALL_SYNC, (gb_call){0}, word[0]);
     } else if (is(verb, "join")) {
@@ -485,7 +613,14 @@ static void on_line(char *line)
     }
     unsigned long command = strtoul(word[0], NULL, 10);
     gb_slice verb = gb_slice_from_str(word[1]);
-    if (!begin(command, verb, word + 2)) {
+    if (begin(command, verb, word + 2)) {
+        return;
+    }
+    if (strncmp(word[1], "shared-", strlen("shared-")) == 0) {
+        gb_err_info info = {0};
+        gb_err err = perform_shared(command, verb, word + 2, &info);
+        finish_with(command, err, gb_slice_from_str(info.text));
+    } else {
         finish(command, perform(command, verb, word + 2));
     }
 }
@@ -522,6 +657,9 @@ static void on_event(const gb_event *event)
             bool is_deleted = event->record == NULL;
             report_change(event->name, is_deleted ? event->before : event->record, is_deleted);
         }
+        break;
+    case GB_EVENT_SHARED:
+        on_shared(event);
         break;
     case GB_EVENT_LAGGED:
         printf("* lagged\n");

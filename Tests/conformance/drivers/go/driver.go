@@ -30,6 +30,8 @@ var errorWords = map[goferbroke.Code]string{
 	goferbroke.ErrBusy:          "busy",
 	goferbroke.ErrGroup:         "group-size",
 	goferbroke.ErrValueSize:     "value-size",
+	goferbroke.ErrTooManyKeys:   "too-many-keys",
+	goferbroke.ErrNotSynced:     "not-synced",
 	goferbroke.ErrNotFound:      "not-found",
 	goferbroke.ErrTimeout:       "timed-out",
 	goferbroke.ErrUnknownMember: "unknown-node",
@@ -112,6 +114,21 @@ func memberWords(member goferbroke.Member) []any {
 	return words
 }
 
+func valueWords(valueType goferbroke.ValueType, value any) []any {
+	switch value := value.(type) {
+	case string:
+		return []any{valueType, toHex(value)}
+	case []byte:
+		return []any{"bytes", toHex(value)}
+	}
+	return []any{valueType, value}
+}
+
+func sharedWords(shared goferbroke.SharedValue) []any {
+	words := append([]any{shared.Key}, valueWords(shared.ValueType, shared.Value)...)
+	return append(words, shared.Writer, shared.Written.UnixMilli(), shared.Stamp, shared.TTL.Milliseconds())
+}
+
 func onEvent(event goferbroke.Event) {
 	<-started
 	if change, ok := memberChanges[event.Kind]; ok {
@@ -141,6 +158,16 @@ func reportChanges(changes <-chan goferbroke.Change) {
 			say("* deleted", change.Member, change.KeyGroup, change.Key, "")
 		case goferbroke.ChangeReset:
 			say("* lagged")
+		}
+	}
+}
+
+func reportSharedChanges(changes <-chan goferbroke.SharedChange) {
+	for change := range changes {
+		if text, _ := change.Value.(string); change.Kind == goferbroke.ChangeSet {
+			say("* shared", change.Key, toHex(text))
+		} else {
+			say("* shared-deleted", change.Key)
 		}
 	}
 }
@@ -189,6 +216,8 @@ func call(verb string, word []string, item func(...any)) error {
 		answers, err = node.SendEvent(ctx, word[0], fromHex(word[1]), target)
 	case "receipt":
 		answers, err = node.WaitReceipt(ctx, word[0], word[1], target)
+	case "shared-receipt":
+		answers, err = node.WaitSharedReceipt(ctx, word[0], word[1], target)
 	}
 	for _, answer := range answers {
 		item(answer.Member, errorWord(answer.Err), toHex(answer.Payload))
@@ -212,14 +241,7 @@ func perform(verb string, word []string, item func(...any)) error {
 		return node.SetOrdered(word[0], word[1], string(fromHex(word[2])))
 	case "get":
 		delta, err := node.Get(word[0], word[1], word[2])
-		switch value := delta.Value.(type) {
-		case string:
-			item(delta.ValueType, toHex(value))
-		case []byte:
-			item("bytes", toHex(value))
-		default:
-			item(delta.ValueType, value)
-		}
+		item(valueWords(delta.ValueType, delta.Value)...)
 		return err
 	case "delete":
 		return node.Delete(word[0], word[1])
@@ -227,6 +249,28 @@ func perform(verb string, word []string, item func(...any)) error {
 		go reportChanges(must(node.Watch(ctx, goferbroke.Selector{KeyGroup: strings.TrimPrefix(word[0], "*")})))
 	case "flush":
 		return node.Sync(ctx)
+	case "shared-set":
+		value := parsers[word[2]](word[3])
+		if ttl := milliseconds(word[4]); ttl > 0 {
+			return node.SetSharedWithTTL(word[0], word[1], value, ttl)
+		}
+		return node.SetShared(word[0], word[1], value)
+	case "shared-get":
+		shared, err := node.GetShared(word[0], word[1])
+		item(sharedWords(shared)...)
+		return err
+	case "shared-list":
+		all, err := node.ListShared(goferbroke.Selector{KeyGroup: word[0]})
+		for _, shared := range all {
+			item(sharedWords(shared)...)
+		}
+		return err
+	case "shared-delete":
+		return node.DeleteShared(word[0], word[1])
+	case "shared-watch":
+		go reportSharedChanges(must(node.WatchShared(ctx, goferbroke.Selector{KeyGroup: word[0]})))
+	case "shared-flush":
+		return node.SyncShared(ctx)
 	case "members":
 		for _, member := range must(node.Members()) {
 			item(memberWords(member)...)
@@ -252,7 +296,7 @@ func perform(verb string, word []string, item func(...any)) error {
 		return node.Handle(word[0], handle)
 	case "release":
 		close(released)
-	case "request", "query", "event", "receipt", "synced":
+	case "request", "query", "event", "receipt", "shared-receipt", "synced":
 		return call(verb, word, item)
 	case "problems":
 		for _, problem := range node.Problems() {

@@ -15,6 +15,8 @@ ERROR_WORDS = {
     "GB_EBUSY": "busy",
     "GB_EGROUP": "group-size",
     "GB_EVALUE_SIZE": "value-size",
+    "GB_EKEYS": "too-many-keys",
+    "GB_EAGAIN": "not-synced",
     "GB_ENOTFOUND": "not-found",
     "GB_ETIMEDOUT": "timed-out",
     "GB_EUNKNOWN_NODE": "unknown-node",
@@ -69,6 +71,11 @@ def member_words(member):
     return member.name, member.status.name.lower(), member.generation, member.port, *(f"{k}={v}" for k, v in member.tags.items())
 
 
+def shared_words(entry):
+    times = round(entry.written.timestamp() * 1000), entry.stamp, round((entry.ttl or 0) * 1000)
+    return entry.key, entry.type.name.lower(), to_word(entry.value), entry.writer, *times
+
+
 def report(items):
     for item in items:
         match item:
@@ -78,6 +85,10 @@ def report(items):
                 say("* member", item.change.name.lower(), *member_words(item.member))
             case goferbroke.UserEvent():
                 say("* user", item.sender, item.topic, item.payload.hex())
+            case goferbroke.SharedChange(value=None):
+                say("* shared-deleted", item.key)
+            case goferbroke.SharedChange():
+                say("* shared", item.key, to_word(item.value if isinstance(item.value, str) else ""))
             case _:
                 text = item.value if isinstance(item.value, str) else ""
                 say("* deleted" if item.value is None else "* change", item.member, item.group, item.key, to_word(text))
@@ -113,9 +124,10 @@ def call(node, words, timeout):
             return outcomes(node.query(topic, bytes.fromhex(payload), tags={key: value} if key else None, timeout=timeout))
         case ["event", topic, payload, key, value]:
             return outcomes(node.send_event(topic, bytes.fromhex(payload), tags={key: value} if key else None, timeout=timeout))
-        case ["receipt", group, key]:
+        case ["receipt" | "shared-receipt" as verb, group, key]:
+            wait = node.wait_receipt if verb == "receipt" else node.wait_shared_receipt
             try:
-                return outcomes(node.wait_receipt(group, key, timeout=timeout))
+                return outcomes(wait(group, key, timeout=timeout))
             except goferbroke.IncompleteError as error:
                 return outcomes(error.report)
         case _:
@@ -126,8 +138,9 @@ def call(node, words, timeout):
 def perform(node, words):
     """Returns the items of the answer."""
     match words:
-        case ["set", group, key, kind, value, ttl]:
-            node.set(group, key, PARSERS.get(kind, int)(value), type=goferbroke.ValueType[kind.upper()], ttl=int(ttl) / 1000 or None)
+        case ["set" | "shared-set" as verb, group, key, kind, value, ttl]:
+            store = node.set if verb == "set" else node.set_shared
+            store(group, key, PARSERS.get(kind, int)(value), type=goferbroke.ValueType[kind.upper()], ttl=int(ttl) / 1000 or None)
         case ["set-ordered", group, key, value]:
             node.set(group, key, bytes.fromhex(value).decode(), ordered=True)
         case ["get", member, group, key]:
@@ -142,6 +155,16 @@ def perform(node, words):
             spawn(report, changes)
         case ["flush"]:
             node.flush()
+        case ["shared-get", group, key]:
+            return [shared_words(node.shared_entry(group, key))]
+        case ["shared-list", group]:
+            return map(shared_words, node.shared_entries(group))
+        case ["shared-delete", group, key]:
+            node.delete_shared(group, key)
+        case ["shared-watch", group]:
+            spawn(report, node.watch_shared(group))
+        case ["shared-flush"]:
+            node.flush_shared()
         case ["members"]:
             return map(member_words, node.members())
         case ["tag", key, value]:

@@ -111,8 +111,8 @@ final class Driver: Sendable {
 
     private func perform(_ verb: String, _ word: [String]) async throws -> Items {
         switch verb {
-        case "set":
-            try await self.set(word[0], word[1], type: word[2], word[3], for: try milliseconds(word[4]))
+        case "set", "shared-set":
+            try await self.set(word[0], word[1], type: word[2], word[3], for: try milliseconds(word[4]), isShared: verb == "shared-set")
         case "set-ordered":
             try await self.node.setOrdered(DeltaKey<String>(word[0], word[1]), to: text(fromHex: word[2]))
         case "get":
@@ -128,6 +128,24 @@ final class Driver: Sendable {
             }
         case "flush":
             try await self.node.sync()
+        case "shared-get":
+            guard let entry = try self.node.shared.entry(group: DeltaLabel(word[0]), key: DeltaLabel(word[1])) else {
+                throw GoferBrokeError(code: .notFound, operation: "get", reason: word[1])
+            }
+            return [Self.item(entry)]
+        case "shared-list":
+            let listing = try self.node.shared.list(group: DeltaLabel(word[0]))
+            guard listing.isSynced else { throw GoferBrokeError(code: .notSynced, operation: "list", reason: word[0]) }
+            return listing.entries.map(Self.item)
+        case "shared-delete":
+            try await self.node.shared.delete(group: DeltaLabel(word[0]), key: DeltaLabel(word[1]))
+        case "shared-watch":
+            await self.follow(self.node.shared.changes(group: DeltaLabel(word[0]))) { change in
+                guard let entry = change.entry else { return say(["* shared-deleted", "\(change.key)"]) }
+                say(["* shared", "\(change.key)", entry.type == .string ? hex(entry.bytes) : ""])
+            }
+        case "shared-flush":
+            try await self.node.shared.sync()
         case "members":
             return self.node.members.map(words(of:))
         case "tag":
@@ -170,9 +188,11 @@ final class Driver: Sendable {
 
     // MARK: Values
 
-    private func set(_ group: String, _ key: String, type name: String, _ word: String, for time: Duration) async throws {
+    private func set(_ group: String, _ key: String, type name: String, _ word: String, for time: Duration, isShared: Bool) async throws {
         func store<Value: DeltaValue>(_ value: Value) async throws {
-            if time == .zero {
+            if isShared {
+                try await self.node.shared.set(SharedKey<Value>(group, key), to: value, expiresAfter: time == .zero ? nil : time)
+            } else if time == .zero {
                 try await self.node.set(DeltaKey<Value>(group, key), to: value)
             } else {
                 try await self.node.set(DeltaKey<Value>(group, key), to: value, expiresAfter: time)
@@ -209,6 +229,19 @@ final class Driver: Sendable {
         return ["\(found)", found == .string ? hex(try read(String.self).utf8) : hex(try read([UInt8].self))]
     }
 
+    private static func item(_ entry: SharedEntry) -> [String] {
+        func printed<Value: DeltaValue & LosslessStringConvertible>(_ type: Value.Type) -> String {
+            entry.value(as: type)?.description ?? ""
+        }
+        var value = hex(entry.bytes)
+        if let type = Self.printedTypes.first(where: { $0.deltaValueType == entry.type }) {
+            value = printed(type)
+        }
+        let written = Int((entry.written.timeIntervalSince1970 * 1_000).rounded())
+        let left = Int((entry.timeToLive ?? .zero) / .milliseconds(1))
+        return ["\(entry.key)", "\(entry.type)", value, entry.writer, "\(written)", "\(entry.stamp)", "\(left)"]
+    }
+
     // MARK: Calls
 
     /// Runs the commands whose last word is a timeout.
@@ -238,6 +271,8 @@ final class Driver: Sendable {
                 guard let receipt = error.receipt else { throw error }
                 return Self.items(receipt)
             }
+        case "shared-receipt":
+            return Self.items(try await self.node.shared.receipt(group: DeltaLabel(word[0]), key: DeltaLabel(word[1]), timeout: timeout))
         default:
             throw BadCommand(word: verb)
         }

@@ -17,6 +17,7 @@ from ._errors import (
     NetworkError,
     NoHandlerError,
     NotFoundError,
+    NotSyncedError,
     RejectedError,
     SecurityError,
     StorageError,
@@ -25,7 +26,21 @@ from ._errors import (
     WrongTypeError,
 )
 from ._monitoring import METRICS_CONTENT_TYPE, Problem, Severity, Statistics
-from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, Status, UserEvent
+from ._types import (
+    TLS,
+    Change,
+    Entry,
+    Lagged,
+    Member,
+    MemberChange,
+    MemberEvent,
+    Report,
+    Request,
+    SharedChange,
+    SharedEntry,
+    Status,
+    UserEvent,
+)
 from ._values import Payload, Value, ValueType
 from ._waiting import Stream
 
@@ -50,6 +65,7 @@ else:
     from ._base import BaseNode
     from ._blocking import Node
     from ._placement import ShardTable
+    from ._shared import SharedWatch
 
     __version__ = VERSION
 
@@ -74,6 +90,7 @@ __all__ = [
     "NoHandlerError",
     "Node",
     "NotFoundError",
+    "NotSyncedError",
     "Payload",
     "Problem",
     "RejectedError",
@@ -82,6 +99,9 @@ __all__ = [
     "SecurityError",
     "Severity",
     "ShardTable",
+    "SharedChange",
+    "SharedEntry",
+    "SharedWatch",
     "Statistics",
     "Status",
     "StorageError",

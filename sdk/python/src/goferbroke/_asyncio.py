@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any
 
 from ._base import BaseNode
-from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SYNC, Call, Join, deadline_after, time_until
+from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
 from ._process import close_file, open_duplicate
 from ._serving import Job
 from ._threads import Flusher
@@ -54,7 +54,8 @@ class AsyncNode(BaseNode):
         loop = self._loop
         self._tasks: set[asyncio.Task[Payload | None]] = set()
         self._creator = None
-        self._flusher = Flusher(self._handle)
+        self._flusher = Flusher(self._handle, self._handle.flush)
+        self._shared_flusher = Flusher(self._handle, self._handle.flush_shared)
         self._has_loop_ended = False
         process = os.getpid()
         # The loop reads a duplicate, because another thread closes the original.
@@ -154,6 +155,17 @@ class AsyncNode(BaseNode):
     ) -> Report:
         """See Node.wait_receipt."""
         return await self._run(Call(RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
+
+    async def flush_shared(self) -> None:
+        """See Node.flush_shared."""
+        await self._shared_flusher.request().wait_async()
+
+    async def wait_shared_receipt(
+        self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5,
+    ) -> Report:
+        """See Node.wait_shared_receipt."""
+        return await self._run(Call(SHARED_RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
 
     async def request(
         self, member: str, topic: str, payload: Payload = b"", *, timeout: float = 5, context: Payload = b"", bulk: bool = False

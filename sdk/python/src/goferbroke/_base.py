@@ -12,22 +12,22 @@ from typing import Any, TypeVar
 
 from ._calls import Calls
 from ._closing import Closer, Steps
-from ._errors import ECLOSED, EREPLACED, ClosedError, Error, UnknownMemberError, error_for
+from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, UnknownMemberError, error_for
 from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
 from ._monitoring import Problem, Severity, Statistics
-from ._native import Handle, watch_bit
+from ._native import Handle, shared_watch_bit, watch_bit
 from ._placement import ShardTable
 from ._process import open_nodes, watch_worker_exit
 from ._serving import Server
+from ._shared import RawShared, SharedBuffer, SharedWatch, list_shared, name_bytes, not_synced
 from ._threads import interruptibly, start_handle
-from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, Status, UserEvent
-from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ticks
+from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, SharedEntry, Status, UserEvent
+from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ttl_ms
 from ._waiting import Buffer, Outcome, Stream
 
 T = TypeVar("T")
 _LANE_MEMBERSHIP, _LANE_USER = 0, 3
 _MEMBER_IS_SELF = 0x04
-_TTL_SECONDS_MAX = (2**32 - 1) // 1000
 # Bounds the time for which a busy node holds up the other tasks of an event loop.
 _EVENTS_PER_TURN = 256
 
@@ -80,7 +80,9 @@ class BaseNode:
         self._lock = threading.RLock()
         self._stop_error: Error | None = None
         # By event kind; each buffer has its watch bits. Only its stream keeps a buffer alive.
-        self._buffers: dict[int, dict[weakref.ref[Buffer[Any]], int]] = {Kind.DELTA: {}, Kind.MEMBER: {}, Kind.USER: {}}
+        self._buffers: dict[int, dict[weakref.ref[Buffer[Any] | SharedBuffer], int]] = {
+            kind: {} for kind in (Kind.DELTA, Kind.SHARED, Kind.MEMBER, Kind.USER)
+        }
         self._joined: Outcome[None] = Outcome("the node has not joined a cluster yet")
         self._left: Outcome[bool] = Outcome("the node has not left yet")
         self._calls = Calls(self._handle)
@@ -130,7 +132,7 @@ class BaseNode:
         sees this value has also seen this node's earlier writes, or newer values of their keys.
         """
         kind, data = encode(value, type)
-        self._handle.set(group, key, kind, data, 0 if ttl is None else ticks("ttl", ttl, 1000, _TTL_SECONDS_MAX), ordered)
+        self._handle.set(group, key, kind, data, ttl_ms(ttl), ordered)
 
     def delete(self, group: str, key: str) -> bool:
         """Deletes one of this node's values, and returns whether it existed."""
@@ -164,6 +166,42 @@ class BaseNode:
     def _entries_of(self, owner: str, group: str | None) -> list[Entry]:
         records = sorted(self._handle.records(owner, _LANE_USER, group))
         return [Entry(owner, its_group, key, decode(kind, data), ValueType(kind)) for its_group, key, kind, data in records]
+
+    # Shared values
+
+    def set_shared(self, group: str, key: str, value: Value | Payload, *, type: ValueType | None = None, ttl: float | None = None) -> None:
+        """Sets a value of at most 1 MiB that belongs to the cluster and outlives this node. The arguments are those of set().
+
+        The last writer wins, and this write beats every value of the key that this node has seen. It does not wait for other
+        members. LimitError names the limit of the cluster that refused it.
+        """
+        self._handle.set_shared(name_bytes(group), name_bytes(key), *encode(value, type), ttl_ms(ttl))
+
+    def delete_shared(self, group: str, key: str) -> None:
+        """Deletes a shared value, also if this node knows none, because one may be on its way."""
+        self._handle.delete_shared(name_bytes(group), name_bytes(key))
+
+    def get_shared(self, group: str, key: str) -> Value | None:
+        """Returns this node's copy of a shared value, or None if it is not set. Raises NotSyncedError if it cannot know that yet."""
+        try:
+            return self.shared_entry(group, key).value
+        except NotFoundError:
+            return None
+
+    def shared_entry(self, group: str, key: str) -> SharedEntry:
+        """As get_shared(), but with the type, the writer and the time. Raises NotFoundError or NotSyncedError."""
+        found = self._handle.get_shared(name_bytes(group), name_bytes(key))
+        if isinstance(found, int):
+            about = f"shared value {group}/{key}"
+            raise not_synced(about) if found == EAGAIN else error_for(found, about=about)
+        return RawShared._make(found).entry()
+
+    def shared_entries(self, group: str | None = None, *, partial: bool = False) -> list[SharedEntry]:
+        """Lists shared values by group and key. Until the node is synced it raises NotSyncedError, or with `partial` lists what it has."""
+        found, is_synced = list_shared(self._handle, None if group is None else name_bytes(group), True)
+        if not is_synced and not partial:
+            raise not_synced("list shared values")
+        return [shared.entry() for shared in sorted(found)]
 
     # Members
 
@@ -231,11 +269,20 @@ class BaseNode:
         def wants(change: Change) -> bool:
             return group in (None, change.group) and key in (None, change.key) and member in (None, change.member)
 
-        return self._subscribe(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(group))
+        return self._stream(Kind.DELTA, Buffer(buffer, wants), 2**64 - 1 if group is None else watch_bit(group))
+
+    def watch_shared(self, group: str | None = None, key: str | None = None, *, buffer: int = 1024) -> SharedWatch:
+        """Streams the current shared values, and then their changes, deletions and expiries; None matches everything.
+
+        A slow reader skips to the newest state of each key, and a key never goes back to an older write. If more than `buffer` keys
+        wait, the watch lists the values again and reports the differences. Until the node is synced, values may be missing or outdated.
+        """
+        source = SharedBuffer(self._handle, group, key, buffer)
+        return SharedWatch(source, self._subscribe(Kind.SHARED, source, shared_watch_bit()), self._check_blocking)
 
     def member_events(self, *, buffer: int = 1024) -> Stream[MemberEvent]:
         """Streams later changes of members. To miss nothing, call this first and then members()."""
-        return self._subscribe(Kind.MEMBER, Buffer(buffer, lambda _: True))
+        return self._stream(Kind.MEMBER, Buffer(buffer, lambda _: True))
 
     def user_events(self, topic: str | None = None, *, buffer: int = 1024) -> Stream[UserEvent]:
         """Streams the user events that arrive from now on; None matches every topic."""
@@ -244,9 +291,13 @@ class BaseNode:
         def wants(event: UserEvent) -> bool:
             return topic in (None, event.topic)
 
-        return self._subscribe(Kind.USER, Buffer(buffer, wants))
+        return self._stream(Kind.USER, Buffer(buffer, wants))
 
-    def _subscribe(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
+    def _stream(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
+        return Stream(buffer, self._subscribe(kind, buffer, bits), self._check_blocking)
+
+    def _subscribe(self, kind: Kind, buffer: Buffer[Any] | SharedBuffer, bits: int) -> Callable[[], None]:
+        """Returns the function that ends the subscription."""
         reference = weakref.ref(buffer)
 
         def unsubscribe() -> None:
@@ -262,7 +313,7 @@ class BaseNode:
             self._update_watch()
             if self._stop_error is not None:
                 buffer.fail(self._stop_error)
-        return Stream(buffer, unsubscribe, self._check_blocking)
+        return unsubscribe
 
     def _update_watch(self) -> None:
         """Forgets dropped streams and tells the library which groups need events. The library then updates its list of members."""
@@ -272,11 +323,11 @@ class BaseNode:
                     if reference() is None:
                         buffers.pop(reference, None)
             wanted = 0
-            for bits in self._buffers[Kind.DELTA].values():
+            for bits in (*self._buffers[Kind.DELTA].values(), *self._buffers[Kind.SHARED].values()):
                 wanted |= bits
             self._handle.watch(wanted)
 
-    def _publish(self, kind: int, item: object, size: int = 0) -> None:
+    def _publish(self, kind: int, item: Any, size: int = 0) -> None:
         has_dropped_streams = False
         for reference in self._buffers[kind].copy():
             if (buffer := reference()) is not None:
@@ -304,6 +355,8 @@ class BaseNode:
         match event.kind:
             case Kind.DELTA:
                 self._on_delta(event)
+            case Kind.SHARED:
+                self._publish(Kind.SHARED, event.shared)
             case Kind.ANSWER | Kind.CALL_DONE:
                 self._calls.on_event(event)
             case Kind.CALL:

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 
 from ._base import BaseNode
-from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SYNC, Call, Join, deadline_after, time_until
+from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
 from ._process import close_file, open_duplicate, open_pipe
 from ._serving import Job
 from ._threads import interruptibly
@@ -101,6 +101,17 @@ class Node(BaseNode):
     ) -> Report:
         """Waits until the other members have this node's latest change of a key. Raises IncompleteError if too few confirm."""
         return self._run(Call(RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
+
+    def flush_shared(self) -> None:
+        """Waits until the shared values that this node has now are in its data directory (fsync). Raises StorageError."""
+        interruptibly(self._handle.flush_shared, "flush")
+
+    def wait_shared_receipt(
+        self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        needed: int | None = None, timeout: float = 5,
+    ) -> Report:
+        """As wait_receipt(), for a shared value or its deletion. A member of a release without them has the error GB_ETOO_OLD."""
+        return self._run(Call(SHARED_RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
 
     def request(
         self, member: str, topic: str, payload: Payload = b"", *, timeout: float = 5, context: Payload = b"", bulk: bool = False

@@ -14,7 +14,7 @@ from ._types import Report
 from ._values import Payload, pairs_of, payload_bytes, ticks
 from ._waiting import Outcome
 
-REQUEST, QUERY, EVENT, RECEIPT, SYNC = range(1, 6)
+REQUEST, QUERY, EVENT, RECEIPT, SYNC, SHARED_RECEIPT = range(1, 7)
 JOIN = 0  # not a kind of gb_call
 
 
@@ -98,7 +98,8 @@ class OpenCall(Outcome[Report]):
         if event.code == 0 or (event.code == EINCOMPLETE and call.kind in (QUERY, EVENT)):
             self.succeed(report)
             return
-        about = {REQUEST: f"request {call.topic!r} to {call.to!r}", RECEIPT: f"receipt for {call.group}/{call.key}", SYNC: "sync"}
+        receipt = f"receipt for {call.group}/{call.key}"
+        about = {REQUEST: f"request {call.topic!r} to {call.to!r}", RECEIPT: receipt, SHARED_RECEIPT: receipt, SYNC: "sync"}
         error = error_for(event.code, event.payload, about="" if event.payload else about.get(call.kind, call.topic))
         if isinstance(error, IncompleteError):
             error.report = report

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 EINVAL = -1
 EBUSY = -2
 ECLOSED = -3
+EAGAIN = -4
 ETYPE = -11
 ETIMEDOUT = -107
 EREPLACED = -217
@@ -61,8 +62,12 @@ class UnknownMemberError(NotFoundError):
     """This node knows no member with that name."""
 
 
+class NotSyncedError(Error):
+    """The node has not joined or is not synced yet, so it cannot tell which shared values are set. See wait_synced()."""
+
+
 class LimitError(Error):
-    """A queue or table is full, here or on the member that was called."""
+    """A queue or table is full, here or on the member that was called. For shared values, the message names the limit."""
 
 
 class TimedOutError(Error, TimeoutError):
@@ -107,6 +112,7 @@ _CLASSES: dict[type[Error], str] = {
     "GB_EREJECTED_FULL GB_EREJECTED_ROLE GB_EREJECTED_SELF GB_EREJECTED_NETWORK",
     NotFoundError: "GB_ENOTFOUND",
     UnknownMemberError: "GB_EUNKNOWN_NODE",
+    NotSyncedError: "GB_EAGAIN",
     LimitError: "GB_EKEYS GB_EPARTICIPANTS GB_EFULL GB_EOVERLOADED",
     TimedOutError: "GB_ETIMEDOUT",
     CallError: "GB_ETOO_OLD GB_EDIED GB_ECANCELLED GB_EANSWER_LOST",

@@ -30,6 +30,7 @@ class Kind(enum.IntEnum):
     USER = 52
     ANSWER = 53
     CALL_DONE = 54
+    SHARED = 65
     PROBLEM = 70
 
 
@@ -53,6 +54,7 @@ class RawEvent(NamedTuple):
     call: int
     context: bytes
     reason: int
+    shared: tuple[bytes, bytes] | None  # the group and key of a shared value
 
 
 _LINES: dict[int, tuple[int, str]] = {

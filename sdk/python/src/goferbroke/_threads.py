@@ -61,8 +61,9 @@ def start_handle(start: Callable[[], Handle], check_cancelled: Callable[[], None
 class Flusher:
     """Flushes on one thread, which exists only meanwhile. Requests that arrive during a flush share the next one."""
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: Handle, flush: Callable[[], None]) -> None:
         self._handle = handle
+        self._flush = flush
         self._lock = threading.RLock()
         self._next: Outcome[None] | None = None
         self._is_running = False
@@ -83,4 +84,4 @@ class Flusher:
                 if outcome is None:
                     self._is_running = False
                     return
-            outcome.settle(self._handle.flush)
+            outcome.settle(self._flush)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The plain data that the API takes and returns."""
 
+import datetime
 import enum
 import os
 import threading
@@ -82,6 +83,37 @@ class Change:
     key: str
     value: Value | None
     type: ValueType | None
+
+
+@dataclass(frozen=True)
+class SharedEntry:
+    """A value that belongs to the cluster. Of two writes of a key, the one with the greater (stamp, writer) wins.
+
+    `writer` may be gone, and `written` is by its clock. `ttl` is the seconds that were left at the read, or None.
+    """
+
+    group: str
+    key: str
+    value: Value
+    type: ValueType
+    writer: str
+    written: datetime.datetime
+    stamp: int
+    ttl: float | None = field(default=None, compare=False)
+
+
+@dataclass(frozen=True)
+class SharedChange:
+    """A changed shared value, with the fields of SharedEntry. After a deletion or an expiry, all but `group` and `key` are None."""
+
+    group: str
+    key: str
+    value: Value | None = None
+    type: ValueType | None = None
+    writer: str | None = None
+    written: datetime.datetime | None = None
+    stamp: int | None = None
+    ttl: float | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)

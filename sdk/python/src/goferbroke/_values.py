@@ -110,3 +110,8 @@ def ticks(what: str, seconds: float, per_second: int, most_seconds: int) -> int:
     if not 0 < seconds <= most_seconds:
         raise error_for(EINVAL, f"{what} must be more than 0 and at most {most_seconds} seconds, not {seconds}")
     return math.ceil(seconds * per_second)
+
+
+def ttl_ms(ttl: float | None) -> int:
+    """0 stands for a value that does not expire."""
+    return 0 if ttl is None else ticks("ttl", ttl, 1000, (2**32 - 1) // 1000)

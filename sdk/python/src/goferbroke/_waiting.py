@@ -10,7 +10,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import Generic, Self, TypeVar
 
 from ._errors import ECLOSED, EINVAL, ETIMEDOUT, ClosedError, Error, RejectedError, error_for
 from ._types import Lagged
@@ -25,6 +25,12 @@ def _deadline(timeout: float | None) -> float | None:
         return None
     check_seconds("timeout", timeout)
     return time.monotonic() + timeout
+
+
+def checked_capacity(capacity: int) -> int:
+    if not capacity >= 1:
+        raise error_for(EINVAL, f"buffer must be at least 1, not {capacity}")
+    return capacity
 
 
 class Source(Generic[T]):
@@ -135,9 +141,7 @@ class Buffer(Source[T | Lagged]):
 
     def __init__(self, capacity: int, wants: Callable[[T], bool]) -> None:
         super().__init__("nothing arrived in time")
-        if not capacity >= 1:
-            raise error_for(EINVAL, f"buffer must be at least 1, not {capacity}")
-        self._capacity = capacity
+        self._capacity = checked_capacity(capacity)
         self._wants = wants
         self._lock = threading.RLock()
         self._items: deque[tuple[T | Lagged, int]] = deque()
@@ -168,24 +172,20 @@ class Buffer(Source[T | Lagged]):
             return (self._pop(),) if self._items else None
 
 
-class Stream(Generic[T]):
-    """Items from the moment that the stream was made. Read it with `for` or get(), or with `async for` or get_async().
+class Reader(Generic[T]):
+    """The ways to read a source with many items."""
 
-    A reader that falls behind gets Lagged. Iteration ends after the stream or its node is closed and the buffered items are read.
-    It raises RejectedError if the cluster has refused or replaced the node. A stream ends when it is closed or no longer referenced.
-    """
-
-    def __init__(self, buffer: Buffer[T], unsubscribe: Callable[[], None], check_blocking: Callable[[], None]) -> None:
+    def __init__(self, buffer: Source[T], unsubscribe: Callable[[], None], check_blocking: Callable[[], None]) -> None:
         self._buffer = buffer
         self._unsubscribe = unsubscribe
         self._check_blocking = check_blocking
 
-    def get(self, timeout: float | None = None) -> T | Lagged:
+    def get(self, timeout: float | None = None) -> T:
         """Waits for the next item. Raises TimedOutError after `timeout` seconds, and ClosedError at the end."""
         self._check_blocking()
         return self._buffer.wait(timeout)
 
-    async def get_async(self, timeout: float | None = None) -> T | Lagged:
+    async def get_async(self, timeout: float | None = None) -> T:
         """As get(). Cancelling it loses no item."""
         return await self._buffer.wait_async(timeout)
 
@@ -196,16 +196,16 @@ class Stream(Generic[T]):
     def _is_ordinary_end(self, error: ClosedError) -> bool:
         return not isinstance(error, RejectedError) and self._buffer._process == os.getpid()
 
-    def __enter__(self) -> "Stream[T]":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def __iter__(self) -> "Stream[T]":
+    def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> T | Lagged:
+    def __next__(self) -> T:
         try:
             return self.get()
         except ClosedError as error:
@@ -213,13 +213,21 @@ class Stream(Generic[T]):
                 raise StopIteration from None
             raise
 
-    def __aiter__(self) -> "Stream[T]":
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> T | Lagged:
+    async def __anext__(self) -> T:
         try:
             return await self.get_async()
         except ClosedError as error:
             if self._is_ordinary_end(error):
                 raise StopAsyncIteration from None
             raise
+
+
+class Stream(Reader[T | Lagged]):
+    """Items from the moment that the stream was made. Read it with `for` or get(), or with `async for` or get_async().
+
+    A reader that falls behind gets Lagged. Iteration ends after the stream or its node is closed and the buffered items are read.
+    It raises RejectedError if the cluster has refused or replaced the node. A stream ends when it is closed or no longer referenced.
+    """

@@ -42,6 +42,7 @@ _NAMES = {
     "no_handler": "GB_ENO_HANDLER",
     "not_found": "GB_ENOTFOUND",
     "not_joined": "GB_EAGAIN",
+    "not_synced": "GB_EAGAIN",
     "overloaded": "GB_EOVERLOADED",
     "peer_too_old": "GB_ETOO_OLD",
     "queue_full": "GB_EFULL",
@@ -62,8 +63,10 @@ def failure(name: str, message: str) -> Error:
     return error_for(CODES[name], message)
 
 
-def node_error(code: str, message: str = "") -> Error:
+def node_error(code: str, message: str = "", verb: str = "") -> Error:
     """Later nodes may add codes, which become a plain Error."""
+    if code == "unknown_verb" and verb.startswith("shared_"):
+        message = f"the node is too old for shared values (it does not know the verb {verb!r}); upgrade it"
     if code not in _NAMES:
         return Error(CODES["GB_EIO"], f"{code}: {message}" if message else code)
     return failure(_NAMES[code], message or code.replace("_", " "))

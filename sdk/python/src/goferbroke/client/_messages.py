@@ -11,7 +11,7 @@ from typing import Any, Literal, TypeAlias, TypeVar
 
 from .._errors import ClosedError, Error, IncompleteError
 from .._monitoring import Problem, Severity
-from .._types import Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, Status, UserEvent
+from .._types import Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, SharedChange, SharedEntry, Status, UserEvent
 from .._values import Payload, Value, ValueType, decode, encode, pairs_of, payload_bytes
 from ._errors import disconnected, failure, malformed, node_error
 from ._wire import PAYLOAD_MAX
@@ -90,12 +90,12 @@ def selection(members: Iterable[str] | None, tags: Mapping[str, str] | None) -> 
 # Answers
 
 
-def parse(payload: bytes, convert: Callable[[Json], T]) -> T:
+def parse(payload: bytes, convert: Callable[[Json], T], verb: str = "") -> T:
     """Raises the answer's error if it has one."""
     try:
         answer = _from_json(payload.decode())
         if "error" in answer.keys():
-            raise node_error(answer["error"]["code"], answer["error"].get("message", ""))
+            raise node_error(answer["error"]["code"], answer["error"].get("message", ""), verb)
         return convert(answer)
     except Error:
         raise
@@ -107,10 +107,10 @@ def whole(answer: Json) -> Json:
     return answer
 
 
-def check_complete(last_answer: bytes) -> None:
+def check_complete(last_answer: bytes, verb: str = "") -> None:
     """Raises an error if a stream was cut short. It is never ClosedError, which would end a loop as if nothing were missing."""
     try:
-        reason = parse(last_answer, whole).get("reason", "complete")
+        reason = parse(last_answer, whole, verb).get("reason", "complete")
     except ClosedError:
         reason = "closed"
     if reason != "complete":
@@ -146,6 +146,18 @@ def change(item: Json) -> Change | None:
         return None
     value, kind = _value_of(item) if item["event"] == "set" else (None, None)
     return Change(item["node"], _name_of(item["group"]), _name_of(item["key"]), value, kind)
+
+
+def shared_entry(answer: Json) -> SharedEntry:
+    written, ttl = datetime.datetime.fromisoformat(answer["written"]), answer.get("ttl_ms", 0) / 1000 or None
+    group, key = _name_of(answer["group"]), _name_of(answer["key"])
+    return SharedEntry(group, key, *_value_of(answer), answer["writer"], written, answer["stamp"], ttl)
+
+
+def shared_change(item: Json) -> SharedChange | None:
+    if item["event"] == "deleted":
+        return SharedChange(_name_of(item["group"]), _name_of(item["key"]))
+    return SharedChange(**vars(shared_entry(item))) if item["event"] == "set" else None
 
 
 def member(fields: Json, own_name: str) -> Member:

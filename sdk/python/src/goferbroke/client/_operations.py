@@ -9,10 +9,10 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
-from .._errors import Error, NotFoundError
+from .._errors import Error, NotFoundError, NotSyncedError
 from .._monitoring import Problem
-from .._types import TLS, Change, Entry, Lagged, Member, MemberEvent, Path, Report, Status, UserEvent
-from .._values import Payload, Value, ValueType, pairs_of, ticks
+from .._types import TLS, Change, Entry, Lagged, Member, MemberEvent, Path, Report, SharedChange, SharedEntry, Status, UserEvent
+from .._values import Payload, Value, ValueType, pairs_of, ticks, ttl_ms
 from . import _messages, _wire
 from ._connection import Connection
 from ._dialing import Dialer
@@ -24,7 +24,6 @@ from ._stream import Stream
 from ._waiters import Waiter
 
 T = TypeVar("T")
-_TTL_SECONDS_MAX = (2**32 - 1) // 1000
 # The node ends a call at its timeout and says which members are missing. The client waits this much longer for that.
 _GRACE_SECONDS = 1
 
@@ -112,8 +111,8 @@ class Operations:
                     raise malformed("the node answered a request that was not sent")
                 is_reusable = True
                 if on_item is not None:
-                    _messages.check_complete(frame.payload)
-                return _messages.parse(frame.payload, convert)
+                    _messages.check_complete(frame.payload, verb)
+                return _messages.parse(frame.payload, convert, verb)
             except DisconnectedError:
                 if pool.is_closed:
                     raise closed_error() from None
@@ -165,7 +164,7 @@ class Operations:
         raises IncompleteError. Neither that error nor a timeout undoes the change.
         """
         fields = _messages.place(group, key) | _messages.typed_value(value, type) | {"ordered": bool(ordered) or None}
-        fields["ttl_ms"] = None if ttl is None else ticks("ttl", ttl, 1000, _TTL_SECONDS_MAX)
+        fields["ttl_ms"] = ttl_ms(ttl) or None
         return await self._change("set", fields, sync, wait, timeout)
 
     async def delete(self, group: str, key: str, *, sync: bool = False, wait: Wait = None, timeout: float | None = None) -> bool:
@@ -227,6 +226,71 @@ class Operations:
             return change if change is not None and key in (None, change.key) and member in (None, change.member) else None
 
         return Stream(*await self._open("watch", _messages.filters(group, key)), convert)
+
+    # Shared values. A node of a release without them raises InvalidArgumentError, which says so.
+
+    async def set_shared(
+        self, group: str, key: str, value: Value | Payload, *, type: ValueType | None = None, ttl: float | None = None,
+        sync: bool = False, wait: Wait = None, timeout: float | None = None,
+    ) -> Report | None:
+        """Sets a value of at most 1 MiB that belongs to the cluster and outlives the node. The options are those of set().
+
+        The last writer wins. LimitError names the limit of the cluster that refused the write.
+        """
+        fields = _messages.place(group, key) | _messages.typed_value(value, type) | {"ttl_ms": ttl_ms(ttl) or None}
+        return await self._change("shared_set", fields, sync, wait, timeout)
+
+    async def delete_shared(
+        self, group: str, key: str, *, sync: bool = False, wait: Wait = None, timeout: float | None = None
+    ) -> Report | None:
+        """Deletes a shared value, also if the node knows none, because one may be on its way. The options are those of set()."""
+        return await self._change("shared_delete", _messages.place(group, key), sync, wait, timeout)
+
+    async def get_shared(self, group: str, key: str) -> Value | None:
+        """Returns the node's copy of a shared value, or None if it is not set. Raises NotSyncedError if it cannot know that yet."""
+        try:
+            return (await self.shared_entry(group, key)).value
+        except NotFoundError:
+            return None
+
+    async def shared_entry(self, group: str, key: str) -> SharedEntry:
+        """As get_shared(), but with the type, the writer and the time. Raises NotFoundError or NotSyncedError."""
+        return await self._exchange("shared_get", _messages.place(group, key), _messages.shared_entry)
+
+    async def shared_entries(self, group: str | None = None, *, partial: bool = False) -> list[SharedEntry]:
+        """Lists shared values by group and key. Until the node is synced it raises NotSyncedError, or with `partial` lists what it has."""
+        found: list[SharedEntry] = []
+
+        def add(item: Json) -> None:
+            if item["event"] == "value":
+                found.append(_messages.shared_entry(item))
+
+        try:
+            await self._exchange("shared_list", _messages.filters(group, None), lambda _: None, on_item=add)
+        except NotSyncedError:
+            if not partial:
+                raise
+        return found
+
+    async def scan_shared(self, group: str | None = None) -> Stream[SharedEntry]:
+        """As shared_entries(), but as a stream. If the node is not synced, NotSyncedError follows the values that it has."""
+
+        def convert(item: Json) -> SharedEntry | None:
+            return _messages.shared_entry(item) if item["event"] == "value" else None
+
+        return Stream(*await self._open("shared_list", _messages.filters(group, None)), convert, "shared_list")
+
+    async def watch_shared(self, group: str | None = None, key: str | None = None) -> Stream[SharedChange]:
+        """Streams the current shared values, and then their changes, deletions and expiries; None matches everything.
+
+        A slow reader skips to the newest state of each key, and a key never goes back.
+        """
+
+        def convert(item: Json) -> SharedChange | None:
+            change = _messages.shared_change(item)
+            return change if change is not None and key in (None, change.key) else None
+
+        return Stream(*await self._open("shared_watch", _messages.filters(group, key)), convert, "shared_watch")
 
     # Members
 
@@ -386,4 +450,4 @@ class Operations:
 
     async def call_stream(self, verb: str, fields: Mapping[str, Any] | None = None) -> Stream[dict[str, Any]]:
         """Sends any verb of docs/CLIENT.md that answers with a stream. The first read raises the error of a refused request."""
-        return Stream(*await self._open(verb, dict(pairs_of("fields", fields))), whole)
+        return Stream(*await self._open(verb, dict(pairs_of("fields", fields))), whole, verb)

@@ -1,0 +1,73 @@
+package client
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestSharedValues(t *testing.T) {
+	ctx, a, b, _ := twoNodes(t)
+	before := time.Now().Add(-time.Second)
+	receipt, err := SetShared(ctx, b, "g", "k", int16(-7), &WriteOptions{TTL: time.Hour, Wait: AllMembers})
+	check(t, err)
+	equal(t, receipt.Confirmed, []string{"a"})
+	entry, err := a.GetShared(ctx, "g", "k")
+	check(t, err)
+	equal(t, entry, SharedEntry{"g", "k", "int16", int16(-7), entry.TTL, "b", entry.Written, entry.Stamp, false})
+	if entry.Written.Before(before) || entry.Stamp == 0 || entry.TTL <= 0 || entry.TTL > time.Hour {
+		t.Errorf("wrong times in %+v", entry)
+	}
+	fails(t, errorOf(GetShared[int](ctx, a, "g", "k")), ErrWrongType)
+
+	changes, err := b.WatchShared(ctx, Filter{Group: "g"})
+	check(t, err)
+	expect := func(value any) {
+		t.Helper()
+		change, err := changes.Next()
+		check(t, err)
+		equal(t, []any{change.Key, change.Value, change.Deleted}, []any{"k", value, value == nil})
+	}
+	expect(int16(-7))
+	check(t, errorOf(a.SetShared(ctx, "other", "\xff", []byte{0}, nil)))
+	check(t, errorOf(a.SetShared(ctx, "g", "k", "new", nil)))
+	expect("new")
+	text, err := GetShared[string](ctx, b, "g", "k")
+	equal(t, []any{text, err}, []any{"new", nil})
+	check(t, errorOf(b.DeleteShared(ctx, "g", "k", &WriteOptions{Wait: 1})))
+	expect(nil)
+	fails(t, errorOf(a.GetShared(ctx, "g", "k")), ErrNotFound)
+
+	list, err := a.ListShared(ctx, Filter{})
+	check(t, err)
+	all, err := list.All()
+	check(t, err)
+	equal(t, []any{len(all), all[0].Key, all[0].Value}, []any{1, "\xff", []byte{0}})
+	fails(t, errorOf(a.SetShared(ctx, "g", "k", make([]byte, 1<<20+1), nil)), ErrValueSize)
+	fails(t, errorOf(a.SetShared(ctx, "g", "k", 1, &WriteOptions{Ordered: true})), ErrBadRequest)
+}
+
+func TestSharedValuesOfAnUnsyncedNode(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	p.write("node.conf", "MinimumMembers = 2\n")
+	ctx, c := testContext(t), dial(t, p.start("a", "--config", p.path("node.conf"), "--data-directory", p.path("data")).socket, nil)
+	check(t, errorOf(c.SetShared(ctx, "g", "k", 1, &WriteOptions{Sync: true})))
+	fails(t, errorOf(c.GetShared(ctx, "g", "unknown")), ErrNotSynced)
+	list, err := c.ListShared(ctx, Filter{})
+	check(t, err)
+	all, err := list.All()
+	fails(t, err, ErrNotSynced)
+	equal(t, len(all), 1)
+}
+
+// This node refuses a verb that it lacks in the same way as an older node refuses all verbs for shared values.
+func TestUnknownSharedVerbMeansAnOldNode(t *testing.T) {
+	ctx, c, _ := oneNode(t)
+	stream, err := c.CallStream(ctx, "shared_unknown", nil)
+	check(t, err)
+	for _, err := range []error{c.Call(ctx, "shared_unknown", nil, nil), errorOf(stream.Next())} {
+		fails(t, err, ErrUnknownVerb)
+		equal(t, strings.Contains(err.Error(), "too old for shared values"), true)
+	}
+}

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+import asyncio
+import datetime
+
+import goferbroke as gb
+from client_support import ClientTest
+from goferbroke import ValueType as T
+from goferbroke.client import AsyncClient
+from support import PATIENCE
+
+
+class SharedValues(ClientTest):
+    def test_set_read_watch_and_delete(self):
+        a, b = self.two_clients()
+        self.assertEqual(b.set_shared("g", "k", -7, type=T.INT16, ttl=3600, wait="all").answers, {"a": b""})
+        entry = a.shared_entry("g", "k")
+        self.assertEqual(entry, gb.SharedEntry("g", "k", -7, T.INT16, "b", entry.written, entry.stamp))
+        self.assertLess(abs(datetime.datetime.now(datetime.UTC) - entry.written).total_seconds(), PATIENCE)
+        self.assertAlmostEqual(entry.ttl, 3600, delta=PATIENCE)
+        with b.watch_shared(key="k") as changes:
+            self.assertEqual(changes.get(PATIENCE), gb.SharedChange(**vars(entry)))
+            self.assertIsNone(a.set_shared("other", "\udcff", b"\0"))
+            a.set_shared("g", "k", "new")
+            self.assertEqual(changes.get(PATIENCE).value, "new")
+            self.assertTrue(b.delete_shared("g", "k", wait=1).is_complete)
+            self.assertEqual(changes.get(PATIENCE), gb.SharedChange("g", "k"))
+        self.assertIsNone(a.get_shared("g", "k"))
+        self.assertRaises(gb.NotFoundError, a.shared_entry, "g", "k")
+        self.assertEqual([(found.key, found.value, found.ttl) for found in a.shared_entries()], [("\udcff", b"\0", None)])
+        self.assertEqual(list(a.scan_shared("other")), a.shared_entries())
+        self.assertRaisesRegex(gb.InvalidArgumentError, "GB_EVALUE_SIZE", a.set_shared, "g", "k", bytes(2**20 + 1))
+
+    def test_an_unsynced_node_says_so(self):
+        async def main():
+            async with AsyncClient(node.socket, timeout=PATIENCE) as client:
+                await client.set_shared("g", "k", 1, sync=True)
+                self.assertEqual([entry.value for entry in await client.shared_entries(partial=True)], [1])
+                with await client.scan_shared() as entries:
+                    self.assertEqual((await anext(entries)).key, "k")
+                    for read in (lambda: anext(entries), lambda: client.get_shared("g", "unknown"), client.shared_entries):
+                        with self.assertRaises(gb.NotSyncedError):
+                            await read()
+
+        (self.home / "node.conf").write_text("MinimumMembers = 2\n")
+        node = self.start("a", "--config", "node.conf", "--data-directory", "data")
+        asyncio.run(main())
+
+    def test_an_unknown_verb_means_an_old_node(self):
+        # This node refuses a verb that it lacks in the same way as an older node refuses all verbs for shared values.
+        client = self.client(self.start().socket)
+        for use in (client.call, lambda verb: client.call_stream(verb).get(PATIENCE)):
+            self.assertRaisesRegex(gb.InvalidArgumentError, "too old for shared values", use, "shared_unknown")
