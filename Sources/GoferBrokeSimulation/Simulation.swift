@@ -81,6 +81,8 @@ final class Simulation {
     var onStart: ((NodePlace, EngineHandle, Start) -> Void)?
     /// Called when a process has ended, for any reason.
     var onEnd: ((NodePlace) -> Void)?
+    /// Called when a node has stored its shared values.
+    var onSharedSave: ((NodePlace) -> Void)?
     /// Takes over ``askToLeave(_:)``, so that an application can finish its work first.
     var onLeaveRequest: ((NodePlace) -> Void)?
     /// Takes over ``run(until:)``, so that application code can run between the events.
@@ -349,6 +351,7 @@ final class Simulation {
         guard let engine = place.engine else { return }
         self.check(place, engine)
         self.onTurn?(place, engine)
+        self.planSharedSave(at: place, engine)
         self.planTick(place)
     }
 

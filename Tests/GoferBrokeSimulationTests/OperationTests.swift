@@ -120,7 +120,9 @@ import Testing
         )
         let outcome = scenario.run()
         #expect(outcome.violations == [])
-        #expect(outcome.operations.keys.count { $0.hasPrefix("operation_") } == ClusterOperation.Kind.allCases.count)
+        // SharedSwarmTests runs the other two.
+        let kinds = Set(ClusterOperation.Kind.allCases).subtracting([.forget, .coldStart])
+        #expect(outcome.operations.keys.count { $0.hasPrefix("operation_") } == kinds.count)
         for premise in ["leaves", "returns", "expiries", "restored_values", "synced_members", "synced_configurations"] {
             #expect(outcome.operations["checked_\(premise)"] != nil, "\(premise)")
         }

@@ -15,6 +15,7 @@ stage_simulate() {
     run_swarm swarm-calls "$call_seeds" --calls || status=1
     run_swarm swarm-operations "$operation_seeds" --operations || status=1
     run_swarm swarm-shards "$shard_seeds" --shards || status=1
+    run_swarm swarm-shared "$shared_seeds" --shared || status=1
     local detector_seeds=10
     [ "$is_long" = no ] || detector_seeds=300
     detector_seeds=${DETECTOR_SEEDS:-$detector_seeds}

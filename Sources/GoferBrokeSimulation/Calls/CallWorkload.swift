@@ -59,6 +59,7 @@ final class CallWorkload {
         place.watchedGroups = [WriteLedger.group]
         if self.profile.isTooOld(place) {
             engine.disableCalls()
+            place.shared.isKept = false
             self.oldGenerations[place.name, default: []].insert(place.generation)
             return
         }

@@ -352,6 +352,7 @@ final class ClusterHost {
                     handler.inbox.offer(news)
                 }
             }
+        case .sharedChanged(let name): place.shared.note(name)
         case .offerValues(let owner):
             self.offer(at: place) { handler in
                 for delta in self.list(handler.group, of: [owner], at: place) {
@@ -363,7 +364,7 @@ final class ClusterHost {
             self.offer(at: place) { $0.inbox.lag() }
             self.note(.lagged(count), at: place)
         case .configurationDiffers, .configurationSettled: break  // A simulated node has no log, and no caller waits for it to settle.
-        case .detect, .resynchroniseDetector, .applySettings, .housekeeping, .sharedChanged: break
+        case .detect, .resynchroniseDetector, .applySettings, .housekeeping: break
         }
     }
 

@@ -45,7 +45,7 @@ extension SimulatedCluster {
     ///
     /// - Parameters:
     ///   - node: The node to restart.
-    ///   - keepsData: Whether its data directory is there: with it the node knows its generation and the values that it had set.
+    ///   - keepsData: Whether its data directory is there: with it the node knows its generation, its own values and the shared values.
     ///   - isMoved: Whether it starts at a new address.
     ///   - seeds: Whom to join through; nil: the first three of the others.
     public func restart(_ node: SimulatedNode, keepsData: Bool = true, isMoved: Bool = false, seeds: [SimulatedNode]? = nil) {

@@ -37,7 +37,7 @@ extension SimulatedNode {
 
     /// Runs `body` with the node's engine, limits and clock, and then carries out the engine's effects.
     @discardableResult
-    private func write<Result: Sendable>(
+    func write<Result: Sendable>(
         _ operation: String,
         _ body: @Sendable (EngineHandle, SizeLimits, UInt64) throws(GoferBrokeError) -> Result
     ) throws(GoferBrokeError) -> Result {

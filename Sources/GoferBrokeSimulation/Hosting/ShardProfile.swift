@@ -46,7 +46,7 @@ extension ShardProfile {
 extension FaultScenario {
     /// A small cluster with random operations, and in about half of the seeds random faults, whose nodes all run shards.
     package static func randomWithShards(seed: UInt64) -> FaultScenario {
-        var scenario = Self.randomWithOperations(seed: seed, isForShards: true)
+        var scenario = Self.randomWithOperations(seed: seed, isSmall: true)
         var random = SimulationRandom(seed: seed ^ 0x54a2_d554_a2d5_54a2)
         // Only Swift nodes have the Kit. The checks of values and tags have a swarm of their own.
         scenario.withBuiltInDetector = []

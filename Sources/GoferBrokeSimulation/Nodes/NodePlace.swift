@@ -111,6 +111,7 @@ final class NodePlace {
     /// The tags that each process begins with.
     var configuredTags: [String: String] = [:]
     var liveViews = LiveViews()
+    var shared = SharedPlace()
     var notices: [NodeEvent] = []
     /// Key groups whose user deltas somebody wants to hear of.
     var watchedGroups: Set<DeltaLabel> = [] {
@@ -119,7 +120,7 @@ final class NodePlace {
 
     /// Has the engine tell of what somebody wants to hear of, and of nothing else.
     func watch() {
-        self.engine?.watch(self.watchedGroups.reduce(.nothing) { $0.union(.group($1, lane: .user)) })
+        self.engine?.watch(self.watchedGroups.reduce(self.shared.isWatched ? .shared : .nothing) { $0.union(.group($1, lane: .user)) })
     }
 
     init(slot: Int32, name: String, detector: any FailureDetector, logic: NodeLogic) {

@@ -92,6 +92,7 @@ extension Simulation {
             self.violate(.stopped, at: place, "\(error)")
         case .left:
             self.tell { "\(place.name) left" }
+            self.saveShared(at: place)
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
         case .shared, .problem, .call, .configuration: break

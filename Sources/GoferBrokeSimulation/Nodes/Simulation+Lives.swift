@@ -95,6 +95,7 @@ extension Simulation {
         place.generation = generation
         place.keptGeneration = generation
         place.keptDeltas = []
+        if !start.keepsData { place.shared.directory = SharedDirectory() }
         // How long a value has left to live was not written down to the second.
         place.wishes = start.keepsData ? place.wishes.filter { $0.value.endsAt == nil } : [:]
         place.seeds = start.seeds
@@ -166,6 +167,7 @@ extension Simulation {
                 engine.enableTraversal(mayRelay: place.mayRelay)
             }
             self.onStart?(place, engine, start)
+            try self.restoreShared(at: place, engine)
             engine.join(now: local)
         } catch {
             self.violate(Violation(kind: .start, observer: place.name, text: "\(error)"))
@@ -229,6 +231,7 @@ extension Simulation {
         place.links = [:]
         place.engine = nil
         place.liveViews.finish()
+        place.shared.endProcess()
         place.timerAt = .max
         place.isFrozen = false
         place.lastUnwellAt = self.now
@@ -265,6 +268,7 @@ extension Simulation {
     func jumpClock(of place: NodePlace, by ahead: Duration, timeOfDay: Duration) {
         place.clockAhead += ahead.positiveMicros
         place.timeOfDayAhead += timeOfDay.micros / 1_000
+        self.setWallClock(of: place)
         place.timerAt = .max
         self.tell { "the clock of \(place.name) jumps by \(ahead), its time of day by \(timeOfDay)" }
         if ahead > .zero {

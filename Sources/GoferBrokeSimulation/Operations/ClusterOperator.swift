@@ -18,8 +18,7 @@ final class ClusterOperator {
 
     /// Call it after the places were added, and before any node starts.
     init(_ simulation: Simulation, scenario: FaultScenario) {
-        let isNarrow = scenario.bandwidth < FaultScenario(seed: 0, nodes: 0).bandwidth
-        let faults = FaultLog(isHarsh: isNarrow || scenario.isPaperMode || scenario.forgetInterval > .zero)
+        let faults = FaultLog(isHarsh: scenario.isHarsh)
         self.application = Application(simulation, checks: scenario.operations.checks, faults: faults)
         self.simulation = simulation
         self.scenario = scenario
@@ -91,6 +90,11 @@ final class ClusterOperator {
             }
             self.waitForSync(of: self.fleet)
         case .restart: self.restartTogether(members, operation)
+        case .coldStart: self.startCold(members, operation)
+        case .forget:
+            for place in members where !place.isFrozen && !place.isLeaving {
+                self.simulation.forgetDepartedMembers(at: place)
+            }
         case .configure:
             for process in members.compactMap(self.application.process) {
                 self.application.configure(through: process)
@@ -123,6 +127,20 @@ final class ClusterOperator {
         // Members learn the seeds' new addresses from service discovery.
         self.publishSeeds()
         self.application.waitUntilFound(places.compactMap(self.application.process), since: begin)
+        self.waitForSync(of: places)
+    }
+
+    private func startCold(_ places: [NodePlace], _ operation: ClusterOperation) {
+        guard let first = places.first else { return }
+        self.stop(places, over: .milliseconds(5))
+        first.keptAddresses = []
+        self.start(first, seeds: [], keepsData: operation.keepsData, isMoved: operation.isMoved)
+        self.wait(operation.time)
+        // Otherwise the others may form a cluster of their own, which meets the first node later.
+        let seeds = self.random.chance(0.5) ? [first] : self.seeds
+        self.spread(Array(places.dropFirst()), over: .milliseconds(200)) { place in
+            self.start(place, seeds: seeds, keepsData: operation.keepsData, isMoved: operation.isMoved)
+        }
         self.waitForSync(of: places)
     }
 
@@ -164,6 +182,7 @@ final class ClusterOperator {
         // The simulator treats stored addresses as seeds, and a node that has seeds does not begin a cluster.
         if self.fleet.count == 1 { place.keptAddresses = [] }
         place.configuredTags = ["role": "role-\(node % 3)", "process": "\(place.life + 1)"]
+        place.configuredTags["zone"] = self.scenario.shared?.zone(of: node)
         place.watchedGroups = [ValueLedger.group]
         self.application.ageStoredValues(of: place)
         let start = Simulation.Start(

@@ -6,13 +6,13 @@ internal import GoferBrokeMembership
 extension FaultScenario {
     /// A random cluster that is restarted, replaced and scaled. Half of the seeds also have faults, and half have nodes of the C library.
     ///
-    /// With `isForShards`, the cluster is small, because the application is costly, and more of the faults separate nodes.
-    package static func randomWithOperations(seed: UInt64, isForShards: Bool = false) -> FaultScenario {
-        var maker = OperationMaker(seed: seed, isSmall: isForShards)
+    /// With `isSmall`, the cluster has few nodes, and more of the faults separate nodes.
+    package static func randomWithOperations(seed: UInt64, isSmall: Bool = false) -> FaultScenario {
+        var maker = OperationMaker(seed: seed, isSmall: isSmall)
         let plan = maker.make()
         var random = maker.random
         let count = max(maker.nodeCount, 3)
-        var scenario = Self.random(seed: seed, nodes: count...count, favorsSeparation: isForShards)
+        var scenario = Self.random(seed: seed, nodes: count...count, favorsSeparation: isSmall)
         scenario.operations = plan
         // A scale-down could leave only nodes that cannot dial each other, or only nodes without a detector.
         scenario.behindNAT = []

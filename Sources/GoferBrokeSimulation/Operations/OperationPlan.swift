@@ -20,6 +20,10 @@ struct ClusterOperation: Sendable, Hashable {
         case failedRestart = "failed-restart"
         /// A node changes the cluster configuration, as `gofer config set` does.
         case configure
+        /// The nodes forget all members that have left or died, as after `gofer forget`.
+        case forget
+        /// The nodes leave together. The first starts again without seeds, and the others start `time` later.
+        case coldStart = "cold-start"
     }
 
     var pause = Duration.zero

@@ -53,6 +53,7 @@ extension FaultScenario {
         let host = application.map { SwarmHost(simulation, scenario: self, application: $0) }
         defer { host?.close() }
         let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
+        let shared = self.shared.map { SharedWorkload(simulation, scenario: self, profile: $0) }
         for place in simulation.places where clusterOperator == nil {
             let pause = simulation.roll { $0.time(in: .zero ... .seconds(1)) }
             simulation.schedule(after: place.slot == 0 ? .zero : pause) { $0.start(place, self.start(of: place, in: $0)) }
@@ -62,6 +63,7 @@ extension FaultScenario {
             simulation.schedule(after: step.time) { [weak clusterOperator] simulation in
                 valueNumber += 1
                 simulation.tell { "*** \(step.fault)" }
+                shared?.note(step.fault)
                 if let clusterOperator {
                     clusterOperator.apply(step.fault, valueNumber: valueNumber)
                 } else if case .start(let node, let keepsData, let isMoved) = step.fault {
@@ -84,6 +86,7 @@ extension FaultScenario {
         workload?.addLoad(for: self)
         if let clusterOperator { clusterOperator.run() } else { simulation.run(for: self.calmAt) }
         workload?.isCalm = true
+        shared?.isWriting = false
         var calm: Duration?
         if simulation.violations.isEmpty {
             simulation.beginCalm()
@@ -92,6 +95,9 @@ extension FaultScenario {
             if isAgreed, let host {
                 calm = .microseconds(Int64(simulation.now - begin))
                 host.checkCalm()
+            } else if isAgreed, let shared {
+                calm = .microseconds(Int64(simulation.now - begin))
+                shared.checker.checkCalm()
             } else if isAgreed {
                 calm = .microseconds(Int64(simulation.now - begin))
                 // Who was frozen until now has its turn first.
@@ -131,7 +137,7 @@ extension FaultScenario {
             fingerprint: simulation.fingerprint,
             traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil,
             calls: workload?.counts,
-            operations: host?.counts(adding: counts) ?? counts
+            operations: host?.counts(adding: counts) ?? shared?.counts(adding: counts) ?? counts
         )
     }
 
@@ -161,6 +167,7 @@ extension FaultScenario {
         options.cluster.isFastCrashDetectionOn = self.isFastCrashDetectionOn
         if self.isUnnamed { options.cluster.name = ClusterConfiguration().name }
         if !self.operations.isEmpty { ConfigurationLedger.writeFile(&options.cluster) }
+        if let shared = self.shared { options.cluster.maxSharedTombstones = shared.tombstoneLimit }
         return Simulation(options)
     }
 }

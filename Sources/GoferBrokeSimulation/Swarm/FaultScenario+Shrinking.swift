@@ -28,7 +28,9 @@ extension FaultScenario {
     private static func failure(in outcome: FaultOutcome) -> String? {
         guard let violation = outcome.violations.first else { return nil }
         let check = String(violation.text.prefix { $0 != ":" })
-        return "\(violation.kind) \(ApplicationCheck(rawValue: check) != nil || check.hasPrefix(SwarmHost.checkPrefix) ? check : "")"
+        let isNamed =
+            ApplicationCheck(rawValue: check) != nil || [SwarmHost.checkPrefix, SharedCheck.prefix].contains(where: check.hasPrefix)
+        return "\(violation.kind) \(isNamed ? check : "")"
     }
 
     /// The largest cuts come first.

@@ -59,6 +59,12 @@ public struct FaultScenario: Sendable, Hashable {
     var operations = OperationPlan()
     /// The settings of the shards that every node runs, if `gofer simulate` runs the scenario.
     package var shards: ShardProfile?
+    var shared: SharedProfile?
+
+    /// Whether the settings can delay any message for seconds, or make nodes forget members.
+    var isHarsh: Bool {
+        self.bandwidth < Self(seed: 0, nodes: 0).bandwidth || self.isPaperMode || self.forgetInterval > .zero
+    }
 
     /// A cluster that nothing befalls.
     public init(seed: UInt64, nodes: Int) {
@@ -88,6 +94,7 @@ extension FaultScenario: CustomStringConvertible {
         if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
         lines += self.nat.settingLines + self.calls.settingLines + self.operations.settingLines
         if let shards = self.shards { lines.append(shards.settingLine) }
+        if let shared = self.shared { lines.append(shared.settingLine) }
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -125,6 +132,9 @@ extension FaultScenario: CustomStringConvertible {
         }
         guard self.shards == nil || (!self.operations.isEmpty && self.withBuiltInDetector.isEmpty) else {
             throw FaultScenarioError(line: 0, text: "a scenario with shards needs `founders`, and cannot have `built-in-detector`")
+        }
+        guard self.shared == nil || (!self.operations.isEmpty && self.shards == nil) else {
+            throw FaultScenarioError(line: 0, text: "a scenario with shared values needs `founders`, and cannot have `shards`")
         }
         guard self.nodesNamed.allSatisfy({ (0..<self.nodes).contains($0) }) else {
             throw FaultScenarioError(line: 0, text: "a node is named that is not among the \(self.nodes)")
@@ -182,6 +192,9 @@ extension FaultScenario: CustomStringConvertible {
         case "shards":
             self.shards = ShardProfile(&words)
             return self.shards != nil
+        case "shared":
+            self.shared = SharedProfile(&words)
+            return self.shared != nil
         case "router": return self.nat.takeRouter(&words)
         case "without-relay":
             guard let node = words.natural() else { return false }
@@ -207,7 +220,8 @@ extension FaultScenario: CustomStringConvertible {
 
     private var nodesNamed: [Int] {
         let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.withBuiltInDetector + self.nat.nodesNamed
-        return inSettings + self.operations.nodesNamed + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
+        let inShared: [Int] = self.shared.map { $0.released + $0.upgraded } ?? []
+        return inSettings + inShared + self.operations.nodesNamed + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
     }
 }
 

@@ -18,9 +18,19 @@ extension Simulation {
         guard let place = self.roll({ $0.pick(candidates) }), let engine = place.engine else { return }
         let departed = engine.members.filter { $0.status >= .dead }
         guard let member = self.roll({ $0.pick(departed) }) else { return }
+        self.forget(member, at: place)
+    }
+
+    func forgetDepartedMembers(at place: NodePlace) {
+        for member in place.engine?.members ?? [] where (place.engine?.member(member.name)?.status ?? .alive) >= .dead {
+            self.forget(member, at: place)
+        }
+    }
+
+    private func forget(_ member: Member, at place: NodePlace) {
         self.tell { "*** \(place.name) forgets \(member.name)" }
         do {
-            try engine.forget(member.name, now: place.clock(self.now))
+            try place.engine?.forget(member.name, now: place.clock(self.now))
             self.settle(place)
         } catch {
             self.violate(.membership, at: place, "\(error)")

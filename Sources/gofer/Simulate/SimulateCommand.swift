@@ -182,6 +182,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --calls --seeds 1..300
               gofer simulate swarm --operations --seeds 1..300
               gofer simulate swarm --shards --seeds 1..300
+              gofer simulate swarm --shared --seeds 1..300
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
@@ -202,6 +203,7 @@ struct SimulateSwarm: ParsableCommand {
     var detectors: String?
     @Flag(name: .long, help: "Also restart, replace and scale the cluster, and check what applications observe.") var operations = false
     @Flag(name: .long, help: "Run the Kit's shards in small clusters with operations, and check their owners.") var shards = false
+    @Flag(name: .long, help: "Write and check shared values in clusters with operations, wrong clocks and purges.") var shared = false
 
     func run() throws {
         let detectors = self.detectors.flatMap(DetectorMix.init)
@@ -210,6 +212,9 @@ struct SimulateSwarm: ParsableCommand {
         }
         guard !(self.shards && (self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shards cannot be combined with --nat, --calls or --detectors")
+        }
+        guard !(self.shared && (self.shards || self.nat || self.calls || detectors != nil)) else {
+            throw CommandFailure.usage("--shared cannot be combined with --shards, --nat, --calls or --detectors")
         }
         guard !(self.operations && (self.nat || self.calls)) else {
             throw CommandFailure.usage("--operations cannot be combined with --nat or --calls")
@@ -227,7 +232,9 @@ struct SimulateSwarm: ParsableCommand {
             let scenario = detectors.map(faults.using) ?? faults
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
-            let flags = [("shards", self.shards), ("operations", self.operations), ("calls", self.calls), ("nat", self.nat)]
+            let flags = [
+                ("shards", self.shards), ("shared", self.shared), ("operations", self.operations), ("calls", self.calls), ("nat", self.nat),
+            ]
             let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
             LastWords.prepare("seed \(seed) of the swarm\(kind)\(mix)")
             let hasFailed = swarm.add(seed, scenario, scenario.runWithShards(trace: trace))
@@ -247,6 +254,7 @@ struct SimulateSwarm: ParsableCommand {
 
     private func scenario(seed: UInt64) -> FaultScenario {
         if self.shards { return .randomWithShards(seed: seed) }
+        if self.shared { return .randomWithSharedValues(seed: seed) }
         if self.operations { return .randomWithOperations(seed: seed) }
         return self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
     }

@@ -203,9 +203,10 @@ struct SwarmReport {
                 lines.append("\(title): " + list.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
             }
         }
-        let prefix = "seeds_with_"
-        if case let counts = self.operations.filter({ $0.key.hasPrefix(prefix) }), !counts.isEmpty {
-            lines.append("seeds with: " + counts.map { "\($0.key.dropFirst(prefix.count)) \($0.value)" }.sorted().joined(separator: ", "))
+        for (title, prefix) in [("seeds with", "seeds_with_"), ("shared values", "shared_"), ("exempt writes", "exempt_")] {
+            let counts = self.operations.filter { $0.key.hasPrefix(prefix) }
+            guard !counts.isEmpty else { continue }
+            lines.append("\(title): " + counts.map { "\($0.key.dropFirst(prefix.count)) \($0.value)" }.sorted().joined(separator: ", "))
         }
         lines.append("fingerprint \(String(self.fingerprint, radix: 16))")
         return lines.joined(separator: "\n") + "\n"

@@ -5,12 +5,24 @@ internal import CGoferBroke
 
 /// What a host stores of a shared value, a deletion or a purge.
 package struct StoredShared: Sendable {
-    var group: [UInt8]
-    var key: [UInt8]
+    package var group: [UInt8]
+    package var key: [UInt8]
     var type: UInt8
-    var value: [UInt8]
+    package var value: [UInt8]
     /// The time that was left, in milliseconds; 0: it does not expire.
     var timeToLive: UInt64
+}
+
+extension SharedChange {
+    /// Nil for an event of another kind.
+    init?(_ event: gb_event) {
+        guard Int(event.kind) == GB_EVENT_SHARED, let name = SharedName(event) else { return nil }
+        self.init(group: name.group, key: name.key, entry: nil)
+        guard let record = event.record else { return }
+        var view = gb_shared_value()
+        gb_shared_view(record, event.time_us, &view)
+        if view.type != GB_VALUE_TOMBSTONE { self.entry = SharedEntry(view) }
+    }
 }
 
 extension EngineHandle {

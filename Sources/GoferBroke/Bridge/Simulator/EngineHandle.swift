@@ -95,6 +95,8 @@ package final class EngineHandle {
     private let builtInDetector: BuiltInDetector?
     /// Receives a description of each action of the built-in detector.
     package var traceDetector: ((String) -> Void)?
+    /// Receives each `GB_EVENT_SHARED` as a program of the C library reads it. It must not call the engine.
+    package var onSharedChange: ((SharedChange) -> Void)?
 
     /// - Throws: ``GoferBrokeError``, with the engine's sentence.
     package init(_ options: EngineOptions, now: UInt64) throws(GoferBrokeError) {
@@ -315,6 +317,9 @@ package final class EngineHandle {
                 if let detector = self.builtInDetector, let event = effect.event {
                     if Int(event.pointee.kind) == GB_EVENT_CONFIG { detector.follow(self.engine) }
                     detector.handle(event)
+                }
+                if let receive = self.onSharedChange, let change = effect.event.flatMap({ SharedChange($0.pointee) }) {
+                    receive(change)
                 }
                 if let event = effect.event, var copy = NodeEvent(event.pointee, watcher: driver) {
                     if Int(event.pointee.kind) == GB_EVENT_MEMBER {

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// The wall clock and the stored shared values of simulated nodes.
+
+internal import GoferBroke
+
+/// The shared values in a data directory.
+struct SharedDirectory {
+    var records: [StoredShared] = []
+    /// By the node's wall clock, in microseconds.
+    var savedAt: UInt64 = 0
+}
+
+/// What a place has for shared values.
+struct SharedPlace {
+    private struct Watch {
+        weak var watch: SharedWatch?
+    }
+
+    /// False for a process that plays a release without shared values.
+    var isKept = true
+    var directory = SharedDirectory()
+    var isSaveDue = false
+    /// The engine's change number when a save was last considered.
+    var changeNumber: UInt64 = 0
+    /// Whether the engine reports changes of shared values.
+    var isWatched = false
+    private var watches: [Watch] = []
+
+    /// A watch is dropped once its iterator is gone.
+    mutating func add(_ watch: SharedWatch) {
+        self.watches.removeAll { $0.watch == nil }
+        self.watches.append(Watch(watch: watch))
+        self.isWatched = true
+    }
+
+    func note(_ name: SharedName) {
+        for entry in self.watches {
+            entry.watch?.note(name)
+        }
+    }
+
+    mutating func endProcess() {
+        for entry in self.watches {
+            entry.watch?.finish()
+        }
+        self = SharedPlace(directory: self.directory)
+    }
+}
+
+extension SharedPlace {
+    init(directory: SharedDirectory) {
+        self.init()
+        self.directory = directory
+    }
+}
+
+extension Simulation {
+    /// A crash loses the changes of this last time, as it does on a real node.
+    static let sharedSaveDelay = Duration.milliseconds(100)
+
+    /// The node's time of day, in microseconds since 1970.
+    func wallClock(of place: NodePlace) -> UInt64 {
+        UInt64(clamping: Int64(Self.timeOfDay * 1_000 + self.now) + place.timeOfDayAhead * 1_000)
+    }
+
+    func setWallClock(of place: NodePlace) {
+        place.engine?.setClock(wall: self.wallClock(of: place), now: place.clock(self.now))
+    }
+
+    /// Call it before the engine joins.
+    func restoreShared(at place: NodePlace, _ engine: EngineHandle) throws(GoferBrokeError) {
+        guard place.shared.isKept else { return }
+        engine.keepShared()
+        self.setWallClock(of: place)
+        let (wall, directory) = (self.wallClock(of: place), place.shared.directory)
+        let age = wall > directory.savedAt ? (wall - directory.savedAt) / 1_000 : 0
+        for record in directory.records {
+            try engine.restoreShared(record, age: age, now: place.clock(self.now))
+        }
+    }
+
+    /// Call it after each turn.
+    func planSharedSave(at place: NodePlace, _ engine: EngineHandle) {
+        guard place.shared.isKept, !place.shared.isSaveDue, engine.changeNumber != place.shared.changeNumber else { return }
+        place.shared.changeNumber = engine.changeNumber
+        guard let held = try? engine.sharedStatistics(), held.keyCount + held.tombstoneCount > 0 || held.purgedUntil > 0 else { return }
+        place.shared.isSaveDue = true
+        self.schedule(after: Self.sharedSaveDelay) { [life = place.life] simulation in
+            guard place.life == life, place.isRunning else { return }
+            place.shared.isSaveDue = false
+            if place.isFrozen { place.shared.changeNumber = 0 } else { simulation.saveShared(at: place) }
+        }
+    }
+
+    func saveShared(at place: NodePlace) {
+        guard place.shared.isKept, let engine = place.engine else { return }
+        place.shared.directory = SharedDirectory(records: engine.saveShared(now: place.clock(self.now)), savedAt: self.wallClock(of: place))
+        self.onSharedSave?(place)
+    }
+}

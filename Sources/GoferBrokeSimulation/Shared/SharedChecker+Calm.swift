@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// What must hold for shared values once the faults, the operations and the writes are over.
+
+internal import GoferBroke
+
+extension SharedChecker {
+    private typealias Failure = (check: SharedCheck, process: SharedProcess, text: String)
+
+    /// Call it once all nodes agree on the members. It lets time pass.
+    func checkCalm() {
+        // A node that has not joined publishes nothing, so there is no cluster to check.
+        guard self.simulation.running.contains(where: \.isJoined), !self.running.isEmpty else { return self.note("no_keeper_left") }
+        _ = self.simulation.run(within: FaultScenario.calmBound, step: .milliseconds(500)) { self.unsettled() == nil }
+        if let failure = self.unsettled() { return self.report(failure.check, at: failure.process, failure.text) }
+        self.checkSurvival()
+    }
+
+    /// Every node must show the greatest write that any running node has had, in this process or through its directory.
+    private func checkSurvival() {
+        var (had, handedOver, all) = (SharedFloors(), SharedFloors(), SharedFloors())
+        for process in self.running {
+            had.raise(to: process.knowledge.floors)
+            handedOver.raise(to: process.handedOver)
+        }
+        for process in self.running {
+            for write in had.all {
+                self.require(write, at: process, .loss, "must have, because a running node had it")
+            }
+            for write in handedOver.all {
+                self.require(write, at: process, .loss, "must have, because a member left with it while others stayed")
+            }
+        }
+        for write in self.writes {
+            all.raise(to: write)
+        }
+        for write in all.all {
+            self.count("checked_final_keys")
+            guard !self.running.contains(where: { $0.knowledge.held.contains(write.number) || $0.knowledge.purged[write.number] != nil })
+            else { continue }
+            self.exempt(write, as: write.hasReceipt ? "every_holder_gone_after_a_receipt" : "every_holder_gone")
+        }
+    }
+
+    /// The first thing that has yet to settle.
+    private func unsettled() -> Failure? {
+        let running = self.running
+        guard let first = running.first else { return nil }
+        let table = Set(first.table)
+        for process in running {
+            if let record = table.symmetricDifference(process.table).min(by: { $0.key < $1.key }) {
+                return (.convergence, process, "differs from \(first.place.name) in \(record.key)")
+            }
+            let values = (Array(process.shown.values) + (process.watched ?? [:]).values).filter { $0.earliestEnd != nil }
+            if let write = values.min(by: { $0.number < $1.number }) { return (.convergence, process, "\(write) does not expire") }
+        }
+        let (count, limit) = (table.count { $0.kind == .deletion }, first.place.configuration.configuration.maxSharedTombstones)
+        if running.count > 1, count > limit { return (.purge, first, "has \(count) deletions, but the limit is \(limit)") }
+        return self.wrongCopies(of: table, among: running)
+    }
+
+    private func wrongCopies(of table: Set<SharedRecord>, among running: [SharedProcess]) -> Failure? {
+        var holders: [SharedRecord: [SharedProcess]] = [:]
+        for process in running {
+            for copy in process.place.engine?.sharedCopies(of: process.place.name) ?? [] {
+                guard table.contains(copy) else { return (.copies, process, "still publishes an obsolete \(copy.kind) of \(copy.key)") }
+                holders[copy, default: []].append(process)
+            }
+        }
+        func zoneCount(_ processes: [SharedProcess]) -> Int { Set(processes.compactMap { $0.place.configuredTags["zone"] }).count }
+        let hasZones = zoneCount(running) > 1
+        if hasZones { self.note("two_zones") }
+        for record in table.sorted(by: { $0.key < $1.key }) {
+            let found = holders[record] ?? []
+            guard found.count != min(2, running.count) || (hasZones && zoneCount(found) != 2) else { continue }
+            let names = found.map { "\($0.place.name) in \($0.place.configuredTags["zone"] ?? "no zone")" }
+            return (.copies, running[0], "\(record.key) is published by \(names), among \(running.count) members that keep shared values")
+        }
+        return nil
+    }
+}

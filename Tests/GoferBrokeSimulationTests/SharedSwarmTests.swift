@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+// The swarm of shared values: that it reaches its cases, and that each of its checks can fail.
+
+import GoferBrokeConfiguration
+import Testing
+
+@testable import GoferBroke
+@testable import GoferBrokeSimulation
+
+@Suite(.timeLimit(.minutes(5))) struct SharedSwarmTests {
+    /// Three nodes that agree, and write only when the test does.
+    private struct Cluster {
+        let simulation: Simulation
+        let clusterOperator: ClusterOperator
+        let workload: SharedWorkload
+
+        init(_ settings: String = "tombstones 100") throws {
+            let scenario = try FaultScenario("seed 3\nnodes 3\nfounders 3\nchecks\nshared \(settings)\n0s calm")
+            self.simulation = scenario.makeSimulation()
+            for number in 0..<3 {
+                _ = self.simulation.addPlace(FaultScenario.name(of: number))
+            }
+            self.clusterOperator = ClusterOperator(self.simulation, scenario: scenario)
+            self.workload = SharedWorkload(self.simulation, scenario: scenario, profile: try #require(scenario.shared))
+            self.clusterOperator.found()
+            self.simulation.run(for: .seconds(2))
+            try #require(self.simulation.isAgreed() && self.simulation.violations.isEmpty)
+        }
+
+        var checker: SharedChecker { self.workload.checker }
+
+        func process(_ node: Int) throws -> SharedProcess {
+            try #require(self.checker.process(at: self.simulation.places[node]))
+        }
+
+        @discardableResult
+        func write(_ key: DeltaLabel = "k", size: Int? = 16, at node: Int) throws -> SharedWriteFacts {
+            let write = try #require(self.checker.write(key, size: size, at: try self.process(node)))
+            self.simulation.settle(self.simulation.places[node])
+            self.simulation.run(for: .milliseconds(300))
+            return write
+        }
+
+        func cutOff(_ node: Int) {
+            self.simulation.changePaths { $0.split([[], [self.simulation.places[node]]]) }
+        }
+
+        /// Makes the checker believe something that the engines do not bear out, which looks like a fault of the core.
+        func provoke(_ check: SharedCheck) throws {
+            let first = try self.write(at: 0)
+            switch check {
+            case .convergence:
+                self.cutOff(2)
+                try self.write(at: 0)
+                self.checker.checkCalm()
+            case .loss:
+                self.cutOff(2)
+                try self.process(0).handedOver.raise(to: try self.write(at: 2))
+                self.simulation.kill(self.simulation.places[2])
+                self.checker.checkCalm()
+            case .receipt:
+                let second = try #require(self.checker.write("k", size: 16, at: try self.process(0)))
+                self.simulation.onTurn = nil
+                self.workload.askForReceipt(of: second, at: try self.process(0))
+                self.simulation.settle(self.simulation.places[0])
+                self.simulation.run(for: .seconds(1))
+            case .undeletion, .order:
+                self.cutOff(2)
+                try self.process(2).knowledge.floors.raise(to: try self.write(size: check == .order ? 16 : nil, at: 0))
+                try self.write("other", at: 2)
+            case .watch:
+                try self.process(1).place.engine?.watch(.nothing)
+                try self.write(at: 0)
+            case .causality:
+                let rank = SharedRank(stamp: .max, writer: "n9")
+                let later = SharedWriteFacts(
+                    number: first.number,
+                    key: "k",
+                    rank: rank,
+                    isDeletion: true,
+                    predecessors: [],
+                    earliestEnd: nil
+                )
+                try self.process(1).knowledge.floors.raise(to: later)
+                try self.write(at: 1)
+            case .copies:
+                let engines = self.simulation.places.compactMap { place in place.engine.map { (place, $0) } }
+                let bystander = try #require(engines.first { $0.1.sharedCopies(of: $0.0.name).isEmpty })
+                for place in self.simulation.places {
+                    place.configuredTags["zone"] = place === bystander.0 ? "a" : "b"
+                }
+                self.checker.checkCalm()
+            case .purge:
+                var file = self.simulation.places[0].configuration.configuration
+                file.maxSharedTombstones = 2
+                self.simulation.places[0].logic = NodeLogic(name: "n0", cluster: ClusterState(file: ParsedConfiguration(file)))
+                for key: DeltaLabel in ["a", "b", "c"] {
+                    try self.write(key, size: nil, at: 0)
+                }
+                self.checker.checkCalm()
+            }
+        }
+
+        /// Deletes "k" through n0, and then enough other keys for a purge.
+        func deleteAndPurge() throws {
+            for key: DeltaLabel in ["k", "a", "b", "c"] {
+                try self.write(key, size: nil, at: 0)
+            }
+            let purger = try self.process(0)
+            try #require(self.simulation.run(within: .seconds(60)) { !purger.knowledge.purges.isEmpty })
+        }
+    }
+
+    @Test(arguments: SharedCheck.allCases) func eachCheckCanFail(_ check: SharedCheck) throws {
+        let cluster = try Cluster()
+        try cluster.provoke(check)
+        let text = cluster.simulation.violations.first?.text ?? "no violation"
+        #expect(text.hasPrefix("shared \(check.rawValue): "), "\(text)")
+    }
+
+    @Test(arguments: [false, true]) func onlyAWriteThatThePurgeHadNotSeenMaySurviveADeletion(wasSeen: Bool) throws {
+        let cluster = try Cluster("tombstones 2")
+        cluster.cutOff(2)
+        let write = try cluster.write(at: 2)
+        if wasSeen { try cluster.process(0).knowledge.held.insert(write.number) }
+        try cluster.deleteAndPurge()
+        cluster.simulation.beginCalm()
+        _ = cluster.simulation.run(within: .seconds(60), step: .milliseconds(250)) { cluster.simulation.isAgreed() }
+        cluster.checker.checkCalm()
+        #expect(cluster.simulation.violations.map(\.kind) == (wasSeen ? [.resurrection] : []))
+        #expect(cluster.checker.counts["exempt_concurrent_with_a_purged_deletion"] == (wasSeen ? nil : 1))
+    }
+
+    @Test func anOldDirectoryThatStartsFirstBringsNothingBack() throws {
+        let cluster = try Cluster("tombstones 2")
+        try cluster.write(at: 2)
+        let kept = try cluster.write("kept", at: 2)
+        cluster.simulation.kill(cluster.simulation.places[2])
+        try cluster.deleteAndPurge()
+        cluster.clusterOperator.perform(.init(kind: .forget, nodes: [0, 1]))
+        cluster.clusterOperator.perform(.init(kind: .coldStart, nodes: [2, 0, 1], time: .seconds(8), keepsData: true))
+        cluster.simulation.beginCalm()
+        _ = cluster.simulation.run(within: .seconds(60), step: .milliseconds(250)) { cluster.simulation.isAgreed() }
+        cluster.checker.checkCalm()
+        #expect(cluster.simulation.violations == [])
+        #expect(cluster.checker.counts["seeds_with_old_directory_first"] == 1)
+        #expect(cluster.checker.running.map { $0.shown.values.map(\.number) } == [[kept.number], [kept.number], [kept.number]])
+    }
+
+    @Test func aScenarioPassesAndRepeatsItself() throws {
+        let scenario = try FaultScenario(
+            """
+            seed 2
+            nodes 6
+            founders 3
+            checks
+            operation 8s replace 3,4,5 0s
+            operation 0s forget 3,4,5 0s
+            shared write-every 0.3s tombstones 4 zones 2 clocks 3600s backups 0.3 upgraded 1
+            0s calm
+            """
+        )
+        let outcome = scenario.run()
+        #expect(outcome.violations == [])
+        for name in ["purges", "released_nodes", "two_zones", "checked_handovers", "operation_forget"] {
+            #expect(outcome.operations["seeds_with_\(name)"] == 1, "\(name)")
+        }
+        #expect(scenario.run().fingerprint == outcome.fingerprint)
+    }
+
+    @Test func aPrintedScenarioIsReadBack() throws {
+        for seed in UInt64(1)...30 {
+            let scenario = FaultScenario.randomWithSharedValues(seed: seed)
+            #expect(try FaultScenario(scenario.description) == scenario)
+        }
+    }
+
+    @Test(arguments: ["shared tombstones 1", "shared released 3", "shared write-every 0.001s", "shared backups 2", "shared fast"])
+    func aWrongLineIsRefused(_ line: String) {
+        #expect(throws: FaultScenarioError.self) { try FaultScenario("seed 1\nnodes 3\nfounders 3\n\(line)\n0s calm") }
+    }
+}
