@@ -235,8 +235,7 @@ gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
     return has_copy ? GB_OK : publish(e, table, entry);
 }
 
-/* Whether a peer has yet to learn what this node has, and may be a member that is joining. */
-static bool has_new_link(const gb_engine *e)
+bool gb_holders_has_new_link(const gb_engine *e)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -278,7 +277,7 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
         return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
     }
     /* A joining member must not conclude that the key has no value. */
-    if (place < missing || (entry->copy_count == 0 && has_new_link(e))) {
+    if (place < missing || (entry->copy_count == 0 && gb_holders_has_new_link(e))) {
         return e->now;
     }
     uint64_t domain = domain_of(e, table, e->self);

@@ -25,6 +25,8 @@ gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
 /* Before a leave: publishes the entries that have no other holder, so that the leave delivers them.
  */
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);
+/* Whether a peer and this node have yet to compare what they have. The peer may be joining. */
+bool gb_holders_has_new_link(const gb_engine *e);
 /* The number of other live members that keep the table and sort before this node by name. */
 uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
 

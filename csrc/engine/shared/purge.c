@@ -148,17 +148,27 @@ static gb_err publish(gb_engine *e)
     return err;
 }
 
+bool gb_purge_is_pulling(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && pull_state(peer, GB_LANE_SYSTEM)->link != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether some system lane is known to be incomplete here, or a member may be cut off. */
 static bool may_lack_writes(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL &&
-            (peer->status == GB_STATUS_SUSPECT || pull_state(peer, GB_LANE_SYSTEM)->link != 0)) {
+        if (peer != NULL && peer->status == GB_STATUS_SUSPECT) {
             return true;
         }
     }
-    return false;
+    return gb_purge_is_pulling(e);
 }
 
 gb_time_us gb_purge_work(gb_engine *e)

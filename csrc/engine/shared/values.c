@@ -14,6 +14,9 @@
 #include "platform/alloc.h"
 #include "platform/hash.h"
 
+/* How long a purge record of another member waits for transfers to end. */
+#define PURGE_WAIT_MAX (10 * ENGINE_S)
+
 static bool holds_shared(const gb_peer *peer)
 {
     return peer->holds_shared;
@@ -82,6 +85,7 @@ gb_err gb_values_open(gb_engine *e)
     gb_shared_init(&v->table, e, &rules);
     v->needs_rescan = e->shared.is_used; /* an earlier attempt has failed */
     v->plan.at = GB_NO_TIME;
+    v->purge_waits_since = GB_NO_TIME;
     e->shared.is_used = true;
     atomic_store(&e->shared.values, v);
     gb_map_exempt_system_lane(e->map);
@@ -252,6 +256,22 @@ static gb_err expire(gb_engine *e, gb_shared_entry *entry)
     return derive(e, gb_record_group(record), gb_record_key(record), &write, &entry);
 }
 
+/* Two processes of one name can choose the same stamp. The process decides then, because the order
+ * of the bytes would change when one of the two values expires. */
+static bool beats(const gb_record *record, const gb_write *write, const gb_shared_entry *entry)
+{
+    if (entry == NULL) {
+        return true;
+    }
+    const gb_write held = gb_write_view(gb_shared_record(entry));
+    if (held.stamp == write->stamp && held.id.process != write->id.process &&
+        gb_slice_equal(held.writer, write->writer)) {
+        return write->id.process > held.id.process;
+    }
+    const gb_stamped stamped = gb_stamped_view(gb_record_value(record));
+    return gb_shared_wins(entry, &stamped);
+}
+
 /* `*entry` is the entry of the record's key, or NULL. Errors: GB_EMALFORMED, GB_EKEYS, GB_ENOMEM.
  */
 static gb_err merge(gb_engine *e, const gb_record *record, gb_shared_entry **entry)
@@ -276,8 +296,11 @@ static gb_err merge(gb_engine *e, const gb_record *record, gb_shared_entry **ent
     if (is_purge && v->purge_count == GB_SHARED_PURGES_MAX) {
         return GB_EKEYS;
     }
-    const gb_stamped stamped = gb_stamped_view(gb_record_value(record));
-    bool wins = gb_shared_wins(*entry, &stamped);
+    if (is_purge && !v->is_restoring && !v->takes_purges) {
+        v->purge_waits_since = earlier(v->purge_waits_since, e->now);
+        return GB_OK;
+    }
+    bool wins = beats(record, &write, *entry);
     gb_err err = GB_OK;
     if (*entry != NULL) {
         /* A planned purge may not cover the loser, so it must keep this entry. */
@@ -405,6 +428,16 @@ static void rescan(gb_engine *e)
     }
 }
 
+/* Merges the purge records that have waited in the map. */
+static void take_purges(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    v->purge_waits_since = GB_NO_TIME;
+    v->takes_purges = true;
+    rescan(e);
+    v->takes_purges = false;
+}
+
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 {
     /* During a change of generation, the former lane is still being published again. */
@@ -414,6 +447,15 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     gb_shared_values *v = gb_values_of(e);
     if (e->is_leaving) {
         return GB_NO_TIME;
+    }
+    /* A purge also removes values that were replaced. If their replacements are still on the way,
+     * readers would find those keys deleted. */
+    if (v->purge_waits_since != GB_NO_TIME && has_lanes) {
+        gb_time_us until = v->purge_waits_since + PURGE_WAIT_MAX;
+        if (e->now < until && (gb_holders_has_new_link(e) || gb_purge_is_pulling(e))) {
+            return until;
+        }
+        take_purges(e);
     }
     if (v->needs_rescan) {
         rescan(e);
@@ -433,6 +475,9 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 void gb_values_hand_over(gb_engine *e)
 {
     if (gb_values_of(e) != NULL && e->own.kept == NULL) {
+        if (gb_values_of(e)->purge_waits_since != GB_NO_TIME) {
+            take_purges(e);
+        }
         gb_holders_hand_over(e, &gb_values_of(e)->table);
     }
 }

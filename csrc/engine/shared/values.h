@@ -44,6 +44,8 @@ typedef struct gb_shared_values {
     uint32_t purge_count;
     uint64_t purged_until;
     gb_purge_plan plan;
+    gb_time_us purge_waits_since; /* a purge record is in the map only; GB_NO_TIME: none is */
+    bool takes_purges;            /* purge records are merged instead of waiting */
 
     uint64_t clock;      /* the greatest credible stamp */
     gb_write_id last_id; /* of this process; number 0: it has not written yet */
@@ -101,7 +103,7 @@ gb_err gb_values_get(const gb_engine *e, gb_time_us now, gb_slice group, gb_slic
 /* These two take the group of the delta. The version for a receipt of this node's latest write of a
  * key; 0: the key has no entry. */
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key);
-bool gb_values_confirm(const gb_engine *e, gb_slice caller, gb_slice group, gb_slice key,
-                       uint64_t version);
+bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
+                       gb_slice key, uint64_t version);
 
 #endif

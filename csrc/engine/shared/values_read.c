@@ -166,14 +166,15 @@ uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice 
     if (record == NULL) {
         return 0;
     }
-    /* The caller's name breaks the tie, which would be wrong for the write of another member. */
+    /* The caller's process breaks the tie, which would be wrong for the write of another one. */
     const gb_write write = gb_write_view(record);
-    bool is_exact = gb_slice_compare(write.writer, engine_name(e)) >= 0 || write.stamp == 0;
+    bool is_exact = gb_slice_compare(write.writer, engine_name(e)) > 0 || write.stamp == 0 ||
+                    (uint32_t)write.id.process == gb_values_process_tag(e->instance);
     return GB_SHARED_RECEIPT_BIT | (is_exact ? write.stamp : write.stamp - 1);
 }
 
-bool gb_values_confirm(const gb_engine *e, gb_slice caller, gb_slice group, gb_slice key,
-                       uint64_t version)
+bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
+                       gb_slice key, uint64_t version)
 {
     const gb_record *record = find_record(e, group, key);
     if (record == NULL) {
@@ -181,6 +182,10 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, gb_slice group, gb_s
     }
     const gb_write write = gb_write_view(record);
     uint64_t stamp = version & ~GB_SHARED_RECEIPT_BIT;
-    return write.stamp > stamp ||
-           (write.stamp == stamp && gb_slice_compare(write.writer, caller) >= 0);
+    if (write.stamp != stamp || !gb_slice_equal(write.writer, caller)) {
+        return write.stamp > stamp ||
+               (write.stamp == stamp && gb_slice_compare(write.writer, caller) > 0);
+    }
+    /* An earlier process of the caller's name may have used the same stamp. */
+    return (uint32_t)write.id.process == gb_values_process_tag(instance);
 }

@@ -53,7 +53,11 @@ gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
                             .id = next_id(e),
                             .value = record};
     char key[GB_WRITE_OWN_KEY_SIZE];
-    return publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
+    gb_values_of(e)->takes_purges = true;
+    gb_err err =
+        publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
+    gb_values_of(e)->takes_purges = false;
+    return err;
 }
 
 static gb_err check_write(gb_slice group, gb_slice key, uint8_t type, gb_slice value,
@@ -113,8 +117,10 @@ static uint64_t next_stamp(const gb_engine *e, const gb_write *held)
     /* The second condition fails after a wrong clock was corrected. */
     bool is_behind = v->clock >= wall && v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX;
     uint64_t stamp = is_behind ? v->clock + 1 : wall;
-    /* Other members may still have a deletion that was purged here. */
-    uint64_t to_beat = held != NULL ? held->stamp : v->purged_until;
+    /* Other members may still have a deletion that was purged here. It can also be later than
+     * `held`, which may have come from a partition after the purge. */
+    uint64_t to_beat =
+        held != NULL && held->stamp > v->purged_until ? held->stamp : v->purged_until;
     return stamp > to_beat ? stamp : to_beat + 1;
 }
 
