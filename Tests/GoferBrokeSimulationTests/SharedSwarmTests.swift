@@ -72,7 +72,7 @@ import Testing
                 try self.process(1).place.engine?.watch(.nothing)
                 try self.write(at: 0)
             case .causality:
-                let rank = SharedRank(stamp: .max, writer: "n9")
+                let rank = SharedRank(stamp: .max, writer: "n9", process: 0)
                 let later = SharedWriteFacts(
                     number: first.number,
                     key: "k",
@@ -91,9 +91,7 @@ import Testing
                 }
                 self.checker.checkCalm()
             case .purge:
-                var file = self.simulation.places[0].configuration.configuration
-                file.maxSharedTombstones = 2
-                self.simulation.places[0].logic = NodeLogic(name: "n0", cluster: ClusterState(file: ParsedConfiguration(file)))
+                self.checker.tombstoneLimit = 2
                 for key: DeltaLabel in ["a", "b", "c"] {
                     try self.write(key, size: nil, at: 0)
                 }

@@ -24,6 +24,27 @@ import Testing
         #expect((3_590...3_600).contains(first.written.timeIntervalSince(second.written)))
     }
 
+    @Test func aWatchTellsTwoWritesWithTheSameStampAndWriterApart() async throws {
+        let cluster = SimulatedCluster(seed: 4)
+        let (reader, writer) = (try cluster.add("reader"), try cluster.add("writer"))
+        cluster.jumpClock(of: reader, by: .zero, timeOfDay: .seconds(3_600))
+        try await reader.shared.set(Self.number, to: 1)
+        try await cluster.run(for: .seconds(5))
+        // Both writes are stamped just after the reader's, because the kill loses the first one.
+        try await writer.shared.set(Self.number, to: 2)
+        try await cluster.run(for: .milliseconds(20))
+        var changes = reader.shared.changes(of: Self.number).makeAsyncIterator()
+        let first = try #require(await changes.next()?.entry)
+        cluster.kill(writer)
+        try await cluster.run(for: .seconds(2))
+        cluster.restart(writer)
+        try await writer.shared.set(Self.number, to: 3)
+        try await cluster.run(for: .seconds(5))
+        try #require(try reader.shared.value(of: Self.number) == 3)
+        let second = try #require(await changes.next()?.entry)
+        #expect(first.value() == 2 && second.value() == 3 && first.stamp == second.stamp)
+    }
+
     @Test func aKillLosesOnlyWhatWasNotStored() async throws {
         let cluster = SimulatedCluster(seed: 2)
         let node = try cluster.add("a")

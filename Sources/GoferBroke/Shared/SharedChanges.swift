@@ -57,14 +57,19 @@ public struct SharedChanges: AsyncSequence, Sendable {
         }
     }
 
-    /// Identifies a write of a key.
+    /// Identifies a write of a key. Two processes of one name can choose the same stamp, so stamp and writer are not enough.
     struct WriteID: Equatable {
         let stamp: UInt64
-        let writer: NodeName
+        let digest: Int
 
         init(_ entry: SharedEntry) {
             self.stamp = entry.stamp
-            self.writer = NodeName(entry.writer)
+            var hasher = Hasher()
+            hasher.combine(NodeName(entry.writer))
+            hasher.combine(entry.writtenMilliseconds)
+            hasher.combine(entry.type)
+            entry.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+            self.digest = hasher.finalize()
         }
     }
 }

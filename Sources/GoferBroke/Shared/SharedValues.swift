@@ -102,7 +102,7 @@ public struct SharedValues: Sendable {
         try await self.write(SharedWrite(SharedName(group: group, key: key), value: nil), sync: sync)
     }
 
-    /// Waits until other members have the value or deletion of a key that this node has now, or a later one.
+    /// Waits until other members have this node's latest write or deletion of a key, or a later one.
     ///
     /// Members that did not confirm within the timeout (at most 24 hours) are in the receipt; they are not an error.
     ///

@@ -53,8 +53,11 @@ extension SharedChecker {
             let values = (Array(process.shown.values) + (process.watched ?? [:]).values).filter { $0.earliestEnd != nil }
             if let write = values.min(by: { $0.number < $1.number }) { return (.convergence, process, "\(write) does not expire") }
         }
-        let (count, limit) = (table.count { $0.kind == .deletion }, first.place.configuration.configuration.maxSharedTombstones)
-        if running.count > 1, count > limit { return (.purge, first, "has \(count) deletions, but the limit is \(limit)") }
+        // A cluster that a node without the file has founded has the default limit.
+        let hasLimit = first.place.engine?.configuration.entries["Cluster.MaxSharedTombstones"] != nil
+        if running.count > 1, hasLimit, case let count = table.count(where: { $0.kind == .deletion }), count > self.tombstoneLimit {
+            return (.purge, first, "has \(count) deletions, but the limit is \(self.tombstoneLimit)")
+        }
         return self.wrongCopies(of: table, among: running)
     }
 

@@ -40,6 +40,8 @@ final class SharedChecker {
     static let group: DeltaLabel = "swarm"
 
     unowned let simulation: Simulation
+    /// The limit in the cluster's configuration file.
+    var tombstoneLimit: Int
     /// Write n is at n - 1.
     private(set) var writes: [SharedWriteFacts] = []
     /// By name, oldest first. Processes that play a released version are not among them.
@@ -54,6 +56,7 @@ final class SharedChecker {
 
     init(_ simulation: Simulation) {
         self.simulation = simulation
+        self.tombstoneLimit = simulation.options.cluster.maxSharedTombstones
     }
 
     func process(at place: NodePlace) -> SharedProcess? {
@@ -221,8 +224,8 @@ final class SharedChecker {
 
     private func write(of entry: SharedEntry, at process: SharedProcess) -> SharedWriteFacts? {
         let number = Int(clamping: entry.bytes.leadingNumber)
-        let rank = SharedRank(stamp: entry.stamp, writer: DeltaLabel(entry.writer))
-        guard self.writes.indices.contains(number - 1), case let write = self.writes[number - 1], write.key == entry.key, write.rank == rank
+        guard self.writes.indices.contains(number - 1), case let write = self.writes[number - 1], write.key == entry.key,
+            write.rank.stamp == entry.stamp, write.rank.writer == DeltaLabel(entry.writer)
         else {
             self.report(.order, at: process, "shows a value of \(entry.key) that no node wrote")
             return nil
@@ -257,7 +260,7 @@ final class SharedChecker {
             process.watched?[change.key] = new
             self.count("checked_events")
             guard let new else {
-                guard let old, !self.isReplaced(old, at: process), !self.mayBeDeleted(old) else { continue }
+                guard let old, !self.mayBeDeleted(old), !self.isReplaced(old, at: process) else { continue }
                 return self.report(.order, at: process, "a watcher is told that \(old) is deleted, but no node deleted it")
             }
             if before.expired.contains(new.number) { self.report(.undeletion, at: process, "a watcher gets \(new), which had expired") }
@@ -279,7 +282,7 @@ final class SharedChecker {
         let floor = process.knowledge.floors[write.key]
         guard let shown = process.shown[write.key] else {
             if write.mayBeGone(at: self.simulation.now) || floor.map({ $0.rank > write.rank }) == true { return }
-            if self.isReplaced(write, at: process) { return self.exempt(write, as: "dropped_before_its_replacement_arrived") }
+            if self.isReplaced(write, at: process) { return }
             return self.report(check, at: process, "has no value instead of \(write), which it \(cause)")
         }
         guard shown.rank < write.rank else { return }
@@ -292,11 +295,15 @@ final class SharedChecker {
     }
 
     /// Whether a purge has told the process that the write is obsolete, because the purging member had a later one.
+    ///
+    /// If that one is a value, the process finds the key not set until the value arrives, which is an exemption.
     private func isReplaced(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
-        process.knowledge.floorsOfPurgers[write.key].map { $0.rank > write.rank } ?? false
+        guard let later = process.knowledge.floorsOfPurgers[write.key], later.rank > write.rank else { return false }
+        if !self.mayBeDeleted(write) { self.exempt(write, as: "purged_before_its_replacement_arrived") }
+        return true
     }
 
-    /// The one exemption from the order: every deletion that beats the value is purged, is concurrent with it, and was purged by
+    /// An exemption from the order: every deletion that beats the value is purged, is concurrent with it, and was purged by
     /// members that had not seen the value. Nothing is left that could tell it from a later write.
     private func isUndecidable(_ value: SharedWriteFacts, below floor: SharedWriteFacts, at process: SharedProcess) -> Bool {
         let purged = process.knowledge.purged.map { (deletion: self.writes[$0.key - 1], seen: $0.value) }

@@ -7,9 +7,11 @@ internal import GoferBroke
 struct SharedRank: Hashable, Comparable {
     let stamp: UInt64
     let writer: DeltaLabel
+    /// Two processes of one name can choose the same stamp.
+    let process: UInt64
 
     static func < (left: Self, right: Self) -> Bool {
-        left.stamp == right.stamp ? left.writer < right.writer : left.stamp < right.stamp
+        (left.stamp, left.writer, left.process) < (right.stamp, right.writer, right.process)
     }
 }
 
@@ -40,9 +42,10 @@ struct SharedRecord: Hashable {
         func bigEndian(at start: Int) -> UInt64 { value[start..<start + 8].reduce(0) { $0 << 8 | UInt64($1) } }
         self.key = DeltaLabel(bytes: key)
         self.kind = [253: .mark, 254: .purge, 255: .deletion][value[typeAt]] ?? .value
-        self.rank = SharedRank(stamp: bigEndian(at: 1), writer: DeltaLabel(bytes: Array(value[10..<typeAt])))
+        let (writer, process) = (DeltaLabel(bytes: Array(value[10..<typeAt])), bigEndian(at: typeAt + 1))
+        self.rank = SharedRank(stamp: bigEndian(at: 1), writer: writer, process: process)
         let number = value[(typeAt + 9)...last].reversed().reduce(UInt64(0)) { $0 << 7 | UInt64($1 & 0x7f) }
-        self.origin = Origin(process: bigEndian(at: typeAt + 1), number: number)
+        self.origin = Origin(process: process, number: number)
     }
 
     var isWrite: Bool { self.kind == .value || self.kind == .deletion }
