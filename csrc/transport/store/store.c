@@ -342,9 +342,10 @@ void gb_store_changed(gb_store *store, const gb_record *record)
 void gb_store_shared_changed(gb_store *store, const gb_record *record)
 {
     store_journal *journal = &store->journals[GB_JOURNAL_SHARED];
-    /* The first change creates the file by a rewrite. No change may follow one that was left out.
-     */
-    journal->is_behind = journal->is_behind || journal->fd < 0 ||
+    /* The first change creates the file by a rewrite. Changes during that are appended later. */
+    bool is_first = journal->fd < 0 && journal->change_count == 0;
+    /* No change may follow one that was left out. */
+    journal->is_behind = journal->is_behind || is_first ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
     journal->should_shrink = journal->should_shrink || gb_write_view(record).type == GB_WRITE_PURGE;
     journal->change_count++;
