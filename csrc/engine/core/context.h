@@ -17,6 +17,7 @@
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
+#include "engine/core/shared_limits.h"
 #include "platform/list.h"
 #include "platform/rng.h"
 #include "state/map.h"
@@ -332,6 +333,7 @@ struct gb_engine {
         uint64_t clock_offset; /* from `now` to the wall clock, modulo 2^64 */
         void (*observer)(void *user, const gb_record *record);
         void *observer_user;
+        gb_shared_limits own_limits;
     } shared;
 
     /* session/stalls.c */

@@ -13,9 +13,7 @@
 
 static const gb_config_key keys[] = {
     GB_CLUSTER_KEYS(ENGINE_FIELD, NO_FIELD),
-    {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, 0, 0, "200000", "1", "400000"},
-    {"Cluster.MaxSharedSize", GB_FORM_SIZE, 0, 0, "64MiB", "1KiB", "1GiB"},
-    {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, 0, 0, "100000", "2", "200000"},
+    GB_SHARED_LIMIT_KEYS(NO_FIELD),
     /* Only Swift nodes act on these. They are checked here, so that an invalid entry cannot
      * replace a valid one on some nodes only. */
     {"Cluster.ClusterNetworkType", GB_FORM_CHOICE, 0, 0, "LOCAL",

@@ -53,10 +53,10 @@ uint32_t gb_values_process_tag(uint64_t instance)
     return (uint32_t)gb_hash_mix(instance);
 }
 
-uint64_t gb_values_limit(const gb_engine *e, const char *key)
+uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own)
 {
-    double number = 0;
-    if (!gb_engine_config_number(e, key, &number)) {
+    double number = own;
+    if (!gb_engine_config_number(e, key, &number) && own == 0) {
         const gb_config_key *known = gb_cluster_key_find(gb_slice_from_str(key));
         (void)gb_key_read(known, gb_slice_from_str(known->initial), &number);
     }
@@ -67,10 +67,17 @@ void gb_values_follow_config(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     if (v != NULL) {
-        v->key_limit = gb_values_limit(e, GB_LIMIT_KEYS);
-        v->bytes_limit = gb_values_limit(e, GB_LIMIT_SIZE);
-        v->tombstone_limit = gb_values_limit(e, GB_LIMIT_TOMBSTONES);
+        v->key_limit = gb_values_limit(e, GB_LIMIT_KEYS, e->shared.own_limits.keys);
+        v->bytes_limit = gb_values_limit(e, GB_LIMIT_SIZE, e->shared.own_limits.bytes);
+        v->tombstone_limit =
+            gb_values_limit(e, GB_LIMIT_TOMBSTONES, e->shared.own_limits.tombstones);
     }
+}
+
+void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits)
+{
+    e->shared.own_limits = *limits;
+    gb_values_follow_config(e);
 }
 
 gb_err gb_values_open(gb_engine *e)

@@ -86,9 +86,11 @@ static inline bool gb_values_are_dirty(const gb_engine *e)
  * again if nothing changes before. */
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes);
 void gb_values_follow_config(gb_engine *e);
+/* Each limit applies while the cluster configuration has no entry for it. */
+void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits);
 void gb_values_hand_over(gb_engine *e);
-/* One of GB_LIMIT_…, by the cluster configuration or its default. */
-uint64_t gb_values_limit(const gb_engine *e, const char *key);
+/* One of GB_LIMIT_…, by the cluster configuration, else `own` unless it is 0, else its default. */
+uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own);
 /* Notes that this write was replaced. `*mark` (may be NULL) gets the mark's entry, or NULL if a
  * purge record covers the write. Errors: GB_ENOMEM, GB_EKEYS. */
 gb_err gb_values_mark(gb_engine *e, gb_write_id replaced, gb_shared_entry **mark);

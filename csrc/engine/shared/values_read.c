@@ -141,8 +141,10 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
     const gb_shared_values *v = gb_values_of(e);
     gb_shared_stats stats = {
         .size = out->size,
-        .key_count_max = v != NULL ? v->key_limit : gb_values_limit(e, GB_LIMIT_KEYS),
-        .bytes_max = v != NULL ? v->bytes_limit : gb_values_limit(e, GB_LIMIT_SIZE),
+        .key_count_max =
+            v != NULL ? v->key_limit : gb_values_limit(e, GB_LIMIT_KEYS, e->shared.own_limits.keys),
+        .bytes_max = v != NULL ? v->bytes_limit
+                               : gb_values_limit(e, GB_LIMIT_SIZE, e->shared.own_limits.bytes),
         .is_synced = atomic_load(&e->shared.is_synced),
     };
     if (v != NULL) {

@@ -94,7 +94,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "shared_near_limit",
             .severity = GB_SEVERITY_WARNING,
             .message = "the shared values are near a limit, beyond which writes are refused",
-            .advice = "delete shared values, or raise the limit with gofer config set",
+            .advice = "delete shared values, or raise the limit in the cluster configuration",
         },
     /* Some refusals are repeated only once a minute, so a shorter quiet time would flap. */
     [GB_PROBLEM_LIMIT_REACHED] =

@@ -2,6 +2,8 @@
 /* test_shared_values.c: shared values on real nodes: access, events, receipts and monitoring. */
 #include "shared_kit.h"
 
+#include <goferbroke/config.h>
+
 #include "transport/node/node.h"
 
 #include <pthread.h>
@@ -211,6 +213,33 @@ GB_TEST(shared_values, a_limit_is_a_problem_until_it_is_raised)
     expect_int(shared_metric(node, "shared_writes_refused_total"), 1);
     expect_ok(gb_bridge_set_config(node, S("Cluster.MaxSharedKeys"), S("3")));
     (void)await_problem(&k, node, "shared_near_limit", true);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
+static bool raise_key_limit(void *node)
+{
+    return gb_bridge_set_config(node, S("Cluster.MaxSharedKeys"), S("2")) == GB_OK &&
+           shared_stats(node).key_count_max == 2;
+}
+
+GB_TEST(shared_values, a_started_node_has_its_own_limits_until_the_cluster_sets_them)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_config *config = gb_config_new();
+    expect_ok(gb_config_set(config, "Host", "127.0.0.1", NULL));
+    expect_ok(gb_config_set(config, "Port", "0", NULL));
+    expect_ok(gb_config_set(config, "Cluster.MaxSharedKeys", "1", NULL));
+    expect_ok(gb_config_set(config, "Cluster.MaxSharedSize", "1GiB", NULL));
+    gb_node *node = NULL;
+    expect_ok(gb_node_start(config, &node, NULL));
+    gb_config_free(config);
+    expect_uint(shared_stats(node).bytes_max, UINT64_C(1) << 30);
+    expect_ok(shared_set(node, "1", "v"));
+    expect_err(shared_set(node, "2", "v"), GB_EKEYS);
+    kit_wait(&k, "the configuration is changed", raise_key_limit, node);
+    expect_ok(shared_set(node, "2", "v"));
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
