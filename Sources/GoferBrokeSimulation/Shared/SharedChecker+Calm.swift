@@ -45,6 +45,10 @@ extension SharedChecker {
     private func unsettled() -> Failure? {
         let running = self.running
         guard let first = running.first else { return nil }
+        for process in running {
+            process.changeNumber = nil
+            if let engine = process.place.engine { self.observe(process, engine) }
+        }
         let table = Set(first.table)
         for process in running {
             if let record = table.symmetricDifference(process.table).min(by: { $0.key < $1.key }) {

@@ -148,8 +148,10 @@ final class SharedChecker {
 
     /// Reads a process as an application can between any two turns.
     func observe(_ process: SharedProcess, _ engine: EngineHandle) {
-        guard engine.changeNumber != process.changeNumber || !process.changes.isEmpty else { return }
-        process.changeNumber = engine.changeNumber
+        // A purge record that has waited changes the table, but not the map.
+        let statistics = try? engine.sharedStatistics()
+        guard engine.changeNumber != process.changeNumber || statistics != process.statistics || !process.changes.isEmpty else { return }
+        (process.changeNumber, process.statistics) = (engine.changeNumber, statistics)
         let now = process.place.clock(self.simulation.now)
         let table = engine.sharedTable(now: now)
         guard table != process.table || !process.changes.isEmpty || process.watched == nil else { return }

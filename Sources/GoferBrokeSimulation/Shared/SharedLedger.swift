@@ -88,6 +88,7 @@ final class SharedProcess {
     /// The events of the present turn.
     var changes: [SharedChange] = []
     var changeNumber: UInt64?
+    var statistics: SharedStatistics?
     /// The writes of members that left while this process stayed.
     var handedOver = SharedFloors()
 

@@ -108,6 +108,7 @@ final class SharedWorkload {
     private func noteSave(at place: NodePlace) {
         guard let process = self.checker.process(at: place), let engine = place.engine else { return }
         // A leave ends the process before its last turn is over.
+        process.changeNumber = nil
         self.checker.observe(process, engine)
         self.backups[place.name, default: []].append((place.shared.directory, process.knowledge))
     }

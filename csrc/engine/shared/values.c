@@ -456,10 +456,12 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         return GB_NO_TIME;
     }
     /* A purge also removes values that were replaced. If their replacements are still on the way,
-     * readers would find those keys deleted. */
+     * readers would find those keys deleted. The first sync has waited for them already, and must
+     * not be reported before the purge. */
     if (v->purge_waits_since != GB_NO_TIME && has_lanes) {
         gb_time_us until = v->purge_waits_since + PURGE_WAIT_MAX;
-        if (e->now < until && (gb_holders_has_new_link(e) || gb_purge_is_pulling(e))) {
+        if (e->sync.is_synced && e->now < until &&
+            (gb_holders_has_new_link(e) || gb_purge_is_pulling(e))) {
             return until;
         }
         take_purges(e);
