@@ -19,7 +19,7 @@ enum ExitStatus: Int32 {
     case usage = 64
     /// No node answers.
     case noNode = 69
-    /// The node's credentials are not there or not valid yet, so a later start may succeed.
+    /// The node's credentials are not there or not valid yet, or it is not synced yet, so a later try may succeed.
     case temporary = 75
     /// The configuration is wrong.
     case configuration = 78
@@ -31,6 +31,8 @@ struct CommandFailure: Error, Sendable, CustomStringConvertible {
     var status: ExitStatus
     /// What is said: a code for programs and a sentence for people.
     var failure: ClientFailure
+    /// Whether the exit status is all that is reported.
+    var isSilent = false
 
     /// Makes a failure.
     init(_ status: ExitStatus, _ code: ClientFailure.Code, _ message: String) {
@@ -46,6 +48,7 @@ struct CommandFailure: Error, Sendable, CustomStringConvertible {
         case .configuration: self.status = .configuration
         case .usage: self.status = .usage
         case .noNode: self.status = .noNode
+        case .notSynced: self.status = .temporary
         default: self.status = .failed
         }
     }

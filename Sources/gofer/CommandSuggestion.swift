@@ -10,6 +10,7 @@ enum CommandSuggestion {
         "get": ["read", "cat", "fetch"],
         "delete": ["del", "rm", "remove", "unset"],
         "list": ["ls", "keys", "scan", "dump"],
+        "shared": ["kv"],
         "members": ["nodes", "peers"],
         "info": ["status", "stats", "health"],
         "monitor": ["log", "logs"],

@@ -39,18 +39,19 @@ struct Gofer: AsyncParsableCommand {
             Exit statuses:
 
               0   success
-              1   failure
+              1   failure; for gofer shared get, also a key that is not set
               2   no such key or member
               3   a newer process with the same name took over; do not restart this one
               64  invalid command line
               69  no node answers
-              75  the node's credentials are missing or not yet valid; retry later
+              75  retry later: the node is not synced, or its credentials are not ready
               78  invalid configuration
             """,
         version: CoreVersion.text,
         subcommands: [
             NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
-            WatchCommand.self, EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
+            WatchCommand.self, SharedCommand.self,
+            EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
             JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
             TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, FileCommand.self, SimulateCommand.self,
             BenchCommand.self,
@@ -108,7 +109,7 @@ enum Main {
     private static func report(_ error: any Error, _ arguments: [String], isJSON: Bool) -> ExitStatus {
         if error is CommandFailure || !isParserError(error) {
             let failure = CommandFailure(any: error)
-            Console.complain(failure.line(isJSON: isJSON), within: .seconds(1))
+            if !failure.isSilent { Console.complain(failure.line(isJSON: isJSON), within: .seconds(1)) }
             return failure.status
         }
         let code = Gofer.exitCode(for: error)
@@ -164,7 +165,8 @@ enum CommandLineFixes {
 
     /// Puts what is no option behind `--` where something else begins with a dash, so that `gofer set limits low -5 --type int` needs no care.
     static func withDashedTextApart(_ arguments: [String]) -> [String] {
-        let commands = [["set"], ["get"], ["delete"], ["list"], ["watch"], ["config", "set"], ["query"], ["request"], ["event"]]
+        let values = [["set"], ["get"], ["delete"], ["list"], ["watch"]]
+        let commands = values + values.map { ["shared"] + $0 } + [["config", "set"], ["query"], ["request"], ["event"]]
         guard let command = commands.first(where: { arguments.starts(with: $0) }), !arguments.contains("--") else { return arguments }
         var options: [String] = []
         var others: [String] = []

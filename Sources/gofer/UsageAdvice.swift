@@ -59,7 +59,8 @@ struct UsageAdvice {
         let isUnexpected = message.hasPrefix("Unexpected argument") || message.drop(while: \.isNumber).hasPrefix(" unexpected arguments")
         switch self.path {
         case ["get"] where message.hasPrefix("Missing expected argument"):
-            return "\(message); the owner comes first: gofer get OWNER GROUP KEY (gofer list GROUP KEY reads all owners)"
+            return "\(message); the owner comes first: gofer get OWNER GROUP KEY (gofer list GROUP KEY reads all owners, "
+                + "and gofer shared get GROUP KEY a shared value)"
         case ["node"] where isUnexpected:
             return "\(message); to name the node, use --name NAME"
         case ["leave"] where isUnexpected, ["info"] where isUnexpected, ["wait"] where isUnexpected, ["members"] where isUnexpected:

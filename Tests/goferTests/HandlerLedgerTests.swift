@@ -42,6 +42,23 @@ extension HandlerLedger {
 }
 
 @Suite struct HandlerLedgerTests {
+    @Test func sharedKeysMergeAcrossWritersAndSurviveARestart() {
+        let filters: [Set<ScriptHandler.Filter>] = [[.shared("g")], everything, [.shared("other")]]
+        var ledger = HandlerLedger(filters)
+        var later = change("k", to: "2")
+        later.participant = "b"
+        ledger.observe(change("k", to: "1"), isShared: true)
+        ledger.observe(later, isShared: true)
+        ledger.observe(change("k", to: "own"))
+        #expect((0..<3).map { ledger.runAll(of: $0) } == [["set k 2"], ["set k own"], []])
+
+        var restarted = HandlerLedger(filters, stored: ledger.state)
+        restarted.observe(change("k", to: "own"))
+        restarted.removeUnconfirmed { _ in true }
+        #expect((0..<3).map { restarted.runAll(of: $0) } == [["delete k"], ["set k own"], []])
+        #expect(restarted.state.values.map(\.isShared) == [false])
+    }
+
     @Test func aFullQueueRefusesOnlyUserEvents() {
         var ledger = HandlerLedger()
         ledger.observe(.snapshot([member("a"), member("b")]))

@@ -287,7 +287,7 @@ class Description(HTTPCase):
             self.assertNotIn("error", answers[-1])
             check(verb, *answers)
 
-        streams = {verb: self.stream(f"/v1/{verb}")[1] for verb in ("watch", "events", "monitor", "user_events")}
+        streams = {verb: self.stream(f"/v1/{verb}")[1] for verb in ("watch", "events", "monitor", "user_events", "shared_watch")}
         calls = self.stream("/v1/serve", {"name": "job"}, token=WRITER)[1]
         check("serve", next(calls))
         check("user_events", next(streams["user_events"]))
@@ -298,6 +298,12 @@ class Description(HTTPCase):
         ask("list")
         check("watch", next(streams["watch"]))
         ask("delete", group="g", key="k")
+        ask("shared_set", group="g", key="k", value=1.5, type="float64", ttl_ms=600_000, wait="all")
+        ask("shared_get", group="g", key="k")
+        ask("shared_list")
+        ask("info")
+        check("shared_watch", next(streams["shared_watch"]))
+        ask("shared_delete", group="g", key="k")
         ask("explain", node="n2")
         ask("survey", check=True)
         ask("config_set", key="Cluster.PhiThreshold", value="9")

@@ -95,6 +95,21 @@ class PageTests(BrowserCase):
         self.page.type("#member-search", "DISCOVERY")
         self.assertEqual(self.page.texts("#members .name"), ["n2"])
 
+    def test_shared_values_appear_with_the_first_one_and_stay_text(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP, *token_arguments(self.place))
+        self.open(node)
+        page.expect("#value-pager", "No values")
+        self.assertTrue(page.run("return document.getElementById('shared-card').hidden"))
+        for group in ("app", SCRIPT):
+            self.assertEqual(fetch(node, "/v1/shared_set", {"group": group, "key": "k", "value": SCRIPT}, token=WRITER).status, 200)
+        page.expect("#shared-value-pager", "1–2 of 2")
+        self.assertRegex(" ".join(page.texts("#shared-values td")[:5]), r"^<script>alert\(1\)</script> k n1 at \d{4}-.* string <script>")
+        self.assertEqual(page.texts("#values tr"), [])
+        page.type("#shared-value-filter [name=group]", "app" + ENTER)
+        page.expect("#shared-value-pager", "1–1 of 1")
+        self.assertEqual(page.console(), [])
+
     def test_values_are_exact_searched_paged_and_filtered(self):
         page = self.page
         node = self.place.found("n1", *HTTP, *token_arguments(self.place))
@@ -165,4 +180,15 @@ class SlowPageTests(BrowserCase):
         self.page.type("[name=group]", "app")
         self.page.type("[name=key]", "key-5099" + ENTER)
         self.page.expect("#values", "key-5099")
+        self.assertEqual(self.page.console(), [])
+
+    def test_a_long_listing_of_shared_values_is_cut_off(self):
+        node = self.place.found("n1", *HTTP)
+        lines = "".join(f'{{"group":"app","key":"key-{number:05}","value":"v"}}\n' for number in range(100_000))
+        self.assert_exit(node.ask("shared", "set", "--batch", data=lines.encode(), seconds=120), 0)
+        self.open(node)
+        self.page.expect("#shared-value-note", "Only the first 5,000 values")
+        self.page.type("#shared-value-filter [name=group]", "app")
+        self.page.type("#shared-value-filter [name=key]", "key-99999" + ENTER)
+        self.page.expect("#shared-values", "key-99999")
         self.assertEqual(self.page.console(), [])

@@ -11,6 +11,8 @@ protocol LoopServing: DeltaWatcher, Sendable {
     var wantsChanges: Bool { get }
     /// Returns whether every consumer of the change has it.
     func serve(_ news: DeltaNews) -> Bool
+    /// The same for a change of a shared value.
+    func serve(changeOf name: SharedName) -> Bool
 }
 
 /// What the core's hook points to. It must outlive the node.
@@ -30,6 +32,7 @@ final class LoopHook: Sendable {
     }
 
     private func serve(_ event: gb_event, queuedCount: UInt64) -> Bool {
+        if Int(event.kind) == GB_EVENT_SHARED { return SharedName(event).map(self.server.serve(changeOf:)) ?? false }
         guard Int(event.kind) == GB_EVENT_DELTA else { return self.server.serve(ClientRequest(event), queuedCount: queuedCount) }
         guard self.server.wantsChanges, let news = DeltaNews(event, participant: event.name.text, watcher: self.server) else {
             return false

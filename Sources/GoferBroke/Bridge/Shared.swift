@@ -11,6 +11,8 @@ internal import CGoferBroke
 
 extension SharedName {
     static let groupSizeMax = Int(GB_SHARED_GROUP_SIZE_MAX)
+    /// The groups of the system lane that begin with this carry shared values.
+    static let carrierPrefix = Array(GB_GROUP_SHARED.utf8)
 
     init(_ view: gb_shared_value) {
         self.init(group: DeltaLabel(bytes: view.group.bytes), key: DeltaLabel(bytes: view.key.bytes))
@@ -131,7 +133,7 @@ private final class SharedVisitor {
 }
 
 extension NodeHandle {
-    /// Waits for the loop.
+    /// Waits for the loop, except inside ``LoopServing``.
     func writeShared(_ write: SharedWrite) throws(GoferBrokeError) {
         try self.withNode(write.operation) { node throws(GoferBrokeError) in
             var info = gb_err_info()
@@ -159,6 +161,21 @@ extension NodeHandle {
         try self.withNode("list shared values") { node in
             let (entries, isSynced) = collectShared(group: group, SharedEntry.init) { gb_node_list_shared(node, $0, $1, $2) }
             return SharedListing(entries: entries, isSynced: isSynced)
+        }
+    }
+
+    /// Lends the name of each value in a group, or in all groups. Returns whether the node is synced.
+    func forEachSharedKey(group: DeltaLabel?, _ visit: @escaping (BorrowedKey) -> Void) throws(GoferBrokeError) -> Bool {
+        func lend(_ view: gb_shared_value) {
+            visit(
+                BorrowedKey(
+                    group: .init(start: view.group.base, count: view.group.len),
+                    key: .init(start: view.key.base, count: view.key.len)
+                )
+            )
+        }
+        return try self.withNode("list shared values") { node in
+            collectShared(group: group, lend) { gb_node_list_shared(node, $0, $1, $2) }.isSynced
         }
     }
 

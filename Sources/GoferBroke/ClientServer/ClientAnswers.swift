@@ -298,6 +298,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var network: NetworkAnswer?
     /// The random id of an unnamed cluster, once the node has met a member. Nodes of releases 0.1 and 0.2 do not send it.
     package var clusterID: String?
+    /// The counts of shared values; absent while there is no key and no tombstone.
+    package var shared: SharedInfoAnswer?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -356,7 +358,7 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
         case clusterID = "cluster_id"
         case uptimeMilliseconds = "uptime_ms"
         case isJoined = "joined"
-        case version, members, links, clients, map, load, traffic, problems, security, network
+        case version, members, links, clients, map, load, traffic, problems, security, network, shared
     }
 }
 

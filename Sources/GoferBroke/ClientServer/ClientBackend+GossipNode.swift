@@ -100,6 +100,7 @@ extension GossipNode: ClientBackend {
         answer.security = SecurityInfoAnswer(self.security)
         answer.network = NetworkAnswer(network)
         answer.clusterID = self.handle.clusterID
+        answer.shared = (try? self.sharedStatistics()).flatMap(SharedInfoAnswer.init)
         return answer
     }
 
@@ -190,7 +191,7 @@ extension NodeHandle {
         // Facts of machines stand in a lane of their own, with a group that applications can't use; whoever did all the same, in
         // a journal of an earlier version say, hides no fact.
         let lanes: [DeltaLane] = group == SystemFacts.group ? [.system, .user] : [.user, .system]
-        for lane in lanes {
+        for lane in lanes where lane == .user || !group.bytes.starts(with: SharedName.carrierPrefix) {
             if let delta = self.delta(lane: lane, group: group, key: key, from: owner) {
                 return DeltaAnswer(delta, owner: self.member(named: owner))
             }

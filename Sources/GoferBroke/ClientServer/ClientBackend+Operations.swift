@@ -50,8 +50,7 @@ extension GossipNode {
         do {
             try await self.handle.sync(group: group, key: key)
         } catch {
-            let failure = ClientFailure(error)
-            throw ClientFailure(failure.code, "the change is in effect but is not stored on disk: \(failure.message)")
+            throw ClientFailure(notStored: error)
         }
     }
 }

@@ -52,7 +52,7 @@ package protocol ClientBackend: AnyObject, Sendable {
     var clientHasDataDirectory: Bool { get }
     /// Returns when the latest own change of this key is on disk.
     func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure)
-    /// Serves the verbs for tags and calls.
+    /// Serves the verbs for tags, calls and shared values.
     var clientMessaging: ClientMessaging { get }
     /// Sends an answer. Never waits: throws `queueFull` where the client reads too slowly, `closed` where it has gone.
     func sendToClient(link: UInt64, requestID: UInt32, payload: [UInt8], isLast: Bool) throws(GoferBrokeError)

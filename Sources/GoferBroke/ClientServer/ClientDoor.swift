@@ -252,7 +252,10 @@ package final class ClientDoor: Sendable {
         case .get:
             let (group, key) = try message.groupAndKey()
             return try ClientJSON.encode(try backend.clientValue(node: message.node, group: group, key: key))
-        case .set, .delete:
+        case .sharedGet:
+            let (group, key) = try message.groupAndKey()
+            return try ClientJSON.encode(try backend.clientMessaging.sharedValue(SharedName(group: group, key: key)))
+        case .set, .delete, .sharedSet, .sharedDelete:
             guard message.timeoutMilliseconds == nil else {
                 throw ClientFailure(.badRequest, "\(message.verb.rawValue) takes \"timeout_ms\" only together with \"wait\"")
             }
@@ -279,17 +282,24 @@ package final class ClientDoor: Sendable {
                 throw ClientFailure(.badRequest, "config_set takes its key and value as strings")
             }
             return try ClientJSON.encode(try await backend.clientConfigure(key: key, text: text))
-        case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .request, .event, .waitSynced:
+        case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .request, .event, .waitSynced,
+            .sharedList, .sharedWatch:
             throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream or a call")
         }
     }
 
-    /// Serves `set` and `delete`, apart from their field `wait`.
+    /// Serves the verbs that set and delete, apart from their field `wait`.
     private static func change(_ message: ClientRequestMessage, on backend: any ClientBackend) async throws(ClientFailure)
         -> any ChangeAnswer
     {
         let (group, key) = try message.groupAndKey()
         try self.checkSync(message, on: backend)
+        if message.verb.isShared {
+            var write = SharedWrite(SharedName(group: group, key: key), value: nil)
+            if message.verb == .sharedSet { write.value = (try message.valueType(), try message.valueBytes()) }
+            write.timeToLive = try self.duration(message.ttlMilliseconds, field: "ttl_ms")
+            return try await backend.clientMessaging.change(write, sync: message.sync == true)
+        }
         guard message.verb == .set else { return try await self.delete(group: group, key: key, sync: message.sync == true, on: backend) }
         let answer = try await self.set(message, on: backend)
         if message.sync == true { try await backend.clientSync(group: group, key: key) }
@@ -357,13 +367,7 @@ package final class ClientDoor: Sendable {
         let change = try await self.change(message, on: backend)
         return { () throws(ClientFailure) in
             var answer = change
-            answer.receipt = try await messaging.receipt(
-                group: group,
-                key: key,
-                isDeletion: message.verb == .delete,
-                wait: wait,
-                timeout: timeout
-            )
+            answer.receipt = try await messaging.receipt(of: message.verb, group: group, key: key, wait: wait, timeout: timeout)
             return answer
         }
     }
@@ -450,7 +454,7 @@ package final class ClientDoor: Sendable {
                 guard try await send(item) else { return false }
             }
         }
-        return message.verb == .list
+        return message.verb == .list || message.verb == .sharedList
     }
 
     /// Returns nil if the node is gone.
@@ -459,6 +463,9 @@ package final class ClientDoor: Sendable {
         switch message.verb {
         case .watch: return backend.clientWatch(group: message.group?.label, key: message.key?.label, stream: stream)
         case .list: return backend.clientList(owner: message.node, group: message.group?.label, key: message.key?.label)
+        case .sharedList: return try backend.clientMessaging.sharedList(group: message.group?.label, key: message.key?.label)
+        case .sharedWatch:
+            return try backend.clientMessaging.sharedWatch(group: message.group?.label, key: message.key?.label, stream: stream)
         case .monitor: return try backend.clientLog(level: message.level)
         default: return backend.clientEvents()
         }

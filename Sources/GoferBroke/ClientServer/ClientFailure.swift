@@ -35,6 +35,8 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         package static let busy = Code(rawValue: "busy")
         /// The node is not part of a cluster yet.
         package static let notJoined = Code(rawValue: "not_joined")
+        /// The node has not caught up with its peers, so it may lack shared values.
+        package static let notSynced = Code(rawValue: "not_synced")
         /// The client took its request back before it was served.
         package static let cancelled = Code(rawValue: "cancelled")
         /// The node is stopping.
@@ -81,6 +83,11 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
     /// An error of a node.
     package init(_ error: GoferBrokeError) {
         self.init(Code(error.code), error.description)
+    }
+
+    /// The error of a sync that followed a change.
+    init(notStored error: GoferBrokeError) {
+        self.init(Code(error.code), "the change is in effect but is not stored on disk: \(error.description)")
     }
 
     /// The sentence.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Serves get, set, delete and the changes of watch on the loop's thread, without a hand-off.
+// Serves get, set, delete, shared writes and the changes of watches on the loop's thread, without a hand-off.
 //
 // Whatever is not simple is declined unchanged and takes the event queue to ClientDoor, which also words the errors.
 // docs/decisions/0022-client-fast-path.md has the reasons.
@@ -7,7 +7,7 @@
 /// It does not hold the `GossipNode`: releasing the last reference would run the application's deinitializers on the loop.
 final class ClientFastPath: LoopServing {
     /// Larger values would keep the loop from the node's links for too long.
-    private static let valueSizeMax = 4_096
+    static let valueSizeMax = 4_096
 
     private let handle: NodeHandle
     private let door: ClientDoor
@@ -43,7 +43,23 @@ final class ClientFastPath: LoopServing {
         case .delete where !isReadOnly:
             guard self.handle.writeOnLoop(group: group, key: key, value: nil) != nil else { return nil }
             return KeyAnswer(node: self.handle.name, group: group, key: key, generation: self.handle.generation).json()
+        case .sharedSet where !isReadOnly:
+            let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
+            guard let bytes = try? message.value?.bytes(of: type) else { return nil }
+            return self.write(SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time))
+        case .sharedDelete where !isReadOnly: return self.write(SharedWrite(SharedName(group: group, key: key), value: nil))
         default: return nil
+        }
+    }
+
+    /// A refusal is answered here, because the core has counted it and the request's event is no longer valid.
+    private func write(_ write: SharedWrite) -> [UInt8] {
+        do throws(GoferBrokeError) {
+            try self.inForce.withLock { $0.limits }.check(write)
+            try self.handle.writeShared(write)
+            return SharedKeyAnswer(group: write.name.group, key: write.name.key).json()
+        } catch {
+            return (try? ClientJSON.encode(ClientFailure(error))) ?? []
         }
     }
 
@@ -81,5 +97,9 @@ final class ClientFastPath: LoopServing {
     func serve(_ news: DeltaNews) -> Bool {
         // NodeLogic must see values that expire, to report that after their owner has gone.
         news.delta?.timeToLive == nil && self.hub.tellWithoutWaiting(news)
+    }
+
+    func serve(changeOf name: SharedName) -> Bool {
+        self.hub.tellWithoutWaiting(name)
     }
 }

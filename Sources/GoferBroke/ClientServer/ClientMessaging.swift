@@ -6,7 +6,7 @@ internal import GoferBrokeConfiguration
 /// Sends an element of a stream, and waits while the client reads slowly. Returns false if the stream must end.
 typealias ClientSend = (ClientItem) async throws(ClientFailure) -> Bool
 
-/// Serves the verbs for tags and calls. An open stream does not keep the node alive.
+/// Serves the verbs for tags, calls and shared values. An open stream does not keep the node alive.
 package struct ClientMessaging: Sendable {
     typealias RawKey = RequestKey<[UInt8], [UInt8]>
 
@@ -87,9 +87,9 @@ package struct ClientMessaging: Sendable {
 
     /// Waits until other members have a change that was just made.
     func receipt(
+        of verb: ClientVerb,
         group: DeltaLabel,
         key: DeltaLabel,
-        isDeletion: Bool,
         wait: ClientWait,
         timeout: Duration
     ) async throws(ClientFailure) -> ReceiptAnswer {
@@ -97,11 +97,14 @@ package struct ClientMessaging: Sendable {
         var visibility = Visibility.all
         if case .count(let count) = wait { visibility = .atLeast(Int(count)) }
         do throws(GoferBrokeError) {
+            if verb.isShared {
+                return ReceiptAnswer(try await node.shared.receipt(group: group, key: key, visibleOn: visibility, timeout: timeout))
+            }
             return ReceiptAnswer(try await node.receipt(group: group, key: key, visibleOn: visibility, timeout: timeout))
         } catch {
             // The key was deleted while flow control still held back its first write, so no member has ever seen it.
-            if error.code == .notFound {
-                guard isDeletion else { throw ClientFailure(.notFound, "the key was deleted before any member received its value") }
+            if error.code == .notFound, !verb.isShared {
+                guard verb == .delete else { throw ClientFailure(.notFound, "the key was deleted before any member received its value") }
                 return ReceiptAnswer(complete: true)
             }
             throw ClientFailure(ClientFailure.Code(error.code), "the change is in effect but is not confirmed: \(error.description)")

@@ -61,15 +61,33 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case trace
     /// Renew the lease of a `serve` stream, or drain it.
     case serveUpdate = "serve_update"
+    /// One shared value.
+    case sharedGet = "shared_get"
+    /// A stream of the shared values, sorted.
+    case sharedList = "shared_list"
+    /// Set a shared value.
+    case sharedSet = "shared_set"
+    /// Delete a shared value.
+    case sharedDelete = "shared_delete"
+    /// A stream of changes of shared values.
+    case sharedWatch = "shared_watch"
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
     package static let readOnly: Set<Self> = [
         .members, .get, .watch, .events, .info, .explain, .configShow, .list, .monitor, .security, .tags, .waitSynced, .userEvents,
-        .survey,
+        .survey, .sharedGet, .sharedList, .sharedWatch,
     ]
 
     /// Whether the answer is a stream.
-    package var isStream: Bool { [.watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace].contains(self) }
+    package var isStream: Bool {
+        [.watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .sharedList, .sharedWatch].contains(self)
+    }
+
+    /// Whether the verb is about shared values.
+    package var isShared: Bool { [.sharedGet, .sharedList, .sharedSet, .sharedDelete, .sharedWatch].contains(self) }
+
+    /// The name without the prefix `shared_`, for a sentence.
+    package var action: String { self.isShared ? String(self.rawValue.dropFirst("shared_".count)) : self.rawValue }
 
     /// The fields that a request may have beside `verb`, and whether each must be there.
     package var fields: [(name: String, isRequired: Bool)] {
@@ -79,8 +97,10 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .get: return [("node", false), ("group", true), ("key", true)]
         case .set:
             return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("ordered", false)] + change
-        case .delete: return [("group", true), ("key", true)] + change
-        case .watch: return [("group", false), ("key", false)]
+        case .sharedGet: return [("group", true), ("key", true)]
+        case .sharedSet: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false)] + change
+        case .delete, .sharedDelete: return [("group", true), ("key", true)] + change
+        case .watch, .sharedList, .sharedWatch: return [("group", false), ("key", false)]
         case .list: return [("node", false), ("group", false), ("key", false)]
         case .join: return [("addresses", true), ("timeout_ms", false)]
         case .monitor: return [("level", false)]
@@ -209,7 +229,9 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         do {
             self.value = try container.field("value", "a string, a number, true, false or {\"base64\": …}")
         } catch let failure as ClientFailure {
-            guard self.verb == .set, Self.isStructure(Field(stringValue: "value"), in: container) else { throw failure }
+            guard self.verb == .set || self.verb == .sharedSet, Self.isStructure(Field(stringValue: "value"), in: container) else {
+                throw failure
+            }
             let advice = "send an object or an array as JSON text in a string, and give its type as \"type\":\"string\""
             throw ClientFailure(failure.code, "\(failure.message); \(advice)")
         }
@@ -236,7 +258,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
             throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes a key only together with a group")
         }
         if self.verb.isStream, self.group?.label.bytes.isEmpty == true {
-            throw ClientFailure(.badRequest, "the field \"group\" is empty; omit it to \(self.verb.rawValue) all groups")
+            throw ClientFailure(.badRequest, "the field \"group\" is empty; omit it to \(self.verb.action) all groups")
         }
     }
 

@@ -36,6 +36,32 @@ extension KeyAnswer {
     }
 }
 
+extension SharedValueAnswer {
+    /// The JSON of the answer. With `event` it is an element of a stream.
+    func json(event: String? = nil) -> [UInt8] {
+        var writer = ValueAnswerWriter(event: event)
+        writer.add("group", self.group)
+        writer.add("key", self.key)
+        writer.add("stamp", .unsigned(self.stamp))
+        writer.add("ttl_ms", self.ttlMilliseconds.map(ClientValue.signed))
+        writer.add("type", .text(self.type))
+        writer.add("value", self.value)
+        writer.add("writer", .text(self.writer))
+        writer.add("written", .text(self.written))
+        return writer.finish()
+    }
+}
+
+extension SharedKeyAnswer {
+    /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
+    func json(event: String? = nil) -> [UInt8] {
+        var writer = ValueAnswerWriter(event: event)
+        writer.add("group", self.group)
+        writer.add("key", self.key)
+        return writer.finish()
+    }
+}
+
 extension DeltaChange {
     /// The element of `watch` for this change.
     var watchJSON: [UInt8] {

@@ -44,9 +44,12 @@ package final class SharedWatch: Sendable {
     let group: DeltaLabel?
     /// Nil: all keys of the group.
     let key: DeltaLabel?
+    /// Reports a change on the loop's thread without waiting, and returns whether it did. Only a client's watch has it.
+    let forward: (@Sendable (SharedName) -> Bool)?
     private let mailbox = Mailbox(Pending())
 
-    init(group: DeltaLabel?, key: DeltaLabel?) {
+    init(group: DeltaLabel?, key: DeltaLabel?, forward: (@Sendable (SharedName) -> Bool)? = nil) {
+        self.forward = forward
         self.group = group
         self.key = key
     }
@@ -59,9 +62,13 @@ package final class SharedWatch: Sendable {
 
     // MARK: For the node
 
+    func selects(_ name: SharedName) -> Bool {
+        self.group ?? name.group == name.group && self.key ?? name.key == name.key
+    }
+
     /// Notes a change, if the key is watched.
     package func note(_ name: SharedName) {
-        guard self.group ?? name.group == name.group, self.key ?? name.key == name.key else { return }
+        guard self.selects(name) else { return }
         self.mailbox.update { pending in
             if pending.added.count < Self.waitingCountMax {
                 pending.add(name)

@@ -65,7 +65,7 @@ struct ListCursor: Sendable {
     private let owner: String?
     /// The owners at the time of the page, sorted by name.
     private var owners: [(name: String, status: Member.Status)] = []
-    private var page = Page()
+    private var page = ListPage()
     private var index = 0
     private var hasMorePages = true
 
@@ -97,7 +97,7 @@ struct ListCursor: Sendable {
         let lastOwner = last.map { self.owners[$0.owner].name } ?? ""
         let owners = try self.readOwners(isFirstPage: last == nil)
         let wantedKey = self.filter.key?.bytes
-        var page = Page()
+        var page = ListPage()
         for (index, owner) in owners.enumerated() {
             let isLaterOwner = lastOwner.utf8.lexicographicallyPrecedes(owner.name.utf8)
             func visit(_ key: BorrowedKey) {
@@ -131,7 +131,7 @@ struct ListCursor: Sendable {
 }
 
 /// A position in the sorted order.
-private struct Place: Sendable {
+struct ListPlace: Sendable {
     /// The group followed by the key, in one allocation.
     let name: [UInt8]
     let groupSize: Int
@@ -146,7 +146,7 @@ private struct Place: Sendable {
         self.withKey { $0.compare(other) }
     }
 
-    func precedes(_ other: Place) -> Bool {
+    func precedes(_ other: ListPlace) -> Bool {
         let order = other.withKey { self.compare($0) }
         return order != 0 ? order < 0 : self.owner < other.owner
     }
@@ -159,12 +159,12 @@ private struct Place: Sendable {
 }
 
 /// The smallest of the offered keys, up to a size in bytes.
-private struct Page: Sendable {
+struct ListPage: Sendable {
     private static let sizeMax = 512 << 10
 
-    private(set) var places: [Place] = []
+    private(set) var places: [ListPlace] = []
     /// The first place that did not fit.
-    private(set) var ceiling: Place?
+    private(set) var ceiling: ListPlace?
     private var size = 0
 
     /// Owners must be offered in ascending order.
@@ -174,7 +174,7 @@ private struct Page: Sendable {
         name.reserveCapacity(key.group.count + key.key.count)
         name += key.group
         name += key.key
-        let place = Place(name: name, groupSize: key.group.count, owner: owner)
+        let place = ListPlace(name: name, groupSize: key.group.count, owner: owner)
         self.places.append(place)
         self.size += place.size
         if self.size > 2 * Self.sizeMax { self.trim() }

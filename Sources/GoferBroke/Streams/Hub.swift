@@ -267,6 +267,12 @@ final class Hub: Sendable {
         return consumers.allSatisfy { $0.offerWithoutWaiting?(news) == true }
     }
 
+    /// The same for a shared value. After false, ``tell(_:)`` must follow; consumers that have the change then skip it.
+    func tellWithoutWaiting(_ name: SharedName) -> Bool {
+        let watches = self.state.withLock { $0.sharedWatches }.map(\.watch).filter { $0.selects(name) }
+        return watches.count <= Self.consumersAtOnceMax && watches.allSatisfy { $0.forward?(name) == true }
+    }
+
     /// Offers each consumer what `read` finds for its filter. Who was told of it before is not told again.
     func offer(_ read: @escaping @Sendable (ChangeFilter) -> [Delta]) {
         self.tellLater(.offer(read))

@@ -18,6 +18,7 @@ package struct ScriptHandler: Sendable, Hashable {
         case user(String?)
         case query(String?)
         case change(String?)
+        case shared(String?)
     }
 
     /// The most handlers of one node.
@@ -48,7 +49,9 @@ package struct ScriptHandler: Sendable, Hashable {
         guard !command.unicodeScalars.contains(where: { $0.isForbidden || $0 == "\r" }) else {
             throw ValueProblem(code: .wrongType, expected: "a command without control characters", found: command.quotedForError)
         }
-        guard parts.count == 2 || (try? Self.filters(text.unwrapped)) == nil else {
+        // Releases without the filter `shared` accept that word as a command.
+        let asFilters = parts.count == 2 ? [] : (try? Self.filters(text.unwrapped)) ?? []
+        guard asFilters.allSatisfy({ if case .shared = $0 { true } else { false } }) else {
             throw ValueProblem(code: .wrongType, expected: "FILTER=COMMAND", found: "only the filter \(text.quotedForError)")
         }
     }
@@ -58,13 +61,14 @@ package struct ScriptHandler: Sendable, Hashable {
         if let event = MemberEvent(rawValue: word.lowercased()) { return [.member(event)] }
         let parts = word.unicodeScalars.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map { String($0).unwrapped }
         // Serf reads "user:" and "query:" as every name.
-        let isEveryName = parts.count < 2 || parts[1] == "*" || (parts[1].isEmpty && parts[0].lowercased() != "change")
+        let isEveryName = parts.count < 2 || parts[1] == "*" || (parts[1].isEmpty && !["change", "shared"].contains(parts[0].lowercased()))
         let name = isEveryName ? nil : parts[1]
-        guard let filter = ["user": Filter.user(name), "query": .query(name), "change": .change(name)][parts[0].lowercased()] else {
+        let named = ["user": Filter.user(name), "query": .query(name), "change": .change(name), "shared": .shared(name)]
+        guard let filter = named[parts[0].lowercased()] else {
             throw ValueProblem(
                 code: .wrongType,
                 expected: "a filter (\(MemberEvent.allCases.map(\.rawValue).joined(separator: ", ")), user[:NAME], query[:NAME], "
-                    + "change[:GROUP] or *)",
+                    + "change[:GROUP], shared[:GROUP] or *)",
                 found: word.quotedForError,
                 hint: "if the first = is part of the command, put *= before the command"
             )

@@ -21,7 +21,7 @@ async function request(verb, fields, signal) {
   const response = await fetch(`v1/${verb}${query && "?"}${query}`, { headers, signal, cache: "no-store" });
   if (response.ok) return response;
   const body = await response.json().catch(() => null);
-  throw Object.assign(new Error(body?.error?.message ?? `HTTP status ${response.status}`), { status: response.status });
+  throw Object.assign(new Error(body?.error?.message ?? `HTTP status ${response.status}`), { status: response.status, code: body?.error?.code });
 }
 
 export const within = (ms, signal) => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
@@ -43,7 +43,7 @@ export async function* stream(verb, fields, signal) {
         if (!line.startsWith("data:")) continue;
         const element = JSON.parse(line.slice(5));
         if (element.event) yield [element, line];
-        else if (element.error) throw new Error(element.error.message);
+        else if (element.error) throw Object.assign(new Error(element.error.message), { code: element.error.code });
         else isComplete = element.reason === "complete";
       }
     }

@@ -80,7 +80,7 @@ export function pager(name, size, render) {
     const last = Math.max(0, Math.ceil(rows.length / size) - 1);
     page = Math.max(0, Math.min(page, last));
     const shown = rows.slice(page * size, (page + 1) * size);
-    show(label, rows.length ? `${page * size + 1}–${page * size + shown.length} of ${rows.length}` : `No ${name}s${all.length ? " match" : ""}`);
+    show(label, rows.length ? `${page * size + 1}–${page * size + shown.length} of ${rows.length}` : `No ${name.replace("-", " ")}s${all.length ? " match" : ""}`);
     // A button that is really disabled would lose the keyboard's focus.
     previous.setAttribute("aria-disabled", page === 0);
     next.setAttribute("aria-disabled", page === last);

@@ -62,7 +62,7 @@ extension ClientFailure {
         case "too_many_keys", "data_directory": .conflict
         case "value_size": .payloadTooLarge
         case "no_handler", "handler_failed", "member_died", "peer_too_old", "answer_lost": .badGateway
-        case "busy", "overloaded", "queue_full", "not_joined", "closed", "cancelled": .serviceUnavailable
+        case "busy", "overloaded", "queue_full", "not_joined", "not_synced", "closed", "cancelled": .serviceUnavailable
         case "timed_out": .gatewayTimeout
         case "disk_full": .insufficientStorage
         default: .internalServerError

@@ -75,6 +75,14 @@ struct ClientOptions: ParsableArguments {
     func print(_ payload: [UInt8], _ text: (Terminal) -> String) throws(CommandFailure) {
         try Console.write(self.json ? ShownJSON.line(payload) + "\n" : text(.current()))
     }
+
+    /// Prints each element of an endless stream: as JSON if that is wanted, otherwise what `line` makes of it.
+    func follow(_ message: ClientRequestMessage, line: ([UInt8], Terminal) throws(CommandFailure) -> String) throws(CommandFailure) {
+        let terminal = Terminal.current()
+        try self.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
+            try Console.write(line: self.json ? ShownJSON.line(payload) : try line(payload, terminal))
+        }
+    }
 }
 
 /// How group and key are written.
@@ -82,9 +90,9 @@ struct LabelOptions: ParsableArguments {
     @Flag(name: .long, help: "GROUP and KEY are hexadecimal, with two digits for each byte.")
     var hexKeys = false
 
-    /// A `watch` or `list` request for an optional group and key.
+    /// A request for a group and a key. Both are optional for a stream.
     func request(_ verb: ClientVerb, group: String?, key: String?) throws(CommandFailure) -> ClientRequestMessage {
-        guard group?.isEmpty != true else { throw .usage("GROUP is empty; omit it to \(verb.rawValue) all groups") }
+        guard !verb.isStream || group?.isEmpty != true else { throw .usage("GROUP is empty; omit it to \(verb.action) all groups") }
         return ClientRequestMessage(
             verb,
             group: try group.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "group") },

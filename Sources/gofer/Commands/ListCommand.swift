@@ -31,16 +31,27 @@ struct ListCommand: ParsableCommand {
     func run() throws {
         var message = try self.labels.request(.list, group: self.group, key: self.key)
         message.node = self.owner
-        let isJSON = self.client.json
-        var table = ListTable(terminal: .current())
-        try self.client.session().readAll(message) { payload throws(CommandFailure) in
-            if isJSON { return try Console.write(line: ShownJSON.line(payload)) }
-            table.add(try NodeSession.decode(payload))
-            if table.isFull { try Console.write(table.flush()) }
+        try Self.print(message, of: DeltaAnswer.self, through: self.client)
+    }
+
+    /// Prints the answer to `list` or `shared_list`.
+    static func print<Answer: ValueAnswer>(_ message: ClientRequestMessage, of type: Answer.Type, through client: ClientOptions)
+        throws(CommandFailure)
+    {
+        var table = ListTable(terminal: .current(), writerTitle: message.verb.isShared ? "WRITER" : "OWNER")
+        do {
+            try client.session().readAll(message) { payload throws(CommandFailure) in
+                if client.json { return try Console.write(line: ShownJSON.line(payload)) }
+                table.add(try NodeSession.decode(payload) as Answer)
+                if table.isFull { try Console.write(table.flush()) }
+            }
+        } catch {
+            if !table.isUnused { try Console.write(table.flush()) }
+            throw error
         }
-        guard !isJSON else { return }
+        guard !client.json else { return }
         if table.isUnused {
-            Console.complain("no values found")
+            Console.complain(message.verb.isShared ? "no shared values found" : "no values found")
         } else {
             try Console.write(table.flush())
         }
@@ -49,7 +60,6 @@ struct ListCommand: ParsableCommand {
 
 /// A table that is printed in batches, so that a large listing needs little memory. Columns widen when a batch needs it.
 struct ListTable {
-    private static let titles = ["GROUP", "KEY", "OWNER", "TYPE", "VALUE"]
     private static let rowCountMax = 1_000
     private static let valueBytesMax = 1 << 20
     /// A longer name shifts its own row and does not widen the column.
@@ -57,22 +67,26 @@ struct ListTable {
     private static let valueWidthMin = 24
 
     private let terminal: Terminal
-    private var rows: [(cells: [String], look: Look)] = [(Self.titles, .heading)]
-    private var widths = [Int](repeating: 0, count: Self.titles.count - 1)
+    private var rows: [(cells: [String], look: Look)]
+    private var widths: [Int]
     private var valueBytes = 0
     private(set) var isUnused = true
 
-    init(terminal: Terminal) {
+    init(terminal: Terminal, writerTitle: String = "OWNER") {
+        let titles = ["GROUP", "KEY", writerTitle, "TYPE", "VALUE"]
+        self.rows = [(titles, .heading)]
+        self.widths = [Int](repeating: 0, count: titles.count - 1)
         self.terminal = terminal
     }
 
     var isFull: Bool { self.rows.count >= Self.rowCountMax || self.valueBytes >= Self.valueBytesMax }
 
-    mutating func add(_ delta: DeltaAnswer) {
-        let owner = delta.node + (delta.ownerStatus.map { " (\($0))" } ?? "")
+    mutating func add(_ delta: some ValueAnswer) {
+        let ownerStatus = (delta as? DeltaAnswer)?.ownerStatus
+        let owner = delta.writer + (ownerStatus.map { " (\($0))" } ?? "")
         let value = DeltaText.line(delta.value)
         let cells = [DeltaText.label(delta.group), DeltaText.label(delta.key), owner.shown(), delta.type.shown(), value]
-        self.rows.append((cells, delta.ownerStatus == nil ? .plain : .faint))
+        self.rows.append((cells, ownerStatus == nil ? .plain : .faint))
         self.valueBytes += value.utf8.count
         self.isUnused = false
     }

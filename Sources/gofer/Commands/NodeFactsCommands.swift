@@ -59,6 +59,12 @@ enum InfoText {
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
         if let id = self.clusterID(info) { facts.insert(("cluster id", id), at: 2) }
+        if let shared = info.shared {
+            let size = "\(self.size(shared.bytes)) of \(self.size(shared.bytesMax))"
+            facts.append(
+                ("shared values", "\(shared.keys) of \(shared.keysMax) keys, \(size), \(self.count(shared.tombstones, "tombstone"))")
+            )
+        }
         facts += info.network.map(self.networkFacts) ?? []
         facts += info.security.map(self.facts) ?? []
         if let problems = info.problems { facts.append(("problems", problems.isEmpty ? "none" : "\(problems.count)")) }

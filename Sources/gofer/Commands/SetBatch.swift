@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// gofer set --batch: sets one value for each line of JSON.
+// gofer set --batch and gofer shared set --batch: sets one value for each line of JSON.
 
 internal import GoferBroke
 
 /// Sends the lines of a batch to a node, and reports each line that fails. Such a line does not stop the others.
 struct SetBatch {
     private let session: NodeSession
+    private let isShared: Bool
     private let isJSON: Bool
     /// The requests that have not been sent yet, with their line numbers.
     private var window: [(number: Int, line: BatchLine)] = []
@@ -22,7 +23,8 @@ struct SetBatch {
     /// How long the batch waits for the end of a listing, to see if it has a second owner. The input may never end.
     private static let lookAheadTime = Duration.seconds(2)
 
-    init(session: NodeSession, isJSON: Bool) {
+    init(session: NodeSession, isShared: Bool, isJSON: Bool) {
+        self.isShared = isShared
         self.session = session
         self.isJSON = isJSON
         self.owners = BatchOwners(node: session.node)
@@ -37,7 +39,8 @@ struct SetBatch {
             try self.send()
             try self.wait(for: input)
         }
-        let done = "set \(self.setCount) \(self.setCount == 1 ? "value" : "values") on \(self.session.node.shown())"
+        let count = InfoText.count(self.setCount, self.isShared ? "shared value" : "value")
+        let done = self.isShared ? "set \(count)" : "set \(count) on \(self.session.node.shown())"
         if self.owners.hasSeveral, self.replacedCount > 0 {
             let replaced = "\(self.replacedCount) of them replaced the node's own values before a second owner appeared in the input"
             throw CommandFailure(.failed, .failed, "\(done); \(replaced)")
@@ -69,7 +72,7 @@ struct SetBatch {
         let line: BatchLine
         do throws(ClientFailure) {
             guard let bytes = raw.bytes else { throw ClientFailure(.valueSize, "the line is longer than \(LineReader.lineSizeMax) bytes") }
-            guard let parsed = try BatchLine(bytes) else { return }
+            guard let parsed = try BatchLine(bytes, isShared: self.isShared) else { return }
             line = parsed
         } catch {
             return try self.refuse(error, line: raw.number)
@@ -133,6 +136,7 @@ struct SetBatch {
             if let failure = NodeSession.refusal(in: answer) {
                 // Every line would fail in the same way.
                 if failure.code == .forbidden { throw CommandFailure(failure) }
+                if failure.code == .unknownVerb { throw NodeSession.oldRelease(self.session.node, lacks: "shared set", code: failure.code) }
                 self.report(failure, line: request.number)
                 self.owners.forget(request.line)
                 continue

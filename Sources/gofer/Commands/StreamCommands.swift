@@ -27,11 +27,7 @@ struct WatchCommand: ParsableCommand {
 
     func run() throws {
         let message = try self.labels.request(.watch, group: self.group, key: self.key)
-        let terminal = Terminal.current()
-        let isJSON = self.client.json
-        try self.client.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
-            try Console.write(line: isJSON ? ShownJSON.line(payload) : try StreamText.watchLine(payload, for: terminal))
-        }
+        try self.client.follow(message, line: StreamText.watchLine)
     }
 }
 
@@ -59,8 +55,6 @@ struct EventsCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let terminal = Terminal.current()
-        let isJSON = self.client.json
         if let name, !self.user {
             throw CommandFailure.usage(
                 "unexpected argument \(name.quoted); gofer events --user NAME follows a user event, and gofer event NAME sends one"
@@ -68,9 +62,7 @@ struct EventsCommand: ParsableCommand {
         }
         var message = ClientRequestMessage(self.user ? .userEvents : .events)
         message.name = self.name
-        try self.client.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
-            try Console.write(line: isJSON ? ShownJSON.line(payload) : try StreamText.eventLine(payload, for: terminal))
-        }
+        try self.client.follow(message, line: StreamText.eventLine)
     }
 }
 
@@ -81,11 +73,7 @@ enum StreamText {
         let word: EventWord = try NodeSession.decode(payload)
         switch word.event {
         case "set":
-            let delta: DeltaAnswer = try NodeSession.decode(payload)
-            let place = "\(delta.node.shown())  \(DeltaText.label(delta.group))  \(DeltaText.label(delta.key))"
-            let (before, after) = ("\(place) = ", "  (\(delta.type.shown()))")
-            let room = (terminal.width ?? .max) - before.columns - after.columns
-            return before + DeltaText.line(delta.value).elided(to: max(room, self.leastValueWidth)) + after
+            return self.line(try NodeSession.decode(payload) as DeltaAnswer, isShared: false, for: terminal)
         case "deleted":
             let key: KeyAnswer = try NodeSession.decode(payload)
             let place = "\(key.node.shown())  \(DeltaText.label(key.group))  \(DeltaText.label(key.key))"
@@ -93,6 +81,28 @@ enum StreamText {
         default:
             return try self.eventLine(payload, for: terminal)
         }
+    }
+
+    /// A change of a shared value.
+    static func sharedWatchLine(_ payload: [UInt8], for terminal: Terminal) throws(CommandFailure) -> String {
+        let word: EventWord = try NodeSession.decode(payload)
+        switch word.event {
+        case "set":
+            return self.line(try NodeSession.decode(payload) as SharedValueAnswer, isShared: true, for: terminal)
+        case "deleted":
+            let key: SharedKeyAnswer = try NodeSession.decode(payload)
+            return "\(DeltaText.label(key.group))  \(DeltaText.label(key.key)) deleted"
+        default:
+            return try self.eventLine(payload, for: terminal)
+        }
+    }
+
+    private static func line(_ answer: some ValueAnswer, isShared: Bool, for terminal: Terminal) -> String {
+        let writer = answer.writer.shown()
+        let before = "\(isShared ? "" : "\(writer)  ")\(DeltaText.label(answer.group))  \(DeltaText.label(answer.key)) = "
+        let after = "  (\(answer.type.shown())\(isShared ? ", by \(writer)" : ""))"
+        let room = (terminal.width ?? .max) - before.columns - after.columns
+        return before + DeltaText.line(answer.value).elided(to: max(room, self.leastValueWidth)) + after
     }
 
     /// An event.

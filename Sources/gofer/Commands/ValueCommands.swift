@@ -56,10 +56,7 @@ struct SetCommand: ParsableCommand {
         discussion: """
             Each node writes only its own values, so the node that --node names becomes the owner.
 
-            Types: string (the default); bytes (with --hex or --file); int, int8, int16, int32, int64; uint8, uint16, uint32, uint64; \
-            float64; bool. The names integer, float, double and boolean also work.
-
-            Put -- before a value that looks like an option, or read it with --file.
+            \(ValueOptions.help)
 
             With --batch, each line of standard input or of --file is one JSON object with the fields group, key and value, and \
             optionally type, ttl_ms, ordered and sync. A line that fails is reported and skipped, and the exit status is then 1. \
@@ -79,21 +76,7 @@ struct SetCommand: ParsableCommand {
             """
     )
 
-    @Argument(help: "The key group.") var group: String?
-    @Argument(help: "The key.") var key: String?
-    @Argument(help: "The value.") var value: String?
-    @Flag(name: .long, help: "Set many values, one for each line of JSON.") var batch = false
-    @Option(name: .long, help: "Read a string or bytes value, or the batch, from this file. Use - for standard input.", completion: .file())
-    var file: String?
-    @Option(name: .long, help: "The value's type.", completion: .list(DeltaValueType.all.map(\.description)))
-    var type: String?
-    @Option(
-        name: .long,
-        parsing: .unconditional,
-        help: ArgumentHelp("Delete the value after this time, such as 30s.", valueName: "duration")
-    )
-    var ttl: String?
-    @Flag(name: .long, help: "VALUE is hexadecimal. The type is bytes, unless --type string is given.") var hex = false
+    @OptionGroup var input: ValueOptions
     @Flag(name: .long, help: "A member that sees this value also sees the node's earlier changes, unless they were overwritten since.")
     var ordered = false
     @OptionGroup var change: ChangeOptions
@@ -101,67 +84,21 @@ struct SetCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        guard !self.batch else { return try self.runBatch() }
+        guard !self.input.batch else {
+            return try self.input.runBatch(.set, isOrdered: self.ordered, change: self.change, labels: self.labels, client: self.client)
+        }
         let message = try self.message()
         try self.change.apply(message, through: self.client) { (answer: DeltaAnswer) in
             DeltaText.done("set", answer.node, answer.group, answer.key)
         }
-        // With --json, standard error carries only JSON.
-        if self.value == "-", !self.client.json {
-            Console.complain("gofer: stored the text \"-\"; to read the value from standard input, use --file -")
-        }
+        self.input.warnOfDash(isJSON: self.client.json)
     }
 
     /// What is asked, checked as far as it can be here.
     func message() throws(CommandFailure) -> ClientRequestMessage {
-        guard let group, let key else {
-            throw .usage("\(self.group == nil ? "the group" : "the key") is missing; give GROUP KEY VALUE, or --batch")
-        }
-        let (type, value) = try self.typedValue()
-        var milliseconds: UInt64?
-        if let ttl {
-            milliseconds = try ValueInput.milliseconds(ttl, "--ttl")
-            guard milliseconds ?? 0 <= UInt32.max else {
-                throw CommandFailure.usage("--ttl \(ttl.quoted) is too long; the maximum is 49d")
-            }
-        }
-        var message = ClientRequestMessage(
-            .set,
-            group: try ValueInput.label(group, isHex: self.labels.hexKeys, "group"),
-            key: try ValueInput.label(key, isHex: self.labels.hexKeys, "key"),
-            type: type,
-            value: value,
-            ttlMilliseconds: milliseconds
-        )
+        var message = try self.input.request(.set, labels: self.labels)
         message.ordered = self.ordered ? true : nil
         return message
-    }
-}
-
-extension SetCommand {
-    private func runBatch() throws(CommandFailure) {
-        guard self.group == nil else {
-            throw .usage("--batch takes no GROUP, KEY or VALUE; it reads standard input, or the file of --file")
-        }
-        guard self.change.wait == nil else { throw .usage("--wait cannot be combined with --batch") }
-        guard self.type == nil, self.ttl == nil, !self.hex, !self.ordered, !self.change.sync, !self.labels.hexKeys else {
-            throw .usage(
-                "with --batch, give the fields type, ttl_ms, ordered and sync in each line instead of options, and bytes as base64"
-            )
-        }
-        let input = try LineReader(file: self.file ?? "-")
-        var batch = SetBatch(session: try self.client.session(defaultTimeout: .seconds(30)), isJSON: self.client.json)
-        try batch.run(input)
-    }
-
-    /// The value of the command line, or of the file.
-    private func typedValue() throws(CommandFailure) -> (type: DeltaValueType, value: ClientValue) {
-        switch (self.value, self.file) {
-        case (let value?, nil): return try ValueInput.value(value, typeName: self.type, isHex: self.hex)
-        case (nil, let file?): return try ValueInput.value(ofFile: file, typeName: self.type, isHex: self.hex)
-        case (nil, nil): throw .usage("the value is missing; give VALUE or --file")
-        case (_?, _?): throw .usage("give either VALUE or --file, not both")
-        }
     }
 }
 
@@ -200,7 +137,7 @@ struct DeleteCommand: ParsableCommand {
 /// Values as people read them.
 enum DeltaText {
     /// The bare value with a line break.
-    static func bare(_ answer: DeltaAnswer, isHex: Bool, for terminal: Terminal) throws(CommandFailure) -> [UInt8] {
+    static func bare(_ answer: some ValueAnswer, isHex: Bool, for terminal: Terminal) throws(CommandFailure) -> [UInt8] {
         let lineBreak = UInt8(ascii: "\n")
         if isHex {
             guard let type = DeltaValueType(name: answer.type) else {

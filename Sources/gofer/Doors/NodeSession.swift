@@ -129,7 +129,7 @@ struct NodeSession {
             .filter(\.1).map(\.0).joined(separator: " ")
         let lacksOption = !options.isEmpty && code == .badRequest && failure.failure.message.hasPrefix("unknown field")
         guard code == .unknownVerb || lacksOption else { return failure }
-        let command = self.commands[message.verb] ?? message.verb.rawValue
+        let command = self.commands[message.verb] ?? (message.verb.isShared ? "shared " : "") + message.verb.action
         guard lacksOption else { return self.oldRelease(node, lacks: command, code: code) }
         return self.oldRelease(
             node,

@@ -27,7 +27,7 @@ actor EventDispatcher {
 
     init(node: GossipNode, runners: [ScriptRunner]) {
         let (scripts, directory) = (node.nodeConfiguration.scripts, node.nodeConfiguration.dataDirectory)
-        let hasState = scripts.handlers.flatMap(\.filters).contains { if case .change = $0 { true } else { $0.isMember } }
+        let hasState = scripts.handlers.flatMap(\.filters).contains(where: \.hasState)
         var stored: HandlerState?
         if hasState, !directory.isEmpty {
             let file = HandlerStateFile(directory: directory)
@@ -40,7 +40,7 @@ actor EventDispatcher {
                     message: "cannot read the handlers' state; they may miss changes from before this start",
                     detail: fault,
                     advice: contents.isWritable
-                        ? "compare what the handlers maintain with gofer members and gofer list"
+                        ? "compare what the handlers maintain with gofer members, gofer list and gofer shared list"
                         : "run the newer release, or remove the file and restart",
                     quietTime: .seconds(contents.isWritable ? 3_600 : 365 * 86_400)
                 )
@@ -65,6 +65,11 @@ actor EventDispatcher {
 
     func observe(_ change: DeltaChange) {
         self.ledger.observe(change)
+        self.startWorkers()
+    }
+
+    func observe(_ change: SharedChange) {
+        self.ledger.observe(DeltaChange(change), isShared: true)
         self.startWorkers()
     }
 
@@ -100,6 +105,13 @@ actor EventDispatcher {
             let gone = self.ledger.unconfirmed.filter { subject in
                 switch subject {
                 case .member(let id): return isOverdue && !present.contains(id)
+                case .value(let id) where id.isShared:
+                    // An error means that the node cannot tell yet.
+                    do {
+                        return try node.shared.entry(group: DeltaLabel(bytes: id.group), key: DeltaLabel(bytes: id.key)) == nil
+                    } catch {
+                        return false
+                    }
                 case .value(let id):
                     guard earlier.contains(id.owner) || (isOverdue && !present.contains(id.owner)) else { return false }
                     let value = id.deletion

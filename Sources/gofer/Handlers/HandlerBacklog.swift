@@ -45,7 +45,10 @@ struct HandlerBacklog {
     var hasInterrupted: Bool { !self.interrupted.isEmpty }
 
     func watches(_ id: ValueID) -> Bool {
-        (id.lane == .user && self.filters.contains(.change(nil)))
+        guard !id.isShared else {
+            return self.filters.contains { if case .shared(let name) = $0 { name?.utf8.elementsEqual(id.group) ?? true } else { false } }
+        }
+        return (id.lane == .user && self.filters.contains(.change(nil)))
             || self.filters.contains { if case .change(let name?) = $0 { name.utf8.elementsEqual(id.group) } else { false } }
     }
 
@@ -105,7 +108,7 @@ struct HandlerBacklog {
         if hasChanges, self.isTurnOfChanges || !hasUserEvents, let id = self.changeOrder.popFirst() {
             self.running = [.value(id)]
             self.runningChange = self.changes.removeValue(forKey: id)?.change
-            return self.runningChange.map { ScriptEvent($0) }
+            return self.runningChange.map { ScriptEvent($0, isShared: id.isShared) }
         }
         guard hasUserEvents, let event = self.userEvents.popFirst() else { return nil }
         self.userEventSize -= event.input.count

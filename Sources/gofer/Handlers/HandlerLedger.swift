@@ -63,8 +63,8 @@ struct HandlerLedger {
         }
     }
 
-    mutating func observe(_ change: DeltaChange) {
-        let id = ValueID(owner: Array(change.participant.utf8), group: change.group.bytes, key: change.key.bytes)
+    mutating func observe(_ change: DeltaChange, isShared: Bool = false) {
+        let id = ValueID(owner: isShared ? [] : Array(change.participant.utf8), group: change.group.bytes, key: change.key.bytes)
         self.unconfirmed.remove(.value(id))
         let isNew = self.state.values.insert(id).inserted
         if isNew { self.changed.insert(.value(id)) }
@@ -80,7 +80,7 @@ struct HandlerLedger {
         for subject in self.unconfirmed.filter(isGone) {
             switch subject {
             case .member(let id): self.forget(id)
-            case .value(let id): self.observe(id.deletion)
+            case .value(let id): self.observe(id.deletion, isShared: id.isShared)
             }
         }
     }
@@ -171,5 +171,12 @@ struct HandlerLedger {
 
 extension ScriptHandler.Filter {
     var isMember: Bool { if case .member = self { true } else { false } }
+    /// Whether its events are in the state file.
+    var hasState: Bool {
+        switch self {
+        case .member, .change, .shared: true
+        case .user, .query: false
+        }
+    }
     var isUser: Bool { if case .user = self { true } else { false } }
 }

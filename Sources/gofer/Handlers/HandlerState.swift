@@ -35,11 +35,14 @@ struct MemberRecord: Sendable, Equatable, Codable {
     }
 }
 
-/// One key of one member.
+/// One key of one member, or one shared key.
 struct ValueID: Sendable, Hashable, Codable {
+    /// Empty for a shared key.
     let owner: [UInt8]
     let group: [UInt8]
     let key: [UInt8]
+
+    var isShared: Bool { self.owner.isEmpty }
 
     /// Host facts have a lane of their own.
     var lane: DeltaLane { self.group.elementsEqual("system".utf8) ? .system : .user }
@@ -53,6 +56,17 @@ struct ValueID: Sendable, Hashable, Codable {
             key: DeltaLabel(bytes: self.key),
             delta: nil
         )
+    }
+}
+
+extension DeltaChange {
+    /// A shared change as the ledger takes it. The participant is the writer, and empty for a deletion.
+    init(_ change: SharedChange) {
+        let (writer, group, key) = (change.entry?.writer ?? "", change.group, change.key)
+        let delta = change.entry.map {
+            Delta(participant: writer, generation: 0, group: group, key: key, version: 0, type: $0.type, bytes: $0.bytes)
+        }
+        self.init(participant: writer, generation: 0, group: group, key: key, delta: delta)
     }
 }
 

@@ -34,8 +34,8 @@ struct ScriptEvent: Sendable {
         self.attach(payload)
     }
 
-    init(_ change: DeltaChange) {
-        self.kind = "change"
+    init(_ change: DeltaChange, isShared: Bool = false) {
+        self.kind = isShared ? "shared" : "change"
         self.ownVariables = [
             "SENDER": change.participant, "CHANGE_GROUP": Self.text(change.group), "CHANGE_KEY": Self.text(change.key),
             "CHANGE_ACTION": change.delta == nil ? "delete" : "set", "CHANGE_TYPE": change.delta?.type.description ?? "",

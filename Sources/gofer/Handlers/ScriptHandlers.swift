@@ -68,6 +68,13 @@ struct ScriptHandlers: Sendable {
                     }
                 }
             }
+            for changes in self.sharedSequences {
+                group.addTask {
+                    for await change in changes {
+                        await dispatcher.observe(change)
+                    }
+                }
+            }
             defer { group.cancelAll() }
             do {
                 return .success(try await body())
@@ -94,6 +101,15 @@ struct ScriptHandlers: Sendable {
         // The sequence of all changes lacks only the host facts.
         if groups.contains(nil) { groups.formIntersection([nil, "system"]) }
         return groups.map { $0.map { self.node.changes(group: $0) } ?? self.node.changes() }
+    }
+
+    /// The same for shared keys.
+    private var sharedSequences: [SharedChanges] {
+        var groups = Set<DeltaLabel?>()
+        for case .shared(let name) in self.handlers.flatMap(\.filters) {
+            groups.insert(name.map { DeltaLabel($0) })
+        }
+        return (groups.contains(nil) ? [nil] : groups).map { self.node.shared.changes(group: $0) }
     }
 
     /// Runs every matching handler. The answer is the first output in the order of the handlers, or else the first failure.

@@ -7,24 +7,31 @@ internal import GoferBroke
 
 /// One line of a batch.
 struct BatchLine {
+    /// The fields of the request.
     private static let fields = ["group", "key", "value", "type", "ttl_ms", "ordered", "sync"]
+    private static let sharedFields = Self.fields.filter { $0 != "ordered" }
     /// What `gofer list --json` and `gofer watch --json` print beside those.
     private static let ignoredFields = ["node", "version", "generation", "owner_status"]
+    /// The same for `gofer shared`. Each kind of batch refuses the other's, so that a backup cannot be restored as the wrong kind.
+    private static let ignoredSharedFields = ["writer", "written", "stamp"]
 
+    private let isShared: Bool
     private let bytes: [UInt8]
     private var index = 0
 
-    /// The `set` request. The node checks its values.
-    private(set) var request = Array(#"{"verb":"set""#.utf8)
+    /// The `set` or `shared_set` request. The node checks its values.
+    private(set) var request: [UInt8]
     private var given: [(name: String, text: ArraySlice<UInt8>)] = []
 
     /// Nil if the line is blank.
-    init?(_ bytes: [UInt8]) throws(ClientFailure) {
+    init?(_ bytes: [UInt8], isShared: Bool = false) throws(ClientFailure) {
+        self.isShared = isShared
+        self.request = Array((isShared ? #"{"verb":"shared_set""# : #"{"verb":"set""#).utf8)
         self.bytes = try ClientJSON.utf8(bytes, named: "the line")
         guard self.peek() != nil else { return nil }
         self.given = try self.object()
         for (name, text) in self.given {
-            guard let text = try Self.checked(text, of: name) else { continue }
+            guard let text = try self.checked(text, of: name) else { continue }
             self.request += ",\"\(name)\":".utf8
             self.request += text
         }
@@ -46,9 +53,11 @@ struct BatchLine {
     }
 
     /// The text to send for a field, or nil to leave it out.
-    private static func checked(_ text: ArraySlice<UInt8>, of name: String) throws(ClientFailure) -> ArraySlice<UInt8>? {
+    private func checked(_ text: ArraySlice<UInt8>, of name: String) throws(ClientFailure) -> ArraySlice<UInt8>? {
+        let fields = self.isShared ? Self.sharedFields : Self.fields
         switch name {
         case "group", "key", "value": return text
+        case "verb" where self.isShared && text.elementsEqual(#""shared_set""#.utf8): return nil
         case "verb", "event":
             guard text.elementsEqual(#""set""#.utf8) || (name == "event" && text.elementsEqual(#""value""#.utf8)) else {
                 throw ClientFailure(.badRequest, "a batch only sets values, but the line's \(name) is not \"set\"")
@@ -58,9 +67,13 @@ struct BatchLine {
             let type = try? ValueInput.type(String(decoding: text.dropFirst().dropLast(), as: UTF8.self))
             return type.map { ArraySlice("\"\($0)\"".utf8) } ?? text
         // jq writes null for a missing field.
-        case _ where self.fields.contains(name): return text.elementsEqual("null".utf8) ? nil : text
-        case _ where self.ignoredFields.contains(name): return nil
-        default: throw ClientFailure(.badRequest, "unknown field \(name.quoted); a line takes \(self.fields.joined(separator: ", "))")
+        case _ where fields.contains(name): return text.elementsEqual("null".utf8) ? nil : text
+        case _ where (self.isShared ? Self.ignoredSharedFields : Self.ignoredFields).contains(name): return nil
+        default:
+            var advice = "a line takes \(fields.joined(separator: ", "))"
+            if Self.ignoredFields.contains(name) { advice += "; the output of gofer list is for gofer set --batch" }
+            if Self.ignoredSharedFields.contains(name) { advice += "; the output of gofer shared list is for gofer shared set --batch" }
+            throw ClientFailure(.badRequest, "unknown field \(name.quoted); \(advice)")
         }
     }
 
@@ -79,7 +92,7 @@ struct BatchLine {
             guard self.skip(":") else { throw self.expected("a colon") }
             given.append((name, try self.value()))
             // An unknown field ends the line at once, which bounds the search for duplicates.
-            _ = try Self.checked(given[given.count - 1].text, of: name)
+            _ = try self.checked(given[given.count - 1].text, of: name)
         } while self.skip(",")
         guard self.skip("}") else { throw self.expected("a comma or }") }
         let isAtReturn = self.bytes[self.index...].first == UInt8(ascii: "\r")

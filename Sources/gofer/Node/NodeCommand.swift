@@ -135,7 +135,7 @@ struct NodeCommand: AsyncParsableCommand {
         name: .long,
         help: ArgumentHelp(
             "A shell command to run for events. The filter is member-join, member-leave, member-failed, member-update, member-reap, "
-                + "user[:NAME], query[:NAME] or change[:GROUP]. Can be repeated. See docs/HANDLERS.md.",
+                + "user[:NAME], query[:NAME], change[:GROUP] or shared[:GROUP]. Can be repeated. See docs/HANDLERS.md.",
             valueName: "[filter=]command"
         )
     )

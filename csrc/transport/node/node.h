@@ -147,6 +147,7 @@ typedef struct gb_node_hook {
     /* the loop's thread, in the current flush */
     uint32_t delta_count;
     bool has_served;
+    bool is_running;
 } gb_node_hook;
 
 /* Calls of gb_node_sync are numbered from 1. One round of writing serves all calls up to a number.

@@ -37,6 +37,9 @@ static gb_err run_write(gb_node *node, void *argument, gb_time_us now)
 
 static gb_err await_write(gb_node *node, shared_write *write)
 {
+    if (pthread_equal(pthread_self(), node->loop->thread) && node->hook.is_running) {
+        return run_write(node, write, gb_now());
+    }
     gb_err err = gb_command_run(node, run_write, write);
     return write->has_run ? err : gb_err_info_set(write->info, err, 0, "%s", gb_strerror(err));
 }

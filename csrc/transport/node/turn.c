@@ -352,7 +352,7 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
             return;
         }
         client->queued_event_count++;
-    } else if (event->kind == GB_EVENT_DELTA && gb_node_offer_event(node, event, 0)) {
+    } else if (gb_node_offer_event(node, event, 0)) {
         return;
     }
     if (!gb_event_queue_stage(&node->events, event)) {

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// One client's `shared_watch`, with a shortcut on the loop's thread.
+
+/// Reports what ``SharedChanges`` does. It does not keep the node alive.
+///
+/// Both paths read the current value under one lock, and skip a write that was reported. So the shortcut cannot reorder or repeat a
+/// change, and it may decline any change.
+final class SharedWatcher: Sendable {
+    private struct State {
+        var cursor: SharedCursor
+        /// Whether all that ``next()`` has returned has been sent, so that the shortcut would not overtake it.
+        var isWaiting = false
+    }
+
+    private let state: Mutex<State>
+    private let watch: SharedWatch
+    private let subscription: Subscription
+
+    /// While ``next()`` waits, changes may be sent straight to `stream` instead of being returned. So the caller must have sent each
+    /// change to that stream before it asks for the next.
+    init(group: DeltaLabel?, key: DeltaLabel?, of node: GossipNode, stream: ClientStream?) {
+        let handle = node.handle
+        let feed = SharedFeed(
+            names: { handle.sharedNames(group: $0) },
+            read: { name throws(GoferBrokeError) in try handle.readShared(name) }
+        )
+        let state = Mutex(State(cursor: SharedCursor(feed: feed)))
+        self.state = state
+        self.watch = SharedWatch(group: group, key: key) { name in
+            guard let stream else { return false }
+            return state.withLockIfAvailable { $0.isWaiting && Self.send(name, to: stream, cursor: &$0.cursor, handle: handle) } == true
+        }
+        self.subscription = Subscription(node.hub.subscribe(self.watch), of: node.hub)
+    }
+
+    /// Returns nil when the node has stopped or the task is cancelled.
+    func next() async -> SharedChange? {
+        while true {
+            self.state.withLock { $0.isWaiting = true }
+            let step = await self.watch.next()
+            let outcome = self.state.withLock { state -> SharedCursor.Outcome in
+                state.isWaiting = false
+                return step.map { state.cursor.take($0, of: self.watch) } ?? .ended
+            }
+            switch outcome {
+            case .change(let change): return change
+            case .unchanged: continue
+            case .ended: return nil
+            }
+        }
+    }
+
+    /// Returns whether the client now has the key's current state.
+    private static func send(_ name: SharedName, to stream: ClientStream, cursor: inout SharedCursor, handle: NodeHandle) -> Bool {
+        let before = cursor.reported[name]
+        guard case .change(let change) = cursor.read(name) else { return true }
+        if change.entry?.bytes.count ?? 0 <= ClientFastPath.valueSizeMax {
+            let payload =
+                change.entry.map { SharedValueAnswer($0).json(event: "set") }
+                ?? SharedKeyAnswer(group: name.group, key: name.key).json(event: "deleted")
+            if (try? handle.sendToClient(link: stream.link, requestID: stream.requestID, payload: payload, isLast: false)) != nil {
+                return true
+            }
+        }
+        cursor.reported[name] = before
+        return false
+    }
+}

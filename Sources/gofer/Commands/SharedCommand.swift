@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer shared
+
+internal import ArgumentParser
+internal import GoferBroke
+
+/// `gofer shared`
+struct SharedCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "shared",
+        abstract: "Reads and changes shared values, which belong to the cluster.",
+        discussion: """
+            Any member can set or delete a shared value, and it stays when its writer is gone. If two members write the same key, \
+            the later write wins. There is no compare-and-set. Shared values have their own groups and keys, so gofer list and \
+            gofer get do not show them.
+
+            Examples:
+
+              gofer shared set flags checkout true --type bool
+              gofer shared get flags checkout
+              gofer shared list --json > backup.jsonl
+              gofer shared set --batch < backup.jsonl
+            """,
+        subcommands: [Assign.self, Get.self, Delete.self, List.self, Watch.self]
+    )
+
+    struct Assign: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set",
+            abstract: "Sets a shared value.",
+            discussion: """
+                \(ValueOptions.help)
+
+                With --batch, each line of standard input or of --file is one JSON object with the fields group, key and value, and \
+                optionally type, ttl_ms and sync. It takes the output of gofer shared list --json. Each line is a new write, and \
+                keys that the input lacks stay as they are. A line that fails is reported and skipped, and the exit status is then 1.
+
+                Examples:
+
+                  gofer shared set flags checkout true --type bool
+                  gofer shared set blocked 203.0.113.7 "too many logins" --ttl 1h
+                  gofer shared set routes table --file routes.json --wait all --sync
+                  gofer shared set --batch < backup.jsonl
+                """
+        )
+
+        @OptionGroup var input: ValueOptions
+        @OptionGroup var change: ChangeOptions
+        @OptionGroup var labels: LabelOptions
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            guard !self.input.batch else {
+                return try self.input.runBatch(.sharedSet, change: self.change, labels: self.labels, client: self.client)
+            }
+            try self.change.apply(try self.input.request(.sharedSet, labels: self.labels), through: self.client) {
+                SharedCommand.done("set", $0)
+            }
+            self.input.warnOfDash(isJSON: self.client.json)
+        }
+    }
+
+    struct Get: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "get",
+            abstract: "Prints a shared value.",
+            discussion: """
+                Prints the value and a line break, as gofer get does. --json adds who wrote it and when.
+
+                If the key is not set, it prints nothing and exits with 1. If the node has not caught up with the cluster and does \
+                not know the key, it says so and exits with 75; gofer wait --synced waits for that.
+
+                Examples:
+
+                  gofer shared get flags checkout
+                  gofer shared get flags checkout --json
+                """
+        )
+
+        @Argument(help: "The key group.") var group: String
+        @Argument(help: "The key.") var key: String
+        @Flag(name: .long, help: "Print the value's bytes in hexadecimal, in their wire format.") var hex = false
+        @OptionGroup var labels: LabelOptions
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let message = try self.labels.request(.sharedGet, group: self.group, key: self.key)
+            let (answer, payload) = try self.ask(message)
+            guard !self.client.json else { return try Console.write(line: ShownJSON.line(payload)) }
+            try Console.write(try DeltaText.bare(answer, isHex: self.hex, for: .current()))
+        }
+
+        private func ask(_ message: ClientRequestMessage) throws(CommandFailure) -> (answer: SharedValueAnswer, payload: [UInt8]) {
+            do {
+                return try self.client.session().ask(message, SharedValueAnswer.self)
+            } catch {
+                guard error.failure.code == .notFound else { throw error }
+                var failure = error
+                failure.status = .failed
+                failure.isSilent = !self.client.json
+                throw failure
+            }
+        }
+    }
+
+    struct Delete: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete",
+            abstract: "Deletes a shared value.",
+            discussion: """
+                It also succeeds if the node knows no such key, because a value may be on its way from another member.
+
+                Examples:
+
+                  gofer shared delete flags checkout
+                  gofer shared delete blocked 203.0.113.7 --wait all
+                """
+        )
+
+        @Argument(help: "The key group.") var group: String
+        @Argument(help: "The key.") var key: String
+        @OptionGroup var change: ChangeOptions
+        @OptionGroup var labels: LabelOptions
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            try self.change.apply(try self.labels.request(.sharedDelete, group: self.group, key: self.key), through: self.client) {
+                SharedCommand.done("deleted", $0)
+            }
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "Lists the shared values.",
+            discussion: """
+                Values are sorted by group and key. With --json, each line is one object with the type and the remaining TTL, and \
+                gofer shared set --batch restores it. A node that has not caught up with the cluster lists what it has, and the \
+                exit status is then 75.
+
+                Examples:
+
+                  gofer shared list
+                  gofer shared list flags
+                  gofer shared list --json > backup.jsonl
+                """
+        )
+
+        @Argument(help: "Only this key group.") var group: String?
+        @Argument(help: "Only this key.") var key: String?
+        @OptionGroup var labels: LabelOptions
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let message = try self.labels.request(.sharedList, group: self.group, key: self.key)
+            try ListCommand.print(message, of: SharedValueAnswer.self, through: self.client)
+        }
+    }
+
+    struct Watch: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "watch",
+            abstract: "Prints each change of a shared value until it is interrupted.",
+            discussion: """
+                It starts with the current values. A slow reader skips to the newest value of each key.
+
+                Examples:
+
+                  gofer shared watch
+                  gofer shared watch flags checkout --json
+                """
+        )
+
+        @Argument(help: "Only this key group.") var group: String?
+        @Argument(help: "Only this key.") var key: String?
+        @OptionGroup var labels: LabelOptions
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let message = try self.labels.request(.sharedWatch, group: self.group, key: self.key)
+            try self.client.follow(message, line: StreamText.sharedWatchLine)
+        }
+    }
+
+    private static func done(_ what: String, _ answer: SharedKeyAnswer) -> String {
+        "\(what) shared value \(DeltaText.label(answer.group)) \(DeltaText.label(answer.key))\n"
+    }
+}
