@@ -7,6 +7,7 @@ import pathlib
 import re
 import signal
 import subprocess
+import unittest
 
 from support import GOFER, Case, wait_until
 
@@ -88,6 +89,13 @@ class BenchTests(Case):
         found = self.bench("query", "--nodes", "4", "--trials", "5")
         self.assertEqual((found["nodes"], found["trials"]), (4, 5))
         for name in ("update_median_ms", "query_median_ms", "ratio"):
+            self.assertGreater(found[name], 0, name)
+
+    @unittest.skipUnless(os.environ.get("GB_TEST_LONG") == "1", "set GB_TEST_LONG=1 for gofer bench shared, which waits for 30 s")
+    def test_shared(self):
+        found = self.bench("shared", "--nodes", "3", "--trials", "20", "--keys", "10000", "--seconds", "3")
+        self.assertEqual((found["nodes"], found["keys"], found["missing"]), (3, 10000, 0))
+        for name in ("time_ratio", "memory_ratio", "memory_max_ratio", "idle_bytes_per_node_s_empty", "idle_bytes_per_node_s_shared"):
             self.assertGreater(found[name], 0, name)
 
     def test_idle(self):

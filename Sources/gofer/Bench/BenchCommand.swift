@@ -23,8 +23,8 @@ struct BenchCommand: AsyncParsableCommand {
             """,
         subcommands: [
             BenchCodec.self, BenchPropagation.self, BenchIdle.self, BenchSync.self, BenchThroughput.self, BenchDetect.self,
-            BenchAPI.self, BenchOverload.self, BenchRequest.self, BenchQuery.self, BenchClient.self, BenchAll.self, BenchChild.self,
-            BenchJoiner.self, BenchHearer.self, BenchWriter.self, BenchResponder.self, BenchWait.self,
+            BenchAPI.self, BenchOverload.self, BenchRequest.self, BenchQuery.self, BenchClient.self, BenchShared.self, BenchAll.self,
+            BenchChild.self, BenchJoiner.self, BenchHearer.self, BenchWriter.self, BenchResponder.self, BenchWait.self,
         ]
     )
 
@@ -94,7 +94,7 @@ struct BenchCodec: AsyncParsableCommand {
 struct BenchAll: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "all",
-        abstract: "Runs every benchmark with its defaults. This takes about four minutes."
+        abstract: "Runs every benchmark with its defaults. This takes about six minutes."
     )
 
     @Flag(name: .long, help: "Use mutual TLS, and skip codec, api, request and client, which have no such option.") var tls = false
@@ -102,7 +102,10 @@ struct BenchAll: AsyncParsableCommand {
 
     func run() async throws {
         var failed: [String] = []
-        for name in ["codec", "propagation", "idle", "sync", "throughput", "detect", "api", "overload", "request", "query", "client"] {
+        let names = [
+            "codec", "propagation", "idle", "sync", "throughput", "detect", "api", "overload", "request", "query", "client", "shared",
+        ]
+        for name in names {
             if self.tls, ["codec", "api", "request", "client"].contains(name) { continue }
             // A process each: idle leaves threads in a network of their own, and memory that one has used is no growth of the next.
             let process = try BenchProcess(["bench", name] + (self.tls ? ["--tls"] : []) + (self.json ? ["--json"] : []), isShown: true)

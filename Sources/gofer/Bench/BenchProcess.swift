@@ -177,8 +177,11 @@ struct BenchChild: AsyncParsableCommand {
 /// Memory of this process.
 enum OwnMemory {
     /// What it has for itself: not its code, which all processes share.
-    static var kilobytes: Double {
-        guard let text = try? String(contentsOfFile: "/proc/self/statm", encoding: .utf8) else { return 0 }
+    static var kilobytes: Double { self.kilobytes(ofProcess: "self") }
+
+    /// The same for the process with this name in `/proc`.
+    static func kilobytes(ofProcess name: String) -> Double {
+        guard let text = try? String(contentsOfFile: "/proc/\(name)/statm", encoding: .utf8) else { return 0 }
         let pages = text.split(separator: " ").compactMap { Double($0) }
         guard pages.count > 2 else { return 0 }
         return (pages[1] - pages[2]) * Double(sysconf(Int32(_SC_PAGESIZE))) / 1_024

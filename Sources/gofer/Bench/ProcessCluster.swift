@@ -26,6 +26,11 @@ final class ProcessCluster {
         var heard: Set<Int> = []
     }
 
+    /// The part of an answer that is read, so that the client's work is the same for ordinary and shared values.
+    private struct Answer: Decodable {
+        var value: ClientValue?
+    }
+
     private let name: String
     private let transport: BenchTransport
     private let folder: String
@@ -149,25 +154,48 @@ final class ProcessCluster {
     }
 
     /// Has a client at each node that waits for numbers under a key; `seen` is told of each as it comes, on any thread.
-    func watchNumbers(_ group: DeltaLabel, _ key: DeltaLabel, _ seen: @escaping @Sendable (Int, ContinuousClock.Instant) -> Void) {
+    func watchNumbers(
+        _ group: DeltaLabel,
+        _ key: DeltaLabel,
+        isShared: Bool = false,
+        _ seen: @escaping @Sendable (Int, ContinuousClock.Instant) -> Void
+    ) {
         for place in self.processes.indices {
             let socket = self.socket(place)
             DispatchQueue(label: "gofer.bench.listener").async {
-                let watch = ClientRequestMessage(.watch, group: group, key: key)
+                let watch = ClientRequestMessage(isShared ? .sharedWatch : .watch, group: group, key: key)
                 try? NodeSession(door: socket, timeout: .seconds(5)).follow(watch) { payload throws(CommandFailure) in
                     let now = ContinuousClock.now
-                    let delta: DeltaAnswer = try NodeSession.decode(payload)
-                    if case .text(let text) = delta.value, let number = Int(text) { seen(number, now) }
+                    let answer: Answer = try NodeSession.decode(payload)
+                    if case .text(let text)? = answer.value, let number = Int(text) { seen(number, now) }
                 }
             }
         }
     }
 
     /// Asks a node, as a client, to set a number.
-    func setNumber(_ group: DeltaLabel, _ key: DeltaLabel, to number: Int, at place: Int) async throws {
-        let message = ClientRequestMessage(.set, group: group, key: key, value: .text("\(number)"))
-        if self.askers[place] == nil { self.askers[place] = try await self.session(place) }
-        let _: DeltaAnswer? = try self.askers[place]?.ask(message).answer
+    func setNumber(_ group: DeltaLabel, _ key: DeltaLabel, isShared: Bool = false, to number: Int, at place: Int) async throws {
+        let message = ClientRequestMessage(isShared ? .sharedSet : .set, group: group, key: key, value: .text("\(number)"))
+        _ = try await self.asker(place).ask(message, Answer.self)
+    }
+
+    /// The `info` of each node.
+    func infos() async throws -> [InfoAnswer] {
+        var infos: [InfoAnswer] = []
+        for place in self.processes.indices {
+            infos.append(try await self.asker(place).ask(ClientRequestMessage(.info)).answer)
+        }
+        return infos
+    }
+
+    /// The private memory of each node.
+    var kilobytes: [Double] { self.processes.map { OwnMemory.kilobytes(ofProcess: "\($0.id)") } }
+
+    private func asker(_ place: Int) async throws -> NodeSession {
+        if let session = self.askers[place] { return session }
+        let session = try await self.session(place)
+        self.askers[place] = session
+        return session
     }
 
     /// Ends a node, or stops it where it stands.
