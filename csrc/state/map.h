@@ -183,6 +183,8 @@ uint32_t gb_map_waiting_count(const gb_map *map);
 uint32_t gb_map_own_key_count(const gb_map *map);
 /* The same of the configuration, which has a limit of its own. */
 uint32_t gb_map_own_config_key_count(const gb_map *map);
+/* The keys in the system lane of self, tombstones included. */
+uint32_t gb_map_own_system_key_count(const gb_map *map);
 /* Owner thread: the change that has waited longest, walk with ->newer; the lane of one; the one of
  * a key. NULL: none. A tombstone stands for a delete. */
 gb_record *gb_map_waiting_first(const gb_map *map);

@@ -30,9 +30,11 @@ type sharedWatcher struct {
 	needsListing bool
 }
 
+// Two processes of one name can choose the same stamp, so the time tells their writes apart.
 type sharedVersion struct {
-	stamp  uint64
-	writer string
+	stamp     uint64
+	writer    string
+	writtenMs int64
 }
 
 // WatchShared delivers the selected shared values, first the current ones and then their changes,
@@ -100,7 +102,7 @@ func (w *sharedWatcher) differences(n *Node) map[sharedID]struct{} {
 	}
 	// An unsynced node reports the missing values when they arrive, and a closed one ends the watch.
 	_ = n.visitShared("watch shared", w.selector, func(view *C.gb_shared_value) {
-		if id := sharedIDOf(view); w.sent[id] == (sharedVersion{uint64(view.stamp), goString(view.writer)}) {
+		if id := sharedIDOf(view); w.sent[id] == (sharedVersion{uint64(view.stamp), goString(view.writer), int64(view.written_ms)}) {
 			delete(keys, id)
 		} else {
 			keys[id] = struct{}{}
@@ -114,7 +116,7 @@ func (w *sharedWatcher) read(n *Node, id sharedID) (SharedChange, bool) {
 	sent, wasSent := w.sent[id]
 	shared, err := n.GetShared(id.group, id.key)
 	if err == nil {
-		w.sent[id] = sharedVersion{shared.Stamp, shared.Writer}
+		w.sent[id] = sharedVersion{shared.Stamp, shared.Writer, shared.Written.UnixMilli()}
 		return SharedChange{ChangeSet, shared}, w.sent[id] != sent
 	}
 	if !wasSent || errors.Is(err, ErrClosed) {

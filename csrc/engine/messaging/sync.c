@@ -3,6 +3,7 @@
 
 #include "engine/core/peer_versions.h"
 #include "engine/replication/handover.h"
+#include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
 #include "platform/alloc.h"
 
@@ -211,7 +212,7 @@ static bool has_caught_up(gb_engine *e)
     if (awaits_neighbour(e) || awaits_member(e)) {
         return false;
     }
-    return true;
+    return !e->shared.is_kept || !gb_completeness_awaits_member(e);
 }
 
 bool sync_check(gb_engine *e)

@@ -70,6 +70,7 @@ static void add_work(gb_shared_table *table, gb_shared_entry *entry, gb_time_us 
 static void follow_members(const gb_engine *e, gb_shared_table *table)
 {
     uint64_t hash = 0;
+    bool is_alone = true;
     domain_set zones = {0, 0};
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_participant *p = slot == e->self->slot ? e->self : candidate_at(e, table, slot);
@@ -78,13 +79,17 @@ static void follow_members(const gb_engine *e, gb_shared_table *table)
             hash += gb_hash_mix(p->name_hash ^ gb_hash_mix(p->generation + zone));
             add_domain(&zones, zone);
         }
+        const gb_peer *peer = peer_at(e, slot);
+        is_alone =
+            is_alone && (peer == NULL || peer->link == NULL || peer->status != GB_STATUS_ALIVE);
     }
     table->epoch = e->calls.epoch;
-    if (hash == table->candidates_hash) {
+    if (hash == table->candidates_hash && is_alone == table->is_alone) {
         return;
     }
     table->candidates_hash = hash;
     table->has_zones = zones.count == HOLDERS_WANTED;
+    table->is_alone = is_alone;
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         add_work(table, entry, e->now);
@@ -309,13 +314,19 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
             err =
                 self_delete(e, table->rules->lane, gb_record_group(record), gb_record_key(record));
         }
+    } else if (table->is_alone && table->rules->is_spread && entry->copy_count > 0) {
+        /* The lanes of departed members still carry it. Otherwise an outage that isolates every
+         * member would leave a copy of the whole table in each lane. */
+        entry->short_since = GB_NO_TIME;
     } else {
         entry->short_since = earlier(entry->short_since, e->now);
         gb_time_us at = turn_at(e, table, entry, spread, &others);
         if (at > e->now) {
             return at;
         }
-        err = publish(e, table, entry);
+        bool has_room = own != NULL || table->rules->lane != GB_LANE_SYSTEM ||
+                        gb_map_own_system_key_count(e->map) < GB_HOLDERS_LANE_KEYS_MAX;
+        err = has_room ? publish(e, table, entry) : GB_EKEYS;
     }
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
 }
@@ -348,6 +359,20 @@ gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
     }
     table->changed_at = GB_NO_TIME;
     return table->waiting_at;
+}
+
+bool gb_holders_have_all(const gb_shared_table *table)
+{
+    if (table->changed_at != GB_NO_TIME) {
+        return false;
+    }
+    GB_LIST_EACH(node, &table->waiting)
+    {
+        if (GB_CONTAINER_OF(node, gb_shared_entry, in_work)->copy_count == 0) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)

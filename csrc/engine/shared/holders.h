@@ -10,6 +10,10 @@
 
 #include "engine/shared/table.h"
 
+/* A lane keeps a withdrawn key for Cluster.TombstoneGrace. Copies stop at this many keys, which
+ * leaves room below GB_KEYS_PER_PARTICIPANT_MAX for the node's own values and for purges. */
+#define GB_HOLDERS_LANE_KEYS_MAX 850000u
+
 /* Call after merging each change of a lane under the entry's key. `record` is what the lane has
  * now, or NULL. `publisher` is NULL if the winner came from no lane. Publishes nothing. */
 void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
@@ -25,6 +29,8 @@ gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
 /* Before a leave: publishes the entries that have no other holder, so that the leave delivers them.
  */
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);
+/* Right after gb_holders_act: whether it has looked at every entry, and each is in some lane. */
+bool gb_holders_have_all(const gb_shared_table *table);
 /* Whether a peer and this node have yet to compare what they have. The peer may be joining. */
 bool gb_holders_has_new_link(const gb_engine *e);
 /* The number of other live members that keep the table and sort before this node by name. */

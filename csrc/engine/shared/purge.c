@@ -18,7 +18,7 @@
 #define PURGE_LOOK_PAUSE (100 * ENGINE_MS)
 
 /* An exchange begins when the hashes have differed for two heartbeats. */
-static uint64_t settle_time(const gb_engine *e)
+uint64_t gb_purge_settle_time(const gb_engine *e)
 {
     return 2 * e->settings.heartbeat_interval_us + e->settings.gossip_interval_us;
 }
@@ -86,7 +86,7 @@ static gb_err choose(gb_engine *e)
     gb_purge_plan *plan = &v->plan;
     size_t capacity = v->table.count - v->key_count;
     for (uint32_t i = 0; i < v->purge_count; i++) {
-        capacity += gb_purge_record_count(v->purges[i]);
+        capacity += gb_purge_record_count(v->purges[i].value);
     }
     if (find_until(e, v->tombstone_limit / 2, &plan->until) != GB_OK ||
         (plan->covers = gb_alloc_array(e->allocator, capacity, sizeof *plan->covers)) == NULL) {
@@ -103,8 +103,8 @@ static gb_err choose(gb_engine *e)
         }
     }
     for (uint32_t i = 0; i < v->purge_count; i++) {
-        for (uint32_t at = 0; at < gb_purge_record_count(v->purges[i]); at++) {
-            plan->covers[count++] = gb_purge_record_cover(v->purges[i], at);
+        for (uint32_t at = 0; at < gb_purge_record_count(v->purges[i].value); at++) {
+            plan->covers[count++] = gb_purge_record_cover(v->purges[i].value, at);
         }
     }
     qsort(plan->covers, count, sizeof *plan->covers, compare_ids);
@@ -175,7 +175,7 @@ gb_time_us gb_purge_work(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_purge_plan *plan = &v->plan;
-    /* A directory may be from the middle of a transfer, so it alone is no reason to purge. */
+    /* A directory may be old, so it alone is no reason to purge. */
     bool is_due = v->tombstone_count + v->mark_count > v->tombstone_limit &&
                   (e->join.has_met_member || v->writes > 0);
     if (plan->at != GB_NO_TIME && (!is_due || plan->candidates_hash != v->table.candidates_hash)) {
@@ -183,18 +183,18 @@ gb_time_us gb_purge_work(gb_engine *e)
     }
     if (is_due && plan->at == GB_NO_TIME) {
         uint64_t turns = earlier(gb_holders_place(e, &v->table), PURGE_TURNS_MAX);
-        plan->at = e->now + turns * settle_time(e);
+        plan->at = e->now + turns * gb_purge_settle_time(e);
         plan->candidates_hash = v->table.candidates_hash;
     }
     if (e->now < plan->at) {
         return plan->at;
     }
     if (plan->covers == NULL) {
-        plan->at = e->now + (choose(e) == GB_OK ? settle_time(e) : PURGE_LOOK_PAUSE);
+        plan->at = e->now + (choose(e) == GB_OK ? gb_purge_settle_time(e) : PURGE_LOOK_PAUSE);
     } else if (may_lack_writes(e)) {
         plan->at = e->now + PURGE_LOOK_PAUSE;
     } else if (publish(e) != GB_OK) {
-        plan->at = e->now + settle_time(e);
+        plan->at = e->now + gb_purge_settle_time(e);
     } else {
         gb_purge_cancel(e);
     }

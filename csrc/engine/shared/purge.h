@@ -44,6 +44,8 @@ void gb_purge_record_encode(gb_buf *out, const gb_write_id *covers, uint32_t cov
 /* Purges if there are too many deletions. Returns when to call it again. */
 gb_time_us gb_purge_work(gb_engine *e);
 void gb_purge_cancel(gb_engine *e);
+/* The time in which anti-entropy begins to repair a difference to a linked member. */
+uint64_t gb_purge_settle_time(const gb_engine *e);
 /* Whether some system lane is known to be incomplete here. */
 bool gb_purge_is_pulling(const gb_engine *e);
 

@@ -14,8 +14,7 @@ typedef void gb_shared_observer(void *user, const gb_record *record);
 /* Reports each new winner from now on. Entries that a purge removes are not reported: restoring the
  * record of the purge removes them again. */
 void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
-/* Visits every winner, until `visit` returns false. On the engine's thread, or on any thread inside
- * a read section; an entry that changes meanwhile is then seen once, in either state. */
+/* Visits every record that must be stored, until `visit` returns false. On the engine's thread. */
 void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
                              void *user);
 

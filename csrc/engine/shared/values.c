@@ -93,6 +93,8 @@ gb_err gb_values_open(gb_engine *e)
     v->needs_rescan = e->shared.is_used; /* an earlier attempt has failed */
     v->plan.at = GB_NO_TIME;
     v->purge_waits_since = GB_NO_TIME;
+    v->completeness.partial_at = GB_NO_TIME;
+    v->restored_expiry = GB_NO_TIME;
     e->shared.is_used = true;
     atomic_store(&e->shared.values, v);
     gb_map_exempt_system_lane(e->map);
@@ -105,6 +107,7 @@ void gb_values_close(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     if (v != NULL) {
         gb_purge_cancel(e);
+        gb_record_release(e->allocator, v->completeness.stored);
         gb_shared_deinit(&v->table);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
@@ -125,11 +128,11 @@ static gb_record *count(gb_shared_values *v, const gb_record *record, int sign)
     v->tombstone_count += write.type == GB_VALUE_TOMBSTONE ? one : 0;
     v->mark_count += write.type == GB_WRITE_MARK ? one : 0;
     if (write.type == GB_WRITE_PURGE && sign > 0) {
-        v->purges[v->purge_count++] = write.value;
+        v->purges[v->purge_count++] = write;
         v->purged_until = write.stamp > v->purged_until ? write.stamp : v->purged_until;
     }
     for (uint32_t i = 0; write.type == GB_WRITE_PURGE && sign < 0 && i < v->purge_count; i++) {
-        if (v->purges[i].base == write.value.base) {
+        if (v->purges[i].value.base == write.value.base) {
             v->purges[i] = v->purges[--v->purge_count];
         }
     }
@@ -178,11 +181,20 @@ static gb_err put(gb_engine *e, gb_shared_entry **entry, const gb_record *record
 static bool is_obsolete(const gb_shared_values *v, const gb_write *write)
 {
     for (uint32_t i = 0; i < v->purge_count; i++) {
-        if (gb_purge_record_makes_obsolete(v->purges[i], write)) {
+        if (gb_purge_record_makes_obsolete(v->purges[i].value, write)) {
             return true;
         }
     }
     return false;
+}
+
+static bool has_room_for_purge(const gb_shared_values *v, gb_slice purge)
+{
+    bool has_room = v->purge_count < GB_SHARED_PURGES_MAX;
+    for (uint32_t i = 0; i < v->purge_count && !has_room; i++) {
+        has_room = gb_purge_record_makes_obsolete(purge, &v->purges[i]);
+    }
+    return has_room;
 }
 
 static void apply_purge(gb_engine *e, gb_slice purge)
@@ -300,7 +312,7 @@ static gb_err merge(gb_engine *e, const gb_record *record, gb_shared_entry **ent
     if (is_obsolete(v, &write)) {
         return GB_OK;
     }
-    if (is_purge && v->purge_count == GB_SHARED_PURGES_MAX) {
+    if (is_purge && !has_room_for_purge(v, write.value)) {
         return GB_EKEYS;
     }
     if (is_purge && !v->is_restoring && !v->takes_purges) {
@@ -357,8 +369,10 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     }
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, after != NULL ? after : before);
-    gb_err err = after != NULL ? merge(e, after, &entry) : GB_OK;
-    if (after != NULL && err != GB_EMALFORMED) {
+    gb_err err =
+        after != NULL && !publisher->is_self ? gb_completeness_note_arrival(e, publisher) : GB_OK;
+    err = err == GB_OK && after != NULL ? merge(e, after, &entry) : err;
+    if (after != NULL && err == GB_OK) {
         watch_clock(e, publisher, after);
     }
     if (entry != NULL) {
@@ -378,6 +392,9 @@ gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *de
     if (!e->shared.is_kept) {
         return GB_EINVAL;
     }
+    if (gb_completeness_is_stored_as(delta)) {
+        return gb_values_open(e) == GB_OK ? gb_completeness_restore(e, delta) : GB_ENOMEM;
+    }
     if (!gb_is_shared_group(delta->group) || delta->group.len > GB_GROUP_SIZE_MAX ||
         delta->key.len > GB_KEY_SIZE_MAX || delta->value.len > GB_VALUE_SIZE_MAX ||
         delta->ttl_ms > UINT32_MAX) {
@@ -392,6 +409,10 @@ gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *de
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, record);
     v->is_restoring = true;
+    v->completeness.is_restored = true;
+    if (record->has_ttl) {
+        v->restored_expiry = earlier(v->restored_expiry, e->now + copy.ttl_ms * ENGINE_MS);
+    }
     gb_err err = merge(e, record, &entry);
     if (err == GB_OK && entry != NULL) {
         gb_holders_note(e, &v->table, entry, NULL, NULL);
@@ -445,6 +466,45 @@ static void take_purges(gb_engine *e)
     v->takes_purges = false;
 }
 
+/* The map reports no expiry for a restored value until that is published. */
+static gb_time_us expire_restored(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    if (e->now < v->restored_expiry) {
+        return v->restored_expiry;
+    }
+    gb_time_us next = GB_NO_TIME;
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_record *r = gb_shared_record(entry);
+        if (r->has_ttl && (gb_record_is_visible(r, e->now) || expire(e, entry) != GB_OK)) {
+            next = earlier(next, e->now + gb_record_ttl_left_ms(r, e->now) * ENGINE_MS);
+        }
+    }
+    gb_time_us soonest = e->now + ENGINE_S; /* each look walks the whole table */
+    next = next > soonest ? next : soonest;
+    v->restored_expiry = v->completeness.is_restored ? next : GB_NO_TIME;
+    return v->restored_expiry;
+}
+
+/* A purge also removes values that were replaced. If their replacements are still on the way,
+ * readers would find those keys deleted. The first sync has waited for them already, and must not
+ * be reported before the purge. */
+static gb_time_us take_purges_due(gb_engine *e, bool has_lanes)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    if (v->purge_waits_since == GB_NO_TIME || !has_lanes) {
+        return GB_NO_TIME;
+    }
+    gb_time_us until = v->purge_waits_since + PURGE_WAIT_MAX;
+    if (e->sync.is_synced && e->now < until &&
+        (gb_holders_has_new_link(e) || gb_purge_is_pulling(e))) {
+        return until;
+    }
+    take_purges(e);
+    return GB_NO_TIME;
+}
+
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 {
     /* During a change of generation, the former lane is still being published again. */
@@ -455,30 +515,24 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     if (e->is_leaving) {
         return GB_NO_TIME;
     }
-    /* A purge also removes values that were replaced. If their replacements are still on the way,
-     * readers would find those keys deleted. The first sync has waited for them already, and must
-     * not be reported before the purge. */
-    if (v->purge_waits_since != GB_NO_TIME && has_lanes) {
-        gb_time_us until = v->purge_waits_since + PURGE_WAIT_MAX;
-        if (e->sync.is_synced && e->now < until &&
-            (gb_holders_has_new_link(e) || gb_purge_is_pulling(e))) {
-            return until;
-        }
-        take_purges(e);
-    }
+    gb_time_us at = take_purges_due(e, has_lanes);
     if (v->needs_rescan) {
         rescan(e);
     }
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
+    at = earlier(at, expire_restored(e));
     /* Until then it would publish what other members hold, or have deleted. */
-    if (!has_lanes) {
-        gb_purge_cancel(e);
-        return GB_NO_TIME;
+    if (has_lanes) {
+        at = earlier(at, gb_holders_act(e, &v->table));
     }
-    gb_time_us at = gb_holders_act(e, &v->table);
-    return earlier(at, gb_purge_work(e));
+    at = earlier(at, gb_completeness_work(e, has_lanes));
+    if (!has_lanes || v->completeness.partial_at != GB_NO_TIME) {
+        gb_purge_cancel(e);
+        return at;
+    }
+    return v->purge_waits_since == GB_NO_TIME ? earlier(at, gb_purge_work(e)) : at;
 }
 
 void gb_values_hand_over(gb_engine *e)

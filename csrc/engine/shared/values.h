@@ -5,11 +5,13 @@
  *   values_write.c  this node's writes, with their stamps and limits
  *   values_read.c   reads, statistics and receipts
  *   value_form.c    the bytes of a write
- *   purge.c         forgets old deletions */
+ *   purge.c         forgets old deletions
+ *   completeness.c  whether this node and the cluster have each other's values */
 #ifndef GB_ENGINE_SHARED_VALUES_H
 #define GB_ENGINE_SHARED_VALUES_H
 
 #include "engine/core/context.h"
+#include "engine/shared/completeness.h"
 #include "engine/shared/purge.h"
 #include "engine/shared/table.h"
 
@@ -30,6 +32,8 @@ typedef struct gb_shared_values {
     gb_shared_table table;
     bool needs_rescan; /* the table may lack entries that are in the map */
     bool is_restoring;
+    gb_completeness completeness;
+    gb_time_us restored_expiry; /* the next end of a restored TTL; GB_NO_TIME: there is none */
 
     uint64_t key_count;
     uint64_t bytes;
@@ -40,7 +44,8 @@ typedef struct gb_shared_values {
     uint64_t bytes_limit;
     uint64_t tombstone_limit;
 
-    gb_slice purges[GB_SHARED_PURGES_MAX]; /* the values of the purge records in the table */
+    /* The purge records in the table. The last place is for one that makes another obsolete. */
+    gb_write purges[GB_SHARED_PURGES_MAX + 1];
     uint32_t purge_count;
     uint64_t purged_until;
     gb_purge_plan plan;

@@ -66,14 +66,25 @@ gb_err gb_engine_get_shared(const gb_engine *e, gb_time_us now, gb_slice group, 
     return err;
 }
 
-void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
-                             void *user)
+/* On any thread inside a read section; an entry that changes meanwhile is then seen once, in either
+ * state. */
+static void visit_winners(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
+                          void *user)
 {
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     const gb_shared_entry *entry = gb_table_walk_next(&walk);
     while (entry != NULL && visit(user, gb_shared_record(entry))) {
         entry = gb_table_walk_next(&walk);
+    }
+}
+
+void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
+                             void *user)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    if (v != NULL && (v->completeness.stored == NULL || visit(user, v->completeness.stored))) {
+        visit_winners(e, visit, user);
     }
 }
 
@@ -99,7 +110,7 @@ bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
                            gb_shared_visitor *visit, void *user)
 {
     bool is_synced = atomic_load(&e->shared.is_synced);
-    gb_shared_visit_records(e, list_record, &(listing){now, group, visit, NULL, user});
+    visit_winners(e, list_record, &(listing){now, group, visit, NULL, user});
     return is_synced;
 }
 

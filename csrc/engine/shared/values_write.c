@@ -104,7 +104,8 @@ static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size
     if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
         return gb_err_info_set(info, GB_EKEYS, 0,
                                "the limit of %u shared values and deletions is reached; deletions "
-                               "are purged some seconds after the members have stopped changing",
+                               "are purged some seconds after the members have stopped changing, "
+                               "by one that has caught up with the cluster",
                                OWN_ENTRIES_MAX);
     }
     return GB_OK;
@@ -143,6 +144,12 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     const gb_write winner = entry != NULL ? gb_write_view(gb_shared_record(entry)) : (gb_write){0};
     const gb_write *held = entry != NULL ? &winner : NULL;
     gb_err err = check_limits(v, held, group.len + key.len, write, info);
+    if (err == GB_OK && held == NULL && gb_map_own_system_key_count(e->map) >= OWN_ENTRIES_MAX) {
+        err = gb_err_info_set(info, GB_EKEYS, 0,
+                              "this node has published %u shared keys within "
+                              "Cluster.TombstoneGrace, which is the limit",
+                              OWN_ENTRIES_MAX);
+    }
     if (err != GB_OK) {
         v->refused++;
         return err;

@@ -6,7 +6,7 @@
 #include <goferbroke/messaging.h>
 
 #include "engine/core/context.h"
-#include "engine/shared/purge.h"
+#include "engine/shared/values.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +19,7 @@
 /* What a data directory would hold. */
 typedef struct directory {
     const gb_allocator *allocator;
-    gb_record *records[64];
+    gb_record *records[256];
     uint32_t count;
 } directory;
 
@@ -27,6 +27,7 @@ typedef struct start_options {
     const directory *stored;
     const char *zone;
     int64_t clock_us;
+    uint32_t ttl_left_ms; /* of the stored values that have a TTL */
     bool is_released;
 } start_options;
 
@@ -60,10 +61,11 @@ static void start(world *w, uint32_t index, uint32_t seed, start_options options
     for (uint32_t i = 0; options.stored != NULL && i < options.stored->count; i++) {
         const gb_record *r = options.stored->records[i];
         const gb_delta delta = {.type = r->type,
+                                .ttl_ms = r->has_ttl ? options.ttl_left_ms : 0,
                                 .group = gb_record_group(r),
                                 .key = gb_record_key(r),
                                 .value = gb_record_value(r)};
-        expect_ok(gb_engine_restore_shared(e, w->now, &delta, r->has_ttl));
+        expect_ok(gb_engine_restore_shared(e, w->now, &delta, r->has_ttl && delta.ttl_ms == 0));
     }
     gb_engine_join(e, w->now);
     world_flush(w, index);
@@ -191,7 +193,7 @@ static gb_shared_stats stats(world *w, uint32_t index)
 static bool store_delta(void *user, const gb_delta *delta)
 {
     directory *d = user;
-    return d->count < 64 && gb_record_open(d->allocator, delta, &d->records[d->count++]) == GB_OK;
+    return d->count < 256 && gb_record_open(d->allocator, delta, &d->records[d->count++]) == GB_OK;
 }
 
 static directory save(world *w, uint32_t index)
@@ -299,6 +301,8 @@ GB_TEST(shared_values, an_expired_value_hides_the_one_before_it_for_good)
     expect_everywhere(w, "k", "not set");
     start(w, 3, 3, (start_options){.stored = &brief});
     join(w, 4, 3, (start_options){.stored = &old});
+    expect_slice(get(w, 4, "k"), TEXT("not set"));
+    world_run(w, 10 * WORLD_MS);
     expect_everywhere(w, "k", "not set");
     discard(&old);
     discard(&brief);
@@ -489,7 +493,7 @@ GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_an
     force_purge(w, 3);
     force_purge(w, 2);
     directory recent = save(w, 2);
-    expect_true(recent.count == 4); /* one value, two deletions and one purge record */
+    expect_uint(recent.count, 5); /* a value, two deletions, a purge record and the stored flag */
     world_kill(w, 2);
     world_kill(w, 3);
 
@@ -633,4 +637,189 @@ static bool attempt(gb_test *t, const gb_allocator *allocator)
 GB_TEST(shared_values, survives_the_failure_of_any_allocation)
 {
     gb_test_each_allocation_failure(t, attempt);
+}
+
+/* ---- Unfinished transfers and outages -------------------------------------------------------- */
+
+/* Ends the links between the parts, and lets each side declare the other dead. */
+static void separate_parts(world *w)
+{
+    uint32_t count = w->options.node_count;
+    for (uint32_t i = 0; i < 2 * count * count; i++) {
+        uint32_t a = i / count % count;
+        uint32_t b = i % count;
+        if (engine(w, a) == NULL || engine(w, b) == NULL || w->nodes[a].part == w->nodes[b].part) {
+            continue;
+        }
+        if (i < count * count) {
+            (void)world_cut_link(w, a, b);
+            world_run(w, WORLD_MS);
+        } else {
+            act_on(w, a, b, GB_ACT_DEAD);
+        }
+    }
+}
+
+static void set_many(world *w, uint32_t index, uint32_t count, size_t size)
+{
+    static char value[500001];
+    memset(value, 'x', size);
+    value[size] = '\0';
+    for (uint32_t i = 0; i < count; i++) {
+        set(w, index, numbered(i), value);
+    }
+}
+
+typedef enum partial_case { CUT_OFF, WITH_NEW_MEMBER, RESTARTED } partial_case;
+
+/* Node 5 gets deletions of a process without its earlier values, which other lanes carry. */
+static void purge_after_partial_transfer(gb_test *t, partial_case which)
+{
+    world *w =
+        world_open(t, &(world_options){.node_count = 7, .has_detector = true, .byte_rate = 200000});
+    start(w, 0, 0, (start_options){0});
+    for (uint32_t i = 1; i < 5; i++) {
+        join(w, i, 0, (start_options){0});
+    }
+    set_many(w, 0, 200, 2000);
+    for (uint32_t i = 0; i < 20; i++) {
+        set(w, 0, numbered(500 + i), NULL);
+    }
+    world_run(w, 20 * WORLD_S);
+    leave(w, 0);
+    forget(w, 1, 0);
+    world_run(w, 20 * WORLD_S);
+    start(w, 5, 1, (start_options){0});
+    while (stats(w, 5).tombstone_count == 0) {
+        world_run(w, 100);
+    }
+    w->nodes[5].part = w->nodes[6].part = 1;
+    if (which == RESTARTED) {
+        directory stored = save(w, 5);
+        world_kill(w, 5);
+        start(w, 5, 5, (start_options){.stored = &stored});
+        discard(&stored);
+    } else {
+        separate_parts(w);
+    }
+    world_run(w, 20 * WORLD_S);
+    expect_true(stats(w, 5).key_count < 200);
+    if (which == WITH_NEW_MEMBER) {
+        start(w, 6, 5, (start_options){0});
+    }
+    for (uint32_t i = 0; i < 5; i++) {
+        set(w, 5, numbered(1000 + i), NULL);
+    }
+    configure(w, 5, "Cluster.MaxSharedTombstones", "4");
+    world_run(w, 60 * WORLD_S);
+    w->nodes[5].part = w->nodes[6].part = 0;
+    meet(w, 5, 1);
+    world_run(w, 90 * WORLD_S);
+    for (uint32_t i = 1; i < 6; i++) {
+        expect_uint(stats(w, i).key_count, 200);
+        expect_true(stats(w, i).tombstone_count <= 4);
+    }
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_node_that_was_cut_off_in_a_transfer_purges_nothing)
+{
+    purge_after_partial_transfer(t, CUT_OFF);
+}
+
+GB_TEST(shared_values, a_member_that_joins_such_a_node_purges_nothing)
+{
+    purge_after_partial_transfer(t, WITH_NEW_MEMBER);
+}
+
+GB_TEST(shared_values, a_directory_from_the_middle_of_a_transfer_purges_nothing)
+{
+    purge_after_partial_transfer(t, RESTARTED);
+}
+
+GB_TEST(shared_values, a_lone_node_purges_after_a_restart)
+{
+    world *w = open_cluster(t, 2, 2);
+    set(w, 1, "gone", NULL);
+    world_run(w, 10 * WORLD_S);
+    leave(w, 1);
+    directory stored = save(w, 0);
+    world_kill(w, 0);
+    start(w, 0, 0, (start_options){.stored = &stored});
+    discard(&stored);
+    force_purge(w, 0);
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_new_member_is_not_synced_before_restored_values_arrive)
+{
+    world *w = world_open(
+        t, &(world_options){.node_count = 3, .has_detector = true, .byte_rate = 10000000});
+    start(w, 0, 0, (start_options){0});
+    set_many(w, 0, 20, 500000);
+    directory stored = save(w, 0);
+    world_kill(w, 0);
+    start(w, 0, 2, (start_options){.stored = &stored}); /* its seed is down */
+    discard(&stored);
+    world_run(w, 3 * WORLD_S);
+    join(w, 2, 0, (start_options){0});
+    expect_uint(stats(w, 2).key_count, 20);
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_restored_value_expires_before_the_node_has_joined)
+{
+    world *w = open_cluster(t, 1, 2);
+    expect_ok(try_set(w, 0, "k", "v", 5000, NULL));
+    directory stored = save(w, 0);
+    world_kill(w, 0);
+    start(w, 0, 1, (start_options){.stored = &stored, .ttl_left_ms = 5000});
+    discard(&stored);
+    world_run(w, 4 * WORLD_S);
+    expect_uint(stats(w, 0).key_count, 1);
+    uint32_t events = w->nodes[0].events[GB_EVENT_SHARED];
+    world_run(w, 2 * WORLD_S);
+    expect_uint(stats(w, 0).key_count, 0);
+    expect_uint(w->nodes[0].events[GB_EVENT_SHARED], events + 1);
+    world_close(w);
+}
+
+GB_TEST(shared_values, isolated_members_add_no_copies)
+{
+    world *w = open_cluster(t, 8, 8);
+    set(w, 3, "k", "v");
+    world_run(w, WORLD_S);
+    uint32_t holders = publishers(w, "k");
+    for (uint32_t i = 0; i < 8; i++) {
+        w->nodes[i].part = i;
+    }
+    separate_parts(w);
+    world_run(w, 20 * WORLD_S);
+    expect_uint(publishers(w, "k"), holders);
+    world_close(w);
+}
+
+GB_TEST(shared_values, a_purge_replaces_the_greatest_number_of_purge_records)
+{
+    world *w = open_cluster(t, 2, 2);
+    for (uint32_t i = 0; i < GB_SHARED_PURGES_MAX; i++) {
+        const uint8_t no_covers[4] = {0};
+        uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX + sizeof no_covers];
+        char key[GB_WRITE_OWN_KEY_SIZE];
+        const gb_write write = {.stamp = 5,
+                                .writer = TEXT("x"),
+                                .type = GB_WRITE_PURGE,
+                                .id = {100 + i, 1},
+                                .value = gb_slice_make(no_covers, sizeof no_covers)};
+        const gb_delta delta = {.type = GB_VALUE_BYTES,
+                                .group = TEXT(GB_GROUP_SHARED),
+                                .key = gb_write_own_key(&write, key),
+                                .value = gb_write_encode(&write, bytes)};
+        expect_ok(gb_engine_restore_shared(engine(w, 0), w->now, &delta, false));
+    }
+    world_flush(w, 0);
+    world_run(w, 20 * WORLD_S);
+    force_purge(w, 0);
+    expect_uint(gb_values_of(engine(w, 1))->purge_count, 1);
+    world_close(w);
 }

@@ -48,8 +48,9 @@ class RawShared(NamedTuple):
         return self.group, self.key
 
     @property
-    def version(self) -> tuple[int, str]:
-        return self.stamp, self.writer
+    def version(self) -> tuple[int, str, int]:
+        """Two processes of one name can choose the same stamp, so the time tells their writes apart."""
+        return self.stamp, self.writer, self.written_ms
 
     def entry(self) -> SharedEntry:
         value, ttl = decode(self.kind, self.data), self.ttl_ms / 1000 or None
@@ -75,7 +76,7 @@ class SharedBuffer(Source[SharedChange]):
         self._group, self._key = (None if name is None else name_bytes(name) for name in (group, key))
         self._capacity = checked_capacity(capacity)
         self._lock = threading.RLock()
-        self._sent: dict[Place, tuple[int, str]] = {}  # the versions that the reader has
+        self._sent: dict[Place, tuple[int, str, int]] = {}  # the versions that the reader has
         self._listed: deque[Place] = deque()  # the differences that the last listing found
         self._changed: OrderedDict[Place, None] = OrderedDict()  # the keys of later events
         self._needs_listing = True
