@@ -375,8 +375,8 @@ static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what
     if (link->tree.i_have_count == 0) {
         /* Both ends hear the same news: of two, the lesser name tells, and the other has nothing to
          * say then. A backup has no reason to wait, because as a rule its peer stays quiet. */
-        bool is_second = !(e->tree.is_calm && what == GB_LANE_BIT(GB_LANE_USER)) &&
-                         link->peer != NULL &&
+        bool is_data = what == GB_LANE_BIT(GB_LANE_USER) || what == GB_LANE_BIT(GB_LANE_SYSTEM);
+        bool is_second = !(e->tree.is_calm && is_data) && link->peer != NULL &&
                          gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
         link->tree.i_have_at = e->now + (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
         e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);

@@ -238,14 +238,21 @@ uint32_t gb_map_waiting_count(const gb_map *map)
 
 uint32_t gb_map_own_key_count(const gb_map *map)
 {
-    return map->self == NULL
-               ? 0
-               : (uint32_t)gb_map_keys_counted(map->self, GB_LANE_USER) + map->waiting.new_count;
+    return map->self == NULL ? 0
+                             : (uint32_t)gb_map_keys_counted(map->self, GB_LANE_USER) +
+                                   map->waiting.new_count - gb_map_exempt_key_count(map);
 }
 
 uint32_t gb_map_own_config_key_count(const gb_map *map)
 {
     return map->self == NULL ? 0 : (uint32_t)gb_map_keys_counted(map->self, GB_LANE_CONFIG);
+}
+
+uint32_t gb_map_own_system_key_count(const gb_map *map)
+{
+    const gb_lane_state *lane =
+        map->self == NULL ? NULL : gb_map_lane_there(map->self, GB_LANE_SYSTEM);
+    return lane == NULL ? 0 : lane->table.count;
 }
 
 gb_record *gb_map_waiting_first(const gb_map *map)

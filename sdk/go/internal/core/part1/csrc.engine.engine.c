@@ -44,6 +44,7 @@
 #include "engine/session/lifecycle.h"
 #include "engine/session/rounds.h"
 #include "engine/shared/config.h"
+#include "engine/shared/values.h"
 #include "engine/traversal/punch.h"
 #include "engine/traversal/traversal.h"
 #include "engine/traversal/tunnel.h"
@@ -75,7 +76,8 @@ static bool is_unsettled(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || (e->config != NULL && e->config->is_dirty);
+    return e->table.has_doomed || (e->config != NULL && e->config->is_dirty) ||
+           (e->shared.is_used && gb_values_are_dirty(e));
 }
 
 void engine_settle(gb_engine *e)
@@ -285,6 +287,7 @@ void gb_engine_close(gb_engine *e)
         link_free(e, link);
     }
     gb_cluster_config_close(e);
+    gb_values_close(e);
     probe_deinit(e);
     join_deinit(e);
     effects_deinit(e);
@@ -486,7 +489,7 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
 
 static gb_time_us config_due(gb_engine *e)
 {
-    bool has_lanes = gb_cluster_config_awaits_lanes(e) && gb_sync_has_config_lanes(e);
+    bool has_lanes = gb_cluster_config_awaits_lanes(e) && gb_sync_has_lanes(e, GB_LANE_CONFIG);
     if (gb_cluster_config_work(e, has_lanes)) {
         gb_engine_apply_settings(e, &e->config->merged);
     }
@@ -515,6 +518,9 @@ static void flush_work(gb_engine *e)
     at = earlier(at, join_due(e));
     if (e->config != NULL) {
         at = earlier(at, config_due(e));
+    }
+    if (e->shared.is_used) {
+        at = earlier(at, gb_values_work(e, gb_sync_has_lanes(e, GB_LANE_SYSTEM)));
     }
     if (e->now >= e->nat.due_at) {
         traversal_work(e);

@@ -92,7 +92,7 @@ void recount_accusations(gb_engine *e, gb_peer *peer)
     bool was_accused = peer->accuser_count > 0;
     gb_accused found = look_for_accusers(e, peer);
     peer->accuser_count = found.accusers;
-    peer->verdict_count = found.verdicts;
+    peer->verdict_count = found.verdicts & 0x7fffu;
     peer->accused_most = found.most;
     note_proof(e, peer, found.is_proved);
     accusers_counted(e, peer, was_accused);
@@ -144,7 +144,7 @@ static void count_accuser(gb_engine *e, gb_peer *peer, const gb_record *before,
         gb_accused accused = {peer->accuser_count, peer->verdict_count, peer->accused_most, false};
         accused_by_one_more(&accused, &accusation);
         peer->accuser_count = accused.accusers;
-        peer->verdict_count = accused.verdicts;
+        peer->verdict_count = accused.verdicts & 0x7fffu;
         peer->accused_most = accused.most;
         note_proof(e, peer, accused.is_proved);
         is_verdict = (accusation.flags & GB_ACCUSE_VERDICT) != 0;

@@ -9,6 +9,7 @@
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
 #include "engine/core/peer_versions.h"
+#include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -185,8 +186,8 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
     if (!is_pulled && !is_resetting && from >= gb_map_version(p, lane)) {
         return true; /* learned elsewhere meanwhile */
     }
-    if (!is_pulled && !is_resetting && lane == GB_LANE_USER && !p->is_self &&
-        know_is_lazy(link, slot)) {
+    if (!is_pulled && !is_resetting && lane_is_data(lane) && lane_is_pushed(e, lane) &&
+        !p->is_self && know_is_lazy(link, slot)) {
         push_tell_soon(e, link, slot, bit); /* pruned meanwhile: it has another source */
         return true;
     }

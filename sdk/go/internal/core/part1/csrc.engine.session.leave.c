@@ -112,6 +112,7 @@ static bool queue_participant(gb_engine *e, gb_link *link, const gb_participant 
 {
     bool is_any = queue_lane(e, link, p, GB_LANE_MEMBERSHIP);
     is_any = queue_lane(e, link, p, GB_LANE_CONFIG) || is_any;
+    is_any = (e->shared.is_used && queue_lane(e, link, p, GB_LANE_SYSTEM)) || is_any;
     return queue_lane(e, link, p, GB_LANE_USER) || is_any;
 }
 

@@ -12,8 +12,8 @@
 
 static bool read_entry(const gb_cluster_config *c, const gb_config_key *key, double *out)
 {
-    const gb_shared_entry *entry = gb_shared_find(&c->table, gb_slice_from_str(key->name));
-    return entry != NULL && gb_key_read(key, entry->winner.value, out);
+    const gb_shared_entry *entry = gb_config_find(c, gb_slice_from_str(key->name));
+    return entry != NULL && gb_key_read(key, gb_shared_winner(entry).value, out);
 }
 
 static bool differs(const gb_config_key *key, const gb_engine_settings *a,

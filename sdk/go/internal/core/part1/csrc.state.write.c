@@ -37,7 +37,9 @@ gb_err gb_map_set_check(const gb_map *map, gb_lane lane, gb_slice group, gb_slic
     if (key.len > map->options.key_size_max) {
         return GB_EKEY_SIZE;
     }
-    if (value.len > gb_map_value_size_max(lane, map->own_value_size_max)) {
+    bool is_exempt = lane == GB_LANE_SYSTEM && map->is_system_lane_exempt;
+    if (value.len > gb_map_value_size_max(lane, is_exempt ? map->options.value_size_max
+                                                          : map->own_value_size_max)) {
         return GB_EVALUE_SIZE;
     }
     if (type == GB_VALUE_TOMBSTONE) {
@@ -50,8 +52,10 @@ gb_err gb_map_set_check(const gb_map *map, gb_lane lane, gb_slice group, gb_slic
     uint64_t count = gb_map_keys_counted(map->self, lane);
     if (lane == GB_LANE_SYSTEM || lane == GB_LANE_USER) {
         count += map->waiting.new_count; /* places that are spoken for */
+        count -= is_exempt ? 0 : gb_map_exempt_key_count(map);
     }
-    return is_new && count >= gb_map_key_count_max(lane, map->own_key_count_max) ? GB_EKEYS : GB_OK;
+    uint32_t most = is_exempt ? map->options.key_count_max : map->own_key_count_max;
+    return is_new && count >= gb_map_key_count_max(lane, most) ? GB_EKEYS : GB_OK;
 }
 
 gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,

@@ -35,7 +35,16 @@ gb_err gb_node_start_store(gb_node *node)
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
     static const gb_store_hooks hooks = {
         .stopped = on_store_stopped, .changed = on_store_changed, .synced = gb_node_on_synced};
-    return gb_store_start(node->store, node->loop, node->map, &hooks, node);
+    return gb_store_start(node->store, node->loop, node->engine, &hooks, node);
+}
+
+void gb_node_on_shared(void *user, const gb_record *record)
+{
+    gb_node *node = user;
+    gb_node_note_shared(node);
+    if (node->store != NULL) {
+        gb_store_shared_changed(node->store, record);
+    }
 }
 
 void gb_node_store_generation(gb_node *node, uint64_t generation)

@@ -299,6 +299,24 @@ static void expose_calls(gb_exposition *text, const gb_counts *own,
                     "Handlers of requests and queries that have not returned.");
 }
 
+static void expose_shared(gb_exposition *text, const gb_shared_stats *s)
+{
+    gb_expose_gauge(text, "shared_keys", s->key_count, "Shared values that are set.");
+    gb_expose_gauge(text, "shared_keys_limit", s->key_count_max,
+                    "The setting Cluster.MaxSharedKeys.");
+    gb_expose_gauge(text, "shared_bytes", s->bytes, "The size of their groups, keys and values.");
+    gb_expose_gauge(text, "shared_bytes_limit", s->bytes_max, "The setting Cluster.MaxSharedSize.");
+    gb_expose_gauge(text, "shared_tombstones", s->tombstone_count,
+                    "Deleted and expired shared values that have not been purged.");
+    gb_expose_counter(text, "shared_writes_total", s->writes,
+                      "Sets and deletions of shared values on this node.");
+    gb_expose_counter(text, "shared_writes_refused_total", s->refused,
+                      "Writes on this node that a limit of the shared values refused.");
+    gb_expose_family(text, "shared_purged_until_timestamp_seconds", "gauge",
+                     "The time of the latest purged deletion, in Unix time; 0 before any purge.");
+    gb_expose_sample(text, s->purged_until, 6);
+}
+
 static void expose_storage(gb_exposition *text, const gb_readings *r)
 {
     bool is_failing =
@@ -311,6 +329,8 @@ static void expose_storage(gb_exposition *text, const gb_readings *r)
     if (r->disk.is_known) {
         gb_expose_gauge(text, "storage_journal_bytes", r->disk.journal_bytes,
                         "The size of the journal.");
+        gb_expose_gauge(text, "storage_shared_bytes", r->disk.shared_bytes,
+                        "The size of the file of shared values.");
         gb_expose_gauge(text, "storage_free_bytes", r->disk.free_bytes,
                         "Space that an unprivileged user can still use on the file system.");
         gb_expose_gauge(text, "storage_size_bytes", r->disk.total_bytes,
@@ -334,6 +354,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
         expose_certificates(text, r);
     }
     expose_calls(text, &r->loop.counts, &r->loop.handlers);
+    expose_shared(text, &r->loop.shared);
     if (r->has_storage) {
         expose_storage(text, r);
     }

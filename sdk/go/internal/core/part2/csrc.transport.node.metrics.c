@@ -61,6 +61,8 @@ static gb_err run_refresh(gb_node *node, void *argument, gb_time_us now)
     scraper->readings.counts = node->metrics.counts;
     scraper->readings.handlers = gb_engine_handler_counts(node->engine);
     scraper->readings.detector = gb_health_of_detector(&node->health);
+    scraper->readings.shared.size = sizeof scraper->readings.shared;
+    (void)gb_engine_read_shared(node->engine, &scraper->readings.shared);
     read_peers(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;

@@ -27,6 +27,7 @@
 #include "engine/replication/trace.h"
 #include "engine/session/pace.h"
 #include "engine/shared/config.h"
+#include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "state/map.h"
@@ -246,6 +247,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
     if (e->config != NULL) {
         gb_cluster_config_hand_over(e);
     }
+    gb_values_hand_over(e);
     e->is_leaving = true;
     e->join.is_joining = false;
     /* After a drain that took all the time, the others must still hear of the leave. */

@@ -35,6 +35,7 @@ gb_err engine_publish_self(gb_engine *e)
             (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
                       (e->keeps_no_config ? GB_NODE_RECORD_KEEPS_NO_CONFIG : 0) |
                       (e->config != NULL ? GB_NODE_RECORD_HOLDS_CONFIG : 0) |
+                      (e->shared.is_kept ? GB_NODE_RECORD_HOLDS_SHARED : 0) |
                       (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
                       ((e->features & GB_FEATURE_CALLS) != 0 ? GB_NODE_RECORD_TAKES_CALLS : 0)),
         .instance = e->instance,
@@ -125,15 +126,8 @@ static gb_err publish_kept(gb_engine *e)
     for (; e->own.kept_at < e->own.kept_count; e->own.kept_at++) {
         gb_record *r = e->own.kept[e->own.kept_at];
         gb_lane lane = (gb_lane)e->own.kept_lanes[e->own.kept_at];
-        uint32_t ttl_ms = gb_record_ttl_ms(r);
-        if (ttl_ms != 0 && gb_record_expires_us(r) != GB_NO_TIME) {
-            uint64_t left = gb_record_expires_us(r) > e->now
-                                ? (gb_record_expires_us(r) - e->now) / ENGINE_MS
-                                : 0;
-            ttl_ms = left == 0 ? 1 : (uint32_t)left;
-        }
         gb_err err = self_set(e, lane, gb_record_group(r), gb_record_key(r), r->type,
-                              gb_record_value(r), ttl_ms);
+                              gb_record_value(r), gb_record_ttl_left_ms(r, e->now));
         if (err == GB_ENOMEM) {
             return err;
         }

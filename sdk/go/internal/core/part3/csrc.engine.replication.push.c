@@ -33,7 +33,7 @@ static bool lacks_much(const gb_link *link, const gb_participant *p, gb_lane lan
     }
     /* Weighing walks what it lacks: in a burst once for each I-HAVE, not for each change. */
     bool is_told_soon = know != NULL && (know->told_soon & GB_LANE_BIT(lane)) != 0;
-    return (lane == GB_LANE_USER && is_told_soon && before - known > WEIGHED_LAG_MAX) ||
+    return (lane_is_data(lane) && is_told_soon && before - known > WEIGHED_LAG_MAX) ||
            gb_map_bytes_after(p, lane, known) > GB_CHUNK_SIZE / 2;
 }
 
@@ -45,7 +45,7 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     if (is_known && known >= gb_map_version(p, lane)) {
         return;
     }
-    if (e->tree.is_calm && lane == GB_LANE_USER && is_known && !link->tree.wants_all &&
+    if (e->tree.is_calm && lane_is_data(lane) && is_known && !link->tree.wants_all &&
         know_is_quiet(link, p->slot) && know_is_lazy(link, p->slot)) {
         link->delta_at = e->now; /* the hashes may differ for a moment, which needs no exchange */
         return;
@@ -68,7 +68,7 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
     if (!lane_is_pushed(e, lane)) {
         return;
     }
-    if (e->tree.is_computed && lane == GB_LANE_USER) {
+    if (e->tree.is_computed && lane_is_data(lane)) {
         ring_tree_plan(e, p->slot);
     }
     GB_LIST_EACH(node, &e->table.links)

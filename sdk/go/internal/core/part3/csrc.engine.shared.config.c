@@ -9,6 +9,7 @@
 #include "engine/replication/admission.h"
 #include "engine/shared/config_keys.h"
 #include "engine/shared/holders.h"
+#include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 
@@ -20,6 +21,14 @@ static bool holds_config(const gb_peer *peer)
     return peer->holds_config;
 }
 
+static const gb_shared_rules rules = {
+    .lane = GB_LANE_CONFIG,
+    .count_max = GB_CONFIG_KEYS_MAX,
+    .entry_size = sizeof(gb_config_row),
+    .is_sorted = true,
+    .can_hold = holds_config,
+};
+
 gb_err gb_engine_keep_config(gb_engine *e)
 {
     if (e->config != NULL) {
@@ -30,16 +39,12 @@ gb_err gb_engine_keep_config(gb_engine *e)
         return GB_ENOMEM;
     }
     *c = (gb_cluster_config){
-        .table = {.allocator = e->allocator,
-                  .lane = GB_LANE_CONFIG,
-                  .group = gb_slice_from_str(GB_GROUP_CONFIG),
-                  .count_max = GB_CONFIG_KEYS_MAX,
-                  .can_hold = holds_config},
         .needs_rescan = true,
         .founding_since = GB_NO_TIME,
         .released_since = GB_NO_TIME,
         .given = e->settings,
     };
+    gb_shared_init(&c->table, e, &rules);
     c->merged = c->given;
     e->config = c;
     e->keeps_no_config = true;
@@ -76,22 +81,24 @@ static void report_refusal(gb_engine *e, const gb_participant *publisher, gb_sli
 static void report_conflict(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
                             const gb_stamped *value)
 {
-    int order = gb_stamped_compare(value, &entry->winner);
-    bool is_concurrent = order != 0 && value->stamp == entry->winner.stamp && value->stamp > 0;
-    bool is_overruled = e->now < entry->fresh_until && value->stamp > entry->winner.stamp + 1 &&
+    gb_config_row *row = (gb_config_row *)entry;
+    const gb_stamped held = gb_shared_winner(entry);
+    int order = gb_stamped_compare(value, &held);
+    bool is_concurrent = order != 0 && value->stamp == held.stamp && value->stamp > 0;
+    bool is_overruled = e->now < row->fresh_until && value->stamp > held.stamp + 1 &&
                         !gb_slice_equal(value->writer, engine_name(e));
     if (!(is_concurrent || is_overruled) || !e->config->is_settled ||
         entry == gb_founding_mark(e->config) || e->output.effect_count >= GB_EVENTS_MAX) {
         return;
     }
     /* The loser arrives once for each of its holders. */
-    uint64_t hash = gb_hash_bytes(0, gb_record_value(order > 0 ? entry->record : record));
-    if (hash == entry->loser_hash) {
+    uint64_t hash = gb_hash_bytes(0, gb_record_value(order > 0 ? gb_shared_record(entry) : record));
+    if (hash == row->loser_hash) {
         return;
     }
-    entry->loser_hash = hash;
-    const gb_stamped *loser = order > 0 ? &entry->winner : value;
-    const gb_stamped *winner = order > 0 ? value : &entry->winner;
+    row->loser_hash = hash;
+    const gb_stamped *loser = order > 0 ? &held : value;
+    const gb_stamped *winner = order > 0 ? value : &held;
     gb_event event = event_make(e, GB_EVENT_CONFIG_CONFLICT);
     event.text = gb_record_key(record);
     event.name = loser->writer;
@@ -118,14 +125,17 @@ static void merge(gb_engine *e, const gb_participant *publisher, const gb_record
     if (value.stamp == 0 && gb_founding_mark(c) != NULL) {
         return;
     }
-    gb_shared_entry *entry = gb_shared_find(&c->table, key);
+    gb_shared_entry *entry = gb_shared_find_for(&c->table, record);
     if (entry != NULL) {
         report_conflict(e, entry, record, &value);
     }
     /* Setting the mark gives the same values a new stamp. */
-    bool is_new_text = entry == NULL || !gb_slice_equal(entry->winner.value, value.value);
-    gb_err err = gb_shared_merge(&c->table, record, &value);
+    bool is_new_text = entry == NULL || !gb_slice_equal(gb_shared_winner(entry).value, value.value);
+    gb_err err =
+        gb_shared_wins(entry, &value) ? gb_shared_put(&c->table, &entry, record) : GB_EDUPLICATE;
     if (err == GB_OK) {
+        ((gb_config_row *)entry)->fresh_until = 0;
+        c->stamp_seen = value.stamp > c->stamp_seen ? value.stamp : c->stamp_seen;
         c->has_changed = true;
         c->has_file_entries = c->has_file_entries || value.stamp == 0;
         if (is_new_text || value.stamp > 1) {
@@ -138,11 +148,21 @@ static void merge(gb_engine *e, const gb_participant *publisher, const gb_record
     }
 }
 
-void gb_cluster_config_note(gb_engine *e, const gb_participant *publisher, const gb_record *after)
+void gb_cluster_config_note(gb_engine *e, const gb_participant *publisher, const gb_record *before,
+                            const gb_record *after)
 {
+    gb_shared_table *table = &e->config->table;
+    const gb_record *named = after != NULL ? after : before;
     e->config->is_dirty = true;
-    if (after != NULL && gb_shared_covers(&e->config->table, after)) {
+    if (!gb_slice_equal(gb_record_group(named), gb_slice_from_str(GB_GROUP_CONFIG))) {
+        return;
+    }
+    if (after != NULL) {
         merge(e, publisher, after);
+    }
+    gb_shared_entry *entry = gb_shared_find_for(table, named);
+    if (entry != NULL) {
+        gb_holders_note(e, table, entry, publisher, after);
     }
 }
 
@@ -153,7 +173,7 @@ static void rescan(gb_engine *e)
         const gb_participant *p = gb_map_at(e->map, slot);
         const gb_record *first = p != NULL ? gb_map_first(p, GB_LANE_CONFIG) : NULL;
         for (const gb_record *r = first; r != NULL; r = r->newer) {
-            gb_cluster_config_note(e, p, r);
+            gb_cluster_config_note(e, p, r, gb_record_is_tombstone(r) ? NULL : r);
         }
     }
 }
@@ -166,8 +186,9 @@ gb_err gb_cluster_config_publish(gb_engine *e, gb_slice key, const gb_stamped *v
     uint8_t key_copy[GB_CONFIG_KEY_SIZE_MAX];
     uint8_t bytes[GB_STAMPED_HEADER_SIZE + GB_NAME_SIZE_MAX + GB_CONFIG_TEXT_SIZE_MAX];
     memcpy(key_copy, key.base, key.len);
-    return self_set(e, GB_LANE_CONFIG, e->config->table.group, gb_slice_make(key_copy, key.len),
-                    GB_VALUE_BYTES, gb_stamped_encode(value, bytes), 0);
+    return self_set(e, GB_LANE_CONFIG, gb_slice_from_str(GB_GROUP_CONFIG),
+                    gb_slice_make(key_copy, key.len), GB_VALUE_BYTES,
+                    gb_stamped_encode(value, bytes), 0);
 }
 
 gb_err gb_engine_set_config(gb_engine *e, gb_time_us now, gb_slice key, gb_slice text)
@@ -187,18 +208,18 @@ gb_err gb_engine_set_config(gb_engine *e, gb_time_us now, gb_slice key, gb_slice
     if (c->needs_rescan || e->own.kept != NULL) {
         return GB_ENOMEM; /* an earlier allocation has failed, and is not made up for yet */
     }
-    if (c->table.stamp_seen == GB_STAMP_MAX) {
+    if (c->stamp_seen == GB_STAMP_MAX) {
         return GB_EFULL;
     }
-    if (c->table.count == c->table.count_max && gb_shared_find(&c->table, key) == NULL) {
+    if (c->table.count == GB_CONFIG_KEYS_MAX && gb_config_find(c, key) == NULL) {
         return GB_EKEYS;
     }
     /* Stamps 0 and 1 belong to the values that the cluster began with. */
-    uint64_t stamp = c->table.stamp_seen < 2 ? 2 : c->table.stamp_seen + 1;
+    uint64_t stamp = c->stamp_seen < 2 ? 2 : c->stamp_seen + 1;
     gb_err err = gb_cluster_config_publish(e, key, &(gb_stamped){stamp, engine_name(e), text});
-    gb_shared_entry *entry = gb_shared_find(&c->table, key);
+    gb_shared_entry *entry = gb_config_find(c, key);
     if (err == GB_OK && entry != NULL) {
-        entry->fresh_until = e->now + CONFIG_FRESH_TIME;
+        ((gb_config_row *)entry)->fresh_until = e->now + CONFIG_FRESH_TIME;
     }
     return err;
 }
@@ -232,10 +253,8 @@ static gb_time_us keep_published(gb_engine *e, bool has_lanes)
     if (c->needs_rescan || e->own.kept != NULL) {
         return e->now + ENGINE_RETRY;
     }
-    gb_holders_count(e, &c->table);
     gb_time_us at = gb_founding_work(e, has_lanes);
-    /* What was just published needs a new count, which the next pass of the flush makes. */
-    return c->is_settled && !c->is_dirty ? earlier(at, gb_holders_act(e, &c->table)) : at;
+    return c->is_settled ? earlier(at, gb_holders_act(e, &c->table)) : at;
 }
 
 bool gb_cluster_config_work(gb_engine *e, bool has_lanes)
@@ -251,6 +270,7 @@ bool gb_cluster_config_work(gb_engine *e, bool has_lanes)
         return false;
     }
     c->has_changed = false;
+    gb_values_follow_config(e);
     gb_event event = event_make(e, GB_EVENT_CONFIG);
     effect_notify(e, &event);
     return gb_cluster_settings_merge(c);
@@ -266,11 +286,12 @@ bool gb_engine_visit_config(const gb_engine *e, gb_config_visitor *visit, void *
 {
     const gb_cluster_config *c = e->config;
     for (uint32_t i = 0; c != NULL && i < c->table.count; i++) {
-        const gb_shared_entry *entry = &c->table.entries[i];
-        const gb_config_entry shown = {.key = gb_record_key(entry->record),
-                                       .text = entry->winner.value,
-                                       .stamp = entry->winner.stamp,
-                                       .writer = entry->winner.writer};
+        const gb_shared_entry *entry = c->table.sorted[i];
+        const gb_stamped winner = gb_shared_winner(entry);
+        const gb_config_entry shown = {.key = gb_record_key(gb_shared_record(entry)),
+                                       .text = winner.value,
+                                       .stamp = winner.stamp,
+                                       .writer = winner.writer};
         if (!visit(user, &shown)) {
             break;
         }

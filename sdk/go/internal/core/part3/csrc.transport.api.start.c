@@ -6,6 +6,9 @@
 #include "transport/api/start.h"
 
 #include "engine/driver.h"
+#include "engine/shared/values.h"
+#include "engine/driver.h"
+#include "engine/shared/values.h"
 #include "platform/err_info.h"
 #include "transport/node/node.h"
 
@@ -108,6 +111,13 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->settings.leave_timeout_us = greatest(node->settings.leave_timeout_us, 1);
 }
 
+static gb_err set_shared_limits(gb_node *node, void *limits, gb_time_us now)
+{
+    (void)now;
+    gb_values_set_limits(node->engine, limits);
+    return GB_OK;
+}
+
 gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
 {
     if (config == NULL) {
@@ -139,9 +149,13 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
         return err;
     }
     node->owns_loop = true;
-    err = config->seed_files.count > 0
-              ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)
-              : gb_node_join(node);
+    gb_shared_limits limits = config->shared_limits;
+    err = gb_command_run(node, set_shared_limits, &limits);
+    if (err == GB_OK) {
+        err = config->seed_files.count > 0
+                  ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)
+                  : gb_node_join(node);
+    }
     if (err != GB_OK) {
         (void)gb_node_close(node);
         return gb_err_info_set(info, err, 0, "start node: %s", gb_strerror(err));

@@ -21,14 +21,20 @@ static bool reserve_bytes(_Atomic size_t *posted, size_t size)
     return true;
 }
 
+/* The kind that events and metrics report. */
+static uint8_t reported_kind(const gb_call *call)
+{
+    return call->kind == GB_CALL_SHARED_RECEIPT ? (uint8_t)GB_CALL_RECEIPT : call->kind;
+}
+
 /* gb_call_check ignores the fields that a kind does not use, so they must not be copied. */
 static void clear_unused(gb_call *call)
 {
     const gb_slice none = {0};
-    if (call->kind == GB_CALL_RECEIPT || call->kind == GB_CALL_SYNC) {
+    if (reported_kind(call) == GB_CALL_RECEIPT || call->kind == GB_CALL_SYNC) {
         call->topic = call->payload = call->context = none;
     }
-    if (call->kind != GB_CALL_RECEIPT) {
+    if (reported_kind(call) != GB_CALL_RECEIPT) {
         call->group = call->key = none;
     }
     if (call->kind != GB_CALL_REQUEST) {
@@ -197,7 +203,7 @@ static void report_end(gb_node *node, gb_command *command, gb_err code, gb_time_
                             .time_us = now,
                             .call = command->as.call.id,
                             .code = code,
-                            .reason = call_of(command)->kind,
+                            .reason = reported_kind(call_of(command)),
                             .name = call_of(command)->to};
     gb_counts_end_call(&node->metrics.counts, &event);
     (void)gb_event_queue_stage(&node->events, &event);
@@ -217,7 +223,7 @@ static void start_call(gb_node *node, gb_command *command, gb_time_us now)
 
 void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now)
 {
-    gb_counts_start_call(&node->metrics.counts, call_of(command)->kind);
+    gb_counts_start_call(&node->metrics.counts, reported_kind(call_of(command)));
     if (call_of(command)->kind != GB_CALL_RECEIPT) {
         start_call(node, command, now);
         return;

@@ -5,6 +5,7 @@
 #include "transport/node/node.h"
 
 #include "engine/driver.h"
+#include "engine/shared/storage.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
@@ -15,7 +16,6 @@
 #include "transport/loop/descriptors.h"
 #include "transport/loop/fork.h"
 
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -158,6 +158,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     if (node->store != NULL) {
         err = gb_store_finish(node->store, info);
         gb_store_close(node->store);
+        node->store = NULL;
     }
     if (err == GB_OK && node->sync.ever_dropped != GB_OK) {
         err = gb_err_info_set(info, GB_ESTORE, 0, "an accepted change was dropped: %s",
@@ -425,62 +426,11 @@ static gb_err node_set_tags(gb_node *node, const gb_node_options *options, gb_er
     return GB_OK;
 }
 
-/* Own deltas of the last life are told anew in this one. Limits that were lowered meanwhile are for
- * what is set from now on. */
-static gb_err node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info)
-{
-    const gb_journal_content *loaded = gb_store_loaded(node->store);
-    gb_engine_settings settings = options->settings;
-    settings.key_count_max = GB_KEYS_PER_PARTICIPANT_MAX;
-    settings.value_size_max = GB_VALUE_SIZE_MAX;
-    gb_engine_configure(node->engine, gb_now(), &settings);
-    struct timespec wall;
-    (void)clock_gettime(CLOCK_REALTIME, &wall);
-    uint64_t now_ms = (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000;
-    gb_time_us now = gb_now();
-    for (size_t i = 0; i < loaded->count; i++) {
-        const gb_record *r = loaded->deltas[i].record;
-        uint64_t left_ms = 0;
-        if (loaded->deltas[i].expires_ms != 0) {
-            uint64_t expires_ms = loaded->deltas[i].expires_ms;
-            left_ms = expires_ms > now_ms ? expires_ms - now_ms : 1;
-            /* A clock that was set back does not lengthen a life. */
-            left_ms = left_ms > gb_record_ttl_ms(r) ? gb_record_ttl_ms(r) : left_ms;
-        }
-        gb_err err =
-            gb_engine_set(node->engine, now, GB_LANE_USER, gb_record_group(r), gb_record_key(r),
-                          r->type, gb_record_value(r), (uint32_t)left_ms);
-        if (err != GB_OK) {
-            return gb_err_info_set(info, err == GB_ENOMEM ? err : GB_ESTORE, 0,
-                                   "open node: cannot restore the stored value %.*s:%.*s: %s",
-                                   (int)r->group_size, (const char *)gb_record_group(r).base,
-                                   (int)r->key_size, (const char *)gb_record_key(r).base,
-                                   gb_strerror(err));
-        }
-    }
-    if (loaded->torn_size > 0) {
-        char text[128];
-        (void)snprintf(text, sizeof text,
-                       "journal: %" PRIu64 " bytes of an incomplete write were discarded at byte "
-                       "%" PRIu64,
-                       loaded->torn_size, loaded->size);
-        gb_node_notify_limit(node, GB_ESTORE, text);
-    }
-    if (gb_store_has_lost_journal(node->store)) {
-        gb_problems_observe(&node->problems, GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE, "", "");
-    }
-    if (gb_store_warning(node->store)[0] != '\0') {
-        gb_node_notify_limit(node, GB_ESTORE, gb_store_warning(node->store));
-    }
-    gb_store_forget_loaded(node->store);
-    gb_engine_configure(node->engine, gb_now(), &options->settings);
-    return GB_OK;
-}
-
 /* What the engine has to say before it talks to anybody: itself first. */
 static gb_err node_publish_first(gb_node *node)
 {
     gb_node_start_checks(node);
+    gb_shared_observe(node->engine, gb_node_on_shared, node);
     gb_effect effect;
     while (gb_engine_effect_next(node->engine, &effect)) {
         GB_ASSERT(effect.kind == GB_EFFECT_NOTIFY); /* there are no links */
@@ -528,10 +478,12 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
         err = node_open_engine(node, options, info);
     }
     if (err == GB_OK) {
+        gb_engine_keep_shared(node->engine);
+        gb_node_set_clock(node);
         err = node_set_tags(node, options, info);
     }
     if (err == GB_OK && node->store != NULL) {
-        err = node_restore(node, options, info);
+        err = gb_node_restore(node, options, info);
     }
     if (err == GB_OK) {
         err = gb_engine_keep_config(node->engine);

@@ -128,7 +128,7 @@ int gb_inventory_take(gb_inventory *inventory, const gb_allocator *allocator,
     gb_hash_map_init(&inventory->keys, allocator, is_same_key, NULL);
     uint8_t header[GB_JOURNAL_HEADER_SIZE];
     uint8_t ordinary[GB_JOURNAL_HEADER_SIZE];
-    gb_journal_encode_header(ordinary, NULL);
+    gb_journal_encode_header(ordinary, file->kind, NULL);
     int status = file->read(file->user, 0, header, sizeof header);
     if (status != 0) {
         return status;
@@ -143,7 +143,7 @@ int gb_inventory_take(gb_inventory *inventory, const gb_allocator *allocator,
         const gb_record *record = values[i].record;
         gb_inventory_key *key = find_key(inventory, gb_record_group(record), gb_record_key(record));
         if (key != NULL) {
-            key->value = &values[i];
+            key->is_wanted = true;
         }
     }
     return status;
@@ -186,7 +186,7 @@ int gb_inventory_add_missing(const gb_inventory *inventory, gb_buf *backlog)
     bool is_complete = true;
     size_t cursor = 0;
     for (gb_inventory_key *key; (key = gb_hash_map_next(&inventory->keys, &cursor)) != NULL;) {
-        if (key->value == NULL && !key->is_deleted) {
+        if (!key->is_wanted && !key->is_deleted) {
             is_complete = gb_backlog_add_deletion(backlog, key->group, key->key) && is_complete;
         }
     }

@@ -4,19 +4,15 @@
 /* store.c: loading the data directory, and writing it from the loop. */
 #include "transport/store/store.h"
 
+#include "engine/shared/value_form.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
-#include "transport/loop/os.h"
 #include "transport/store/backlog.h"
-#include "transport/store/compact.h"
 #include "transport/store/job.h"
 #include "transport/loop/fork.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 /* ---- Opening -------------------------------------------------------------------------------- */
 
@@ -80,103 +76,6 @@ static gb_err store_load_ids(gb_store *store)
     return GB_OK;
 }
 
-static gb_err store_new_journal(gb_store *store, gb_err_info *info)
-{
-    gb_buf header;
-    gb_buf_init(&header, store->allocator, 64);
-    gb_journal_append_header(&header);
-    int status = header.err == GB_OK
-                     ? gb_directory_write(&store->directory, "journal", gb_buf_slice(&header))
-                     : -ENOMEM;
-    store->journal_size = header.len;
-    store_plan_compaction(store, 0);
-    gb_buf_deinit(&header);
-    return status == 0 ? GB_OK
-                       : gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
-                                         "cannot write the journal: %s", uv_strerror(status));
-}
-
-/* Deals with what a crash or a person has left of the journal, before it is loaded. */
-static gb_err store_recover_journal(gb_store *store, gb_err_info *info)
-{
-    int dir = store->directory.fd;
-    int fd = gb_fd_open(dir, "journal", O_RDWR | O_CLOEXEC);
-    int status = fd < 0 ? -errno : 0;
-    struct stat at;
-    if (fd >= 0) {
-        status = fstat(fd, &at) == 0 ? 0 : -errno;
-        if (status == 0) {
-            const gb_journal_file file = gb_journal_file_of(&fd, (uint64_t)at.st_size);
-            status = gb_compact_recover(store->allocator, &file);
-        }
-        (void)gb_fd_close(fd);
-    } else if (status == -ENOENT) {
-        /* An unfinished rewrite is then the only copy of the values. */
-        bool has_copy = fstatat(dir, "journal.new", &at, 0) == 0 &&
-                        at.st_size > (off_t)GB_JOURNAL_HEADER_SIZE && S_ISREG(at.st_mode);
-        status =
-            has_copy && (renameat(dir, "journal.new", dir, "journal") != 0 || gb_os_sync(dir) != 0)
-                ? -errno
-                : 0;
-        /* A new directory gets its journal before its generation. */
-        store->has_lost_journal = has_copy || store->generation != 0;
-        if (store->has_lost_journal) {
-            (void)snprintf(store->warning, sizeof store->warning,
-                           "data directory %.100s: the journal is missing; starting %s",
-                           store->path,
-                           has_copy ? "with the values in journal.new, which may be incomplete"
-                                    : "without the stored values");
-        }
-    }
-    return status == 0 ? GB_OK
-                       : gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
-                                         "cannot open the journal: %s", uv_strerror(status));
-}
-
-/* Load through a stream of its own, then cut what was torn. */
-static gb_err store_load_journal(gb_store *store, gb_err_info *info)
-{
-    int fd = gb_fd_open(store->directory.fd, "journal", O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == ENOENT
-                   ? store_new_journal(store, info)
-                   : gb_err_info_set(info, GB_EIO, -errno, "cannot open the journal: %s",
-                                     uv_strerror(-errno));
-    }
-    FILE *file = fdopen(fd, "rb");
-    if (file == NULL) {
-        (void)gb_fd_close(fd);
-        return gb_err_info_set(info, GB_ENOMEM, 0, "journal: out of memory");
-    }
-    gb_err err = gb_journal_load(store->allocator, file, wall_ms(), &store->loaded, info);
-    gb_fork_postpone();
-    gb_fd_disown(fd);
-    (void)fclose(file);
-    gb_fork_allow();
-    if (err == GB_OK) {
-        /* The rest of an interrupted rewrite may be what fills the disk. */
-        (void)unlinkat(store->directory.fd, "journal.new", 0);
-    }
-    store->has_gap = store->loaded.has_gap;
-    store->journal_size = store->loaded.size;
-    store_plan_compaction(store, store->loaded.live_size);
-    return err;
-}
-
-static gb_err store_open_journal(gb_store *store, gb_err_info *info)
-{
-    store->journal_fd = gb_fd_open(store->directory.fd, "journal", O_WRONLY | O_APPEND | O_CLOEXEC);
-    int status = store->journal_fd < 0 ? -errno : 0;
-    if (status == 0 && store->loaded.torn_size > 0 &&
-        (ftruncate(store->journal_fd, (off_t)store->journal_size) != 0 ||
-         gb_os_sync(store->journal_fd) != 0)) {
-        status = -errno;
-    }
-    return status == 0 ? GB_OK
-                       : gb_err_info_set(info, GB_EIO, status, "cannot open the journal: %s",
-                                         uv_strerror(status));
-}
-
 static gb_err store_load(gb_store *store, gb_err_info *info)
 {
     gb_err err = gb_directory_open(&store->directory, store->path, info);
@@ -190,14 +89,8 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
     if (err == GB_OK) {
         err = store_load_addresses(store);
     }
-    if (err == GB_OK) {
-        err = store_recover_journal(store, info);
-    }
-    if (err == GB_OK) {
-        err = store_load_journal(store, info);
-    }
-    if (err == GB_OK) {
-        err = store_open_journal(store, info);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
+        err = gb_store_open_journal(store, &store->journals[kind], info);
     }
     if (err != GB_OK) {
         gb_err_info_wrap(info, "data directory %.120s", store->path);
@@ -214,10 +107,13 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     }
     store->allocator = allocator;
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
-    store->journal_fd = -1;
     gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
     gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_init(&store->buffer, allocator, GB_JOURNAL_BUFFER_MAX);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        store->journals[kind].kind = (gb_journal_kind)kind;
+        store->journals[kind].fd = -1;
+        gb_buf_init(&store->journals[kind].buffer, allocator, GB_JOURNAL_BUFFER_MAX);
+    }
     store->path = gb_alloc_copy(allocator, directory, strlen(directory));
     store->cluster = gb_alloc_copy(allocator, cluster.base, cluster.len);
     store->name = gb_alloc_copy(allocator, name.base, name.len);
@@ -247,9 +143,11 @@ void gb_store_close(gb_store *store)
     gb_store_forget_loaded(store);
     gb_buf_deinit(&store->addresses);
     gb_buf_deinit(&store->new_addresses);
-    gb_buf_deinit(&store->buffer);
-    if (store->journal_fd >= 0) {
-        (void)gb_fd_close(store->journal_fd);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        gb_buf_deinit(&store->journals[kind].buffer);
+        if (store->journals[kind].fd >= 0) {
+            (void)gb_fd_close(store->journals[kind].fd);
+        }
     }
     gb_directory_close(&store->directory);
     gb_free(store->allocator, store->path);
@@ -287,9 +185,9 @@ gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_in
     return GB_OK;
 }
 
-const gb_journal_content *gb_store_loaded(const gb_store *store)
+const gb_journal_content *gb_store_loaded(const gb_store *store, gb_journal_kind kind)
 {
-    return &store->loaded;
+    return &store->journals[kind].loaded;
 }
 
 const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store)
@@ -297,9 +195,9 @@ const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store)
     return &store->ids;
 }
 
-bool gb_store_has_lost_journal(const gb_store *store)
+gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind)
 {
-    return store->has_lost_journal;
+    return store->journals[kind].loss;
 }
 
 const char *gb_store_warning(const gb_store *store)
@@ -309,7 +207,9 @@ const char *gb_store_warning(const gb_store *store)
 
 void gb_store_forget_loaded(gb_store *store)
 {
-    gb_journal_content_deinit(store->allocator, &store->loaded);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        gb_journal_content_deinit(store->allocator, &store->journals[kind].loaded);
+    }
 }
 
 bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port)
@@ -356,10 +256,11 @@ int gb_store_status(const gb_store *store)
 static void on_job_done(void *user)
 {
     gb_store *store = user;
-    store_job *job = &store->job;
-    int result = job->status != 0 ? job->status : job->addresses_status;
+    const store_journal *own = &store->journals[GB_JOURNAL_OWN];
+    const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
-    if (job->needs_rewrite && job->is_sync) {
+    int result = own->status != 0 ? own->status : shared->status;
+    if ((own->job.needs_rewrite || shared->job.needs_rewrite) && store->is_syncing) {
         /* The rewrite follows at once and will probably succeed, so its result counts. */
         gb_store_sync(store);
         return;
@@ -373,8 +274,8 @@ static void on_job_done(void *user)
         store->hooks->changed(store->user, before, result);
     }
     store_schedule(store, result != 0 ? GB_JOURNAL_RETRY_MS : GB_JOURNAL_SYNC_MS);
-    if (job->is_sync) {
-        store->hooks->synced(store->user, job->status);
+    if (store->is_syncing) {
+        store->hooks->synced(store->user, own->job.status, shared->job.status);
     }
 }
 
@@ -395,11 +296,11 @@ static void on_store_timer(gb_timer *timer, gb_time_us now)
     gb_worker_submit(&store->worker);
 }
 
-gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_map *map, const gb_store_hooks *hooks,
-                      void *user)
+gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
+                      const gb_store_hooks *hooks, void *user)
 {
     GB_ASSERT_ON_LOOP(loop);
-    store->map = map;
+    store->engine = engine;
     store->hooks = hooks;
     store->user = user;
     static const gb_worker_hooks worker_hooks = {
@@ -429,13 +330,27 @@ bool gb_store_is_running(const gb_store *store)
 
 void gb_store_changed(gb_store *store, const gb_record *record)
 {
+    store_journal *journal = &store->journals[GB_JOURNAL_OWN];
     uint64_t expires_ms = gb_record_ttl_ms(record) == 0 ? 0 : wall_ms() + gb_record_ttl_ms(record);
-    store->change_count++;
-    if (!gb_backlog_add(&store->buffer, record, expires_ms)) {
+    journal->change_count++;
+    if (!gb_backlog_add(&journal->buffer, record, expires_ms)) {
         /* No room to note it: the map has it, and the journal will be written from there. */
-        store->is_behind = true;
-        gb_key_filter_add(&store->omitted, gb_record_group(record), gb_record_key(record));
+        journal->is_behind = true;
+        gb_key_filter_add(&journal->omitted, gb_record_group(record), gb_record_key(record));
     }
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_shared_changed(gb_store *store, const gb_record *record)
+{
+    store_journal *journal = &store->journals[GB_JOURNAL_SHARED];
+    /* The first change creates the file by a rewrite. Changes during that are appended later. */
+    bool is_first = journal->fd < 0 && journal->change_count == 0;
+    /* No change may follow one that was left out. */
+    journal->is_behind = journal->is_behind || is_first ||
+                         !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
+    journal->should_shrink = journal->should_shrink || gb_write_view(record).type == GB_WRITE_PURGE;
+    journal->change_count++;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 
@@ -481,13 +396,16 @@ void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t cou
 gb_err gb_store_finish(gb_store *store, gb_err_info *info)
 {
     GB_ASSERT(!store->worker.is_running);
+    store_journal *own = &store->journals[GB_JOURNAL_OWN];
+    store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
+    own->is_behind = own->is_behind || gb_store_journal_is_gone(own);
+    shared->is_behind = shared->is_behind || gb_store_journal_is_gone(shared);
     int status = 0;
-    store->is_behind = store->is_behind || gb_store_journal_is_gone(store);
-    /* A second time where the first found that the journal must be written anew. */
+    /* A second time where the first found that a journal must be written anew. */
     for (int i = 0; i < 2 && gb_store_has_work(store); i++) {
         gb_store_job_prepare(store);
         gb_store_job_run(store);
-        status = store->job.status;
+        status = own->job.status != 0 ? own->job.status : shared->job.status;
         gb_store_job_finish(store);
     }
     return status == 0 ? GB_OK : gb_store_describe(store, status, info);

@@ -19,6 +19,7 @@
 #include "engine/membership/members.h"
 #include "engine/membership/status.h"
 #include "engine/shared/config.h"
+#include "engine/shared/values.h"
 #include "platform/limits.h"
 #include "state/map.h"
 
@@ -41,7 +42,9 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     }
     bool keeps_no_config = (record.flags & GB_NODE_RECORD_KEEPS_NO_CONFIG) != 0;
     bool holds_config = (record.flags & GB_NODE_RECORD_HOLDS_CONFIG) != 0;
-    bool is_changed = !peer->has_record || peer->record_flags != (record.flags & 7u) ||
+    bool holds_shared = (record.flags & GB_NODE_RECORD_HOLDS_SHARED) != 0;
+    bool is_changed = !peer->has_record || peer->holds_shared != holds_shared ||
+                      peer->record_flags != (record.flags & 7u) ||
                       peer->keeps_no_config != keeps_no_config ||
                       peer->holds_config != holds_config || peer->incarnation != record.incarnation;
     is_changed = peer_adopt_addresses(e, peer, before, &record) || is_changed;
@@ -58,6 +61,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     peer->record_flags = record.flags & 7u;
     peer->keeps_no_config = keeps_no_config;
     peer->holds_config = holds_config;
+    peer->holds_shared = holds_shared;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && concerns_rings) {
         e->rings.is_ring_dirty = true;
@@ -138,7 +142,12 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     gb_peer *peer = peer_at(e, participant->slot);
     if (lane != GB_LANE_MEMBERSHIP) {
         if (lane == GB_LANE_CONFIG && e->config != NULL) {
-            gb_cluster_config_note(e, participant, after);
+            gb_cluster_config_note(e, participant, before, after);
+        }
+        if (lane == GB_LANE_SYSTEM && e->shared.is_kept &&
+            gb_is_shared_group(gb_record_group(after != NULL ? after : before))) {
+            gb_values_note(e, participant, before, after);
+            return;
         }
         if (!is_watched(e, lane, after != NULL ? after : before)) {
             return;

@@ -8,6 +8,7 @@
 #include "engine/messaging/channel.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/outbound.h"
+#include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 #include "state/record.h"
@@ -214,6 +215,9 @@ static void conclude(gb_engine *e, gb_inbound *in, gb_err code, gb_slice payload
  * newer record arrives. */
 static bool has_receipt_key(const gb_engine *e, const gb_inbound *in)
 {
+    if (in->version >= GB_SHARED_RECEIPT_BIT) {
+        return gb_values_confirm(e, in->caller, in->instance, in->group, in->key, in->version);
+    }
     const gb_participant *p = gb_map_find(e->map, in->caller);
     const gb_record *record = p == NULL || p->generation != in->generation
                                   ? NULL

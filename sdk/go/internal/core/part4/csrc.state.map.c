@@ -22,6 +22,16 @@ void gb_map_set_limits(gb_map *map, uint32_t key_count_max, uint32_t value_size_
 
 /* ---- Giving up ------------------------------------------------------------------------------- */
 
+void gb_map_exempt_system_lane(gb_map *map)
+{
+    map->is_system_lane_exempt = true;
+}
+
+uint32_t gb_map_key_hash(const gb_map *map, gb_slice group, gb_slice key)
+{
+    return gb_lane_key_hash(map->options.hash_seed, group, key);
+}
+
 void gb_map_retire(const gb_map *map, void (*release)(const gb_allocator *, void *), void *object)
 {
     if (map->options.reclaim != NULL) {

@@ -250,7 +250,8 @@ static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
 
 static bool is_about_state(uint32_t kind)
 {
-    return kind == GB_EVENT_DELTA || kind == GB_EVENT_MEMBER || kind == GB_EVENT_LAGGED;
+    return kind == GB_EVENT_DELTA || kind == GB_EVENT_SHARED || kind == GB_EVENT_MEMBER ||
+           kind == GB_EVENT_LAGGED;
 }
 
 static void queue_push(gb_event_queue *queue, gb_queued_event *queued)

@@ -6,6 +6,7 @@
 #include "transport/node/node.h"
 
 #include "engine/driver.h"
+#include "engine/shared/storage.h"
 #include "transport/net/address.h"
 #include "transport/tls/loaded.h"
 
@@ -126,12 +127,43 @@ static void check_members(gb_node *node, gb_time_us now)
     checks->members_at = node->is_members_dirty ? checks->members_from_us : UINT64_MAX;
 }
 
+/* ---- Shared values --------------------------------------------------------------------------- */
+
+static void check_shared(gb_node *node, gb_time_us now)
+{
+    gb_shared_stats stats = {.size = sizeof stats};
+    (void)gb_engine_read_shared(node->engine, &stats); /* it fails only for a wrong size */
+    gb_problem_checks *checks = &node->checks;
+    checks->shared_from_us = now + SECOND_US;
+    checks->shared_at =
+        gb_check_shared(&node->problems, &stats) ? checks->shared_from_us : UINT64_MAX;
+}
+
+void gb_node_note_shared(gb_node *node)
+{
+    gb_problem_checks *checks = &node->checks;
+    if (checks->shared_from_us == UINT64_MAX) {
+        checks->shared_from_us = 0;
+    }
+    checks->shared_at = checks->shared_from_us;
+}
+
+static bool note_restored(void *user, gb_record *record)
+{
+    (void)record;
+    gb_node_note_shared(user);
+    return false;
+}
+
 /* ---- The loop -------------------------------------------------------------------------------- */
 
 void gb_node_start_checks(gb_node *node)
 {
     node->checks.members_at = UINT64_MAX;
     node->checks.pacing_at = UINT64_MAX;
+    node->checks.shared_at = UINT64_MAX;
+    node->checks.shared_from_us = UINT64_MAX;
+    gb_shared_visit_records(node->engine, note_restored, node);
     gb_node_check_security(node, NULL);
     check_own_addresses(node);
 }
@@ -166,6 +198,7 @@ void gb_node_check_event(gb_node *node, const gb_event *event)
     case GB_EVENT_CONFIG:
     case GB_EVENT_LAGGED:
         checks->are_addresses_due = true;
+        checks->shared_at = checks->shared_from_us;
         checks->members_at = earlier(checks->members_at, checks->members_from_us);
         break;
     case GB_EVENT_MEMBER:
@@ -195,6 +228,9 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (now >= checks->dates_from_us) {
         check_dates(node, false);
     }
+    if (now >= checks->shared_from_us) {
+        check_shared(node, now);
+    }
     if (now >= checks->pacing_at) {
         gb_check_pacing(&node->problems, &node->stats);
         checks->pacing_at = UINT64_MAX;
@@ -208,7 +244,7 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
 gb_time_us gb_node_checks_deadline(const gb_node *node)
 {
     const gb_problem_checks *checks = &node->checks;
-    return earlier(earlier(checks->members_at, checks->pacing_at),
+    return earlier(earlier(earlier(checks->members_at, checks->pacing_at), checks->shared_at),
                    earlier(checks->dates_at, atomic_load(&node->problems.due_at)));
 }
 

@@ -5,6 +5,7 @@
 
 #include "engine/core/peer_versions.h"
 #include "engine/replication/handover.h"
+#include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
 #include "platform/alloc.h"
 
@@ -130,7 +131,7 @@ static bool has_met_goals(gb_engine *e)
     return are_known && e->sync.goals_met == e->sync.goal_count;
 }
 
-bool gb_sync_has_config_lanes(gb_engine *e)
+bool gb_sync_has_lanes(gb_engine *e, gb_lane last)
 {
     if (e->sync.is_synced) {
         return true;
@@ -139,7 +140,7 @@ bool gb_sync_has_config_lanes(gb_engine *e)
         return false;
     }
     for (uint32_t slot = e->sync.goals_met; slot < e->sync.goal_count; slot++) {
-        if (!is_met(e, slot, GB_LANE_CONFIG + 1)) {
+        if (!is_met(e, slot, last + 1)) {
             return false;
         }
     }
@@ -213,7 +214,7 @@ static bool has_caught_up(gb_engine *e)
     if (awaits_neighbour(e) || awaits_member(e)) {
         return false;
     }
-    return true;
+    return !e->shared.is_kept || !gb_completeness_awaits_member(e);
 }
 
 bool sync_check(gb_engine *e)
@@ -221,7 +222,9 @@ bool sync_check(gb_engine *e)
     if (e->sync.is_synced) {
         return true;
     }
-    if (!has_caught_up(e)) {
+    bool is_caught_up = has_caught_up(e);
+    atomic_store_explicit(&e->shared.is_synced, is_caught_up, memory_order_release);
+    if (!is_caught_up) {
         return false;
     }
     /* A node that has always been alone may be a restarted seed. When its cluster finds it, it has

@@ -47,7 +47,7 @@ void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb
 {
     e->stats.deltas_duplicate++;
     if ((deltas->flags & GB_DELTAS_PULLED) != 0 || deltas->to == deltas->from ||
-        deltas->lane == GB_LANE_SYSTEM) {
+        !lane_uses_trees(e, (gb_lane)deltas->lane)) {
         return;
     }
     uint32_t slot = p->slot;

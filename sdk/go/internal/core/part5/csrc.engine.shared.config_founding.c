@@ -10,6 +10,7 @@
 #include "engine/replication/admission.h"
 #include "engine/shared/config.h"
 #include "engine/shared/config_keys.h"
+#include "engine/shared/holders.h"
 #include "platform/alloc.h"
 
 /* The first member by name sets the mark this long after it met a second one. Each later member
@@ -22,9 +23,9 @@
 #define RELEASED_ROUNDS_MAX 31u
 #define RELEASED_MARGIN (500 * ENGINE_MS)
 
-const gb_shared_entry *gb_founding_mark(const gb_cluster_config *c)
+gb_shared_entry *gb_founding_mark(const gb_cluster_config *c)
 {
-    return gb_shared_find(&c->table, gb_slice_from_str(CONFIG_MARK));
+    return gb_config_find(c, gb_slice_from_str(CONFIG_MARK));
 }
 
 /* ---- The file -------------------------------------------------------------------------------- */
@@ -47,7 +48,7 @@ static gb_err copy_file(gb_engine *e, const gb_config_entry *entries, uint32_t c
     gb_err err = c->file == NULL ? GB_ENOMEM : GB_OK;
     for (uint32_t i = 0; err == GB_OK && i < count; i++) {
         const gb_delta delta = {.type = GB_VALUE_BYTES,
-                                .group = c->table.group,
+                                .group = gb_slice_from_str(GB_GROUP_CONFIG),
                                 .key = entries[i].key,
                                 .value = entries[i].text};
         err = gb_record_open(e->allocator, &delta, &c->file[i]);
@@ -89,8 +90,8 @@ static gb_err publish_file(gb_engine *e)
     for (uint32_t i = 0; i < c->file_count; i++) {
         gb_slice key = gb_record_key(c->file[i]);
         const gb_stamped value = {0, engine_name(e), gb_record_value(c->file[i])};
-        const gb_shared_entry *entry = gb_shared_find(&c->table, key);
-        bool wins = entry == NULL || gb_stamped_compare(&value, &entry->winner) > 0;
+        const gb_shared_entry *entry = gb_config_find(c, key);
+        bool wins = gb_shared_wins(entry, &value);
         if (wins && gb_cluster_config_publish(e, key, &value) == GB_ENOMEM) {
             return GB_ENOMEM;
         }
@@ -102,12 +103,12 @@ static gb_err drop_file_entries(gb_engine *e)
 {
     gb_cluster_config *c = e->config;
     for (uint32_t i = c->table.count; i > 0; i--) {
-        gb_shared_entry *entry = &c->table.entries[i - 1];
-        if (entry->winner.stamp > 0 || entry == gb_founding_mark(c)) {
+        gb_shared_entry *entry = c->table.sorted[i - 1];
+        if (gb_shared_winner(entry).stamp > 0 || entry == gb_founding_mark(c)) {
             continue;
         }
-        if (self_delete(e, GB_LANE_CONFIG, c->table.group, gb_record_key(entry->record)) ==
-            GB_ENOMEM) {
+        if (self_delete(e, GB_LANE_CONFIG, gb_slice_from_str(GB_GROUP_CONFIG),
+                        gb_record_key(gb_shared_record(entry))) == GB_ENOMEM) {
             return GB_ENOMEM;
         }
         gb_shared_remove(&c->table, entry);
@@ -180,8 +181,9 @@ static uint32_t count_before(const gb_engine *e, gb_slice name, bool (*matches)(
 static gb_time_us wait_for_released(gb_engine *e)
 {
     gb_cluster_config *c = e->config;
-    const gb_shared_entry *mark = gb_founding_mark(c);
-    if (e->sync.is_synced || !e->join.has_met_cluster || (mark != NULL && mark->holders > 0)) {
+    gb_shared_entry *mark = gb_founding_mark(c);
+    if (e->sync.is_synced || !e->join.has_met_cluster ||
+        (mark != NULL && gb_holders_count(e, &c->table, mark) > 0)) {
         return 0;
     }
     gb_slice first = first_name(e, is_released_keeper);
@@ -224,12 +226,13 @@ static gb_err set_mark(gb_engine *e)
 {
     gb_shared_table *table = &e->config->table;
     for (uint32_t i = 0; i < table->count; i++) {
-        gb_stamped value = table->entries[i].winner;
+        gb_stamped value = gb_shared_winner(table->sorted[i]);
         if (value.stamp > 0) {
             continue;
         }
         value.stamp = 1;
-        gb_err err = gb_cluster_config_publish(e, gb_record_key(table->entries[i].record), &value);
+        gb_err err =
+            gb_cluster_config_publish(e, gb_record_key(gb_shared_record(table->sorted[i])), &value);
         if (err != GB_OK) {
             return err;
         }
@@ -244,7 +247,7 @@ static gb_time_us establish(gb_engine *e)
     bool is_empty = c->table.count == 0;
     /* Among nodes without files the mark would shut out the first file that comes. */
     if (gb_founding_mark(c) != NULL || e->rings.alive_count == 0 ||
-        (is_empty && e->keeps_no_config) || c->table.count == c->table.count_max) {
+        (is_empty && e->keeps_no_config) || c->table.count == GB_CONFIG_KEYS_MAX) {
         c->founding_since = GB_NO_TIME;
         return GB_NO_TIME;
     }

@@ -4,10 +4,13 @@
 /* holders.c: chooses which members publish the entries of a shared table. */
 #include "engine/shared/holders.h"
 
+#include <goferbroke/messaging.h>
+
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/replication/admission.h"
+#include "platform/hash.h"
 #include "platform/planted.h"
 
 #define HOLDERS_WANTED 2u
@@ -15,62 +18,231 @@
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
 
+/* ---- Candidates ------------------------------------------------------------------------------ */
+
+/* NULL: the slot has no other live member that keeps the table. */
+static const gb_participant *candidate_at(const gb_engine *e, const gb_shared_table *table,
+                                          uint32_t slot)
+{
+    const gb_peer *peer = peer_at(e, slot);
+    bool is_candidate =
+        peer != NULL && slot != e->self->slot && peer_is_live(peer) && table->rules->can_hold(peer);
+    return is_candidate ? peer_participant(e, peer) : NULL;
+}
+
+/* A hash of the member's zone; 0: it has none. */
+static uint64_t zone_of(const gb_engine *e, const gb_participant *p)
+{
+    const gb_record *tag = p->is_self || peer_at(e, p->slot)->may_have_tags
+                               ? gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS),
+                                            gb_slice_from_str("zone"))
+                               : NULL;
+    return tag != NULL && tag->value_size > 0 ? gb_fnv1a(GB_FNV1A_BASIS, gb_record_value(tag)) | 1
+                                              : 0;
+}
+
+/* Two holders must be in different failure domains: zones if there are any, and otherwise members.
+ * 0: this member is in none, so its copy does not count. */
+static uint64_t domain_of(const gb_engine *e, const gb_shared_table *table, const gb_participant *p)
+{
+    return table->has_zones ? zone_of(e, p) : (uint64_t)p->slot + 1;
+}
+
+/* Counts different domains, up to HOLDERS_WANTED. */
+typedef struct domain_set {
+    uint64_t first;
+    uint32_t count;
+} domain_set;
+
+static void add_domain(domain_set *set, uint64_t domain)
+{
+    if (domain != 0 && domain != set->first) {
+        set->count = set->count == 0 ? 1 : HOLDERS_WANTED;
+        set->first = set->first == 0 ? domain : set->first;
+    }
+}
+
+static void add_work(gb_shared_table *table, gb_shared_entry *entry, gb_time_us at)
+{
+    gb_list_move_back(&table->changed, &entry->in_work);
+    table->changed_at = earlier(table->changed_at, at);
+}
+
+/* Most changes of members and links leave the candidates as they are. */
+static void follow_members(const gb_engine *e, gb_shared_table *table)
+{
+    uint64_t hash = 0;
+    bool is_alone = true;
+    domain_set zones = {0, 0};
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_participant *p = slot == e->self->slot ? e->self : candidate_at(e, table, slot);
+        if (p != NULL) {
+            uint64_t zone = zone_of(e, p);
+            hash += gb_hash_mix(p->name_hash ^ gb_hash_mix(p->generation + zone));
+            add_domain(&zones, zone);
+        }
+        const gb_peer *peer = peer_at(e, slot);
+        is_alone =
+            is_alone && (peer == NULL || peer->link == NULL || peer->status != GB_STATUS_ALIVE);
+    }
+    table->epoch = e->calls.epoch;
+    if (hash == table->candidates_hash && is_alone == table->is_alone) {
+        return;
+    }
+    table->candidates_hash = hash;
+    table->has_zones = zones.count == HOLDERS_WANTED;
+    table->is_alone = is_alone;
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        add_work(table, entry, e->now);
+    }
+}
+
+/* All nodes must compute the same number for a key. */
+static uint64_t spread_of(const gb_shared_table *table, const gb_shared_entry *entry)
+{
+    return table->rules->is_spread
+               ? gb_fnv1a(GB_FNV1A_BASIS, gb_record_key(gb_shared_record(entry)))
+               : 0;
+}
+
+/* Whether a key prefers this member to this node as a holder. */
+static bool is_before(const gb_engine *e, uint64_t spread, const gb_participant *p)
+{
+    if (spread == 0 || p->name_hash == e->self->name_hash) {
+        return gb_slice_compare(gb_participant_name(p), engine_name(e)) < 0;
+    }
+    return gb_hash_mix(spread ^ p->name_hash) < gb_hash_mix(spread ^ e->self->name_hash);
+}
+
+uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table)
+{
+    uint32_t place = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_participant *p = candidate_at(e, table, slot);
+        place += p != NULL && is_before(e, 0, p) ? 1 : 0;
+    }
+    return place;
+}
+
+/* ---- Copies ---------------------------------------------------------------------------------- */
+
+/* NULL: the participant publishes nothing under the entry's key. */
+static const gb_record *record_of(const gb_participant *p, const gb_shared_table *table,
+                                  const gb_shared_entry *entry)
+{
+    const gb_record *winner = gb_shared_record(entry);
+    const gb_record *record =
+        gb_map_get(p, table->rules->lane, gb_record_group(winner), gb_record_key(winner));
+    return record != NULL && !gb_record_is_tombstone(record) ? record : NULL;
+}
+
 static bool is_copy(const gb_shared_entry *entry, const gb_record *record)
 {
-    return gb_slice_equal(gb_record_value(record), gb_record_value(entry->record));
+    const gb_record *winner = gb_shared_record(entry);
+    return record == winner ||
+           (record != NULL && gb_slice_equal(gb_record_value(record), gb_record_value(winner)));
 }
 
-static void count_lane(gb_shared_table *table, const gb_participant *p, bool can_hold,
-                       bool is_before)
+static uint32_t copy_position(const gb_shared_entry *entry, uint32_t slot)
 {
-    for (const gb_record *r = gb_map_first(p, table->lane); r != NULL; r = r->newer) {
-        gb_shared_entry *entry =
-            gb_shared_covers(table, r) ? gb_shared_find(table, gb_record_key(r)) : NULL;
-        if (entry != NULL && is_copy(entry, r)) {
-            entry->has_copy = true;
-            entry->holders = (uint16_t)(entry->holders + can_hold);
-            entry->holders_before = (uint16_t)(entry->holders_before + is_before);
+    uint32_t at = 0;
+    while (at < entry->copy_count && entry->copies[at] != slot) {
+        at++;
+    }
+    return at;
+}
+
+static void add_copy(gb_shared_entry *entry, uint32_t slot)
+{
+    if (entry->copy_count < GB_SHARED_COPIES_NOTED) {
+        entry->copies[entry->copy_count++] = (uint16_t)slot;
+    } else {
+        entry->has_more_copies = true;
+    }
+}
+
+void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
+                     const gb_participant *publisher, const gb_record *record)
+{
+    if (publisher != NULL && publisher->slot != e->self->slot) {
+        uint32_t at = copy_position(entry, publisher->slot);
+        if (at < entry->copy_count) {
+            entry->copies[at] = entry->copies[--entry->copy_count];
+        }
+        if (is_copy(entry, record)) {
+            add_copy(entry, publisher->slot);
+        }
+    }
+    add_work(table, entry, e->now + table->rules->delay_us);
+}
+
+/* Finds the copies again, those of live members first. */
+static void recount(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
+{
+    entry->copy_count = 0;
+    entry->has_more_copies = false;
+    for (int wants_live = 1; wants_live >= 0; wants_live--) {
+        for (uint32_t slot = 0; slot < e->members.peer_count && !entry->has_more_copies; slot++) {
+            const gb_participant *p = slot != e->self->slot ? gb_map_at(e->map, slot) : NULL;
+            if (p != NULL && (candidate_at(e, table, slot) != NULL) == wants_live &&
+                is_copy(entry, record_of(p, table, entry))) {
+                add_copy(entry, slot);
+            }
         }
     }
 }
 
-void gb_holders_count(const gb_engine *e, gb_shared_table *table)
+typedef struct other_holders {
+    uint32_t count;
+    domain_set domains;
+    domain_set domains_before; /* of those that the key prefers to this node */
+    bool is_own_domain_taken;  /* by one of those, or because this node is in none */
+} other_holders;
+
+static other_holders noted_holders(const gb_engine *e, const gb_shared_table *table,
+                                   const gb_shared_entry *entry, uint64_t spread)
 {
-    table->candidates_before = 0;
-    for (uint32_t i = 0; i < table->count; i++) {
-        table->entries[i].holders = 0;
-        table->entries[i].holders_before = 0;
-        table->entries[i].has_copy = false;
-    }
-    for (uint32_t slot = 0; table->count > 0 && slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_self(e, peer)) {
-            continue;
+    uint64_t own_domain = domain_of(e, table, e->self);
+    other_holders others = {.is_own_domain_taken = own_domain == 0};
+    for (uint32_t i = 0; i < entry->copy_count; i++) {
+        const gb_participant *p = candidate_at(e, table, entry->copies[i]);
+        uint64_t domain = p != NULL ? domain_of(e, table, p) : 0;
+        others.count += p != NULL ? 1 : 0;
+        add_domain(&others.domains, domain);
+        if (p != NULL && is_before(e, spread, p)) {
+            add_domain(&others.domains_before, domain);
+            others.is_own_domain_taken = others.is_own_domain_taken || domain == own_domain;
         }
-        bool can_hold = peer_is_live(peer) && table->can_hold(peer);
-        bool is_before = can_hold && gb_slice_compare(peer_name(e, peer), engine_name(e)) < 0;
-        table->candidates_before += is_before ? 1 : 0;
-        count_lane(table, peer_participant(e, peer), can_hold, is_before);
     }
+    return others;
 }
 
-/* NULL: this node publishes nothing under the entry's key. */
-static const gb_record *own_record(const gb_engine *e, const gb_shared_table *table,
-                                   const gb_shared_entry *entry)
+uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
-    const gb_record *own =
-        gb_map_get(e->self, table->lane, table->group, gb_record_key(entry->record));
-    return own != NULL && !gb_record_is_tombstone(own) ? own : NULL;
+    if (entry->has_more_copies) {
+        recount(e, table, entry);
+    }
+    return noted_holders(e, table, entry, 0).count;
 }
+
+/* ---- Publishing ------------------------------------------------------------------------------ */
 
 static gb_err publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry)
 {
-    return self_set(e, table->lane, table->group, gb_record_key(entry->record), GB_VALUE_BYTES,
-                    gb_record_value(entry->record), 0);
+    const gb_record *record = gb_shared_record(entry);
+    return self_set(e, table->rules->lane, gb_record_group(record), gb_record_key(record),
+                    GB_VALUE_BYTES, gb_record_value(record), gb_record_ttl_left_ms(record, e->now));
 }
 
-/* Whether a peer has yet to learn what this node has, and may be a member that is joining. */
-static bool has_new_link(const gb_engine *e)
+gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
+                              const gb_shared_entry *entry)
+{
+    bool has_copy = entry->copy_count > 0 || is_copy(entry, record_of(e->self, table, entry));
+    return has_copy ? GB_OK : publish(e, table, entry);
+}
+
+bool gb_holders_has_new_link(const gb_engine *e)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -82,61 +254,135 @@ static bool has_new_link(const gb_engine *e)
     return false;
 }
 
-/* When this node has to publish an entry that lacks holders. The first candidates by name that do
- * not hold it yet go at once. */
-static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
-                          const gb_shared_entry *entry)
+/* How many members should publish the entry before this node does; at most `most`. */
+static uint32_t place_for(const gb_engine *e, const gb_shared_table *table,
+                          const gb_shared_entry *entry, uint64_t spread, uint64_t taken_domain,
+                          uint32_t most)
 {
-    uint32_t place = table->candidates_before - entry->holders_before;
-    if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
-        return entry->holders > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
+    uint64_t domain = domain_of(e, table, e->self);
+    uint32_t place = domain == 0 || domain == taken_domain ? most : 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count && place < most; slot++) {
+        const gb_participant *p = candidate_at(e, table, slot);
+        if (p != NULL && is_before(e, spread, p) &&
+            copy_position(entry, slot) == entry->copy_count) {
+            domain = domain_of(e, table, p);
+            place += domain != 0 && domain != taken_domain ? 1 : 0;
+        }
     }
-    uint32_t missing = HOLDERS_WANTED - entry->holders;
+    return place;
+}
+
+/* When this node has to publish an entry that lacks holders. The first candidates go at once. */
+static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
+                          const gb_shared_entry *entry, uint64_t spread,
+                          const other_holders *others)
+{
+    uint32_t missing = HOLDERS_WANTED - others->domains.count;
+    uint32_t place =
+        place_for(e, table, entry, spread, others->domains.first, HOLDER_TURNS_MAX + missing - 1);
+    if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
+        return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
+    }
     /* A joining member must not conclude that the key has no value. */
-    if (place < missing || (!entry->has_copy && has_new_link(e))) {
+    if (place < missing || (entry->copy_count == 0 && gb_holders_has_new_link(e))) {
         return e->now;
     }
-    return entry->short_since + earlier(place - missing + 1, HOLDER_TURNS_MAX) * HOLDER_TURN;
+    uint64_t domain = domain_of(e, table, e->self);
+    if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
+        return GB_NO_TIME; /* one more copy here would not help */
+    }
+    return entry->short_since + (place - missing + 1) * HOLDER_TURN;
 }
 
 static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
-    const gb_record *own = own_record(e, table, entry);
-    bool is_holder = own != NULL && is_copy(entry, own);
+    uint64_t spread = spread_of(table, entry);
+    const gb_record *own = record_of(e->self, table, entry);
+    bool is_holder = is_copy(entry, own);
+    other_holders others = noted_holders(e, table, entry, spread);
+    if (entry->has_more_copies && (is_holder || others.domains.count < HOLDERS_WANTED)) {
+        recount(e, table, entry);
+        others = noted_holders(e, table, entry, spread);
+    }
+    bool has_enough = others.domains.count == HOLDERS_WANTED;
     gb_err err = GB_OK;
-    if (is_holder || entry->holders >= HOLDERS_WANTED) {
+    if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
-        /* The first two holders by name never withdraw, so not all can withdraw at once. */
-        if (own != NULL && (!is_holder || entry->holders_before >= HOLDERS_WANTED)) {
-            err = self_delete(e, table->lane, table->group, gb_record_key(entry->record));
+        /* The first holders of the first two domains never withdraw, so not all can at once. */
+        if (own != NULL && has_enough &&
+            (!is_holder || others.is_own_domain_taken ||
+             others.domains_before.count == HOLDERS_WANTED)) {
+            const gb_record *record = gb_shared_record(entry);
+            err =
+                self_delete(e, table->rules->lane, gb_record_group(record), gb_record_key(record));
         }
+    } else if (table->is_alone && table->rules->is_spread && entry->copy_count > 0) {
+        /* The lanes of departed members still carry it. Otherwise an outage that isolates every
+         * member would leave a copy of the whole table in each lane. */
+        entry->short_since = GB_NO_TIME;
     } else {
         entry->short_since = earlier(entry->short_since, e->now);
-        gb_time_us at = turn_at(e, table, entry);
+        gb_time_us at = turn_at(e, table, entry, spread, &others);
         if (at > e->now) {
             return at;
         }
-        err = publish(e, table, entry);
+        bool has_room = own != NULL || table->rules->lane != GB_LANE_SYSTEM ||
+                        gb_map_own_system_key_count(e->map) < GB_HOLDERS_LANE_KEYS_MAX;
+        err = has_room ? publish(e, table, entry) : GB_EKEYS;
     }
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
 }
 
 gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
 {
-    gb_time_us at = GB_NO_TIME;
-    for (uint32_t i = 0; i < table->count; i++) {
-        at = earlier(at, act_on(e, table, &table->entries[i]));
+    /* A new link cannot wait; see turn_at. */
+    bool is_urgent = table->epoch != e->calls.epoch;
+    if (is_urgent) {
+        follow_members(e, table);
     }
-    return at;
+    if (is_urgent || e->now >= table->waiting_at) {
+        for (gb_list_node *node; (node = gb_list_first(&table->waiting)) != NULL;) {
+            gb_list_move_back(&table->changed, node);
+        }
+        table->waiting_at = GB_NO_TIME;
+        table->changed_at = e->now;
+    }
+    if (e->now < table->changed_at) {
+        return earlier(table->changed_at, table->waiting_at);
+    }
+    for (gb_list_node *node; (node = gb_list_first(&table->changed)) != NULL;) {
+        gb_time_us at = act_on(e, table, GB_CONTAINER_OF(node, gb_shared_entry, in_work));
+        gb_list_remove(node); /* only now, because what it publishes adds it again */
+        if (at != GB_NO_TIME) {
+            gb_time_us soonest = e->now + table->rules->delay_us;
+            gb_list_push_back(&table->waiting, node);
+            table->waiting_at = earlier(table->waiting_at, at > soonest ? at : soonest);
+        }
+    }
+    table->changed_at = GB_NO_TIME;
+    return table->waiting_at;
+}
+
+bool gb_holders_have_all(const gb_shared_table *table)
+{
+    if (table->changed_at != GB_NO_TIME) {
+        return false;
+    }
+    GB_LIST_EACH(node, &table->waiting)
+    {
+        if (GB_CONTAINER_OF(node, gb_shared_entry, in_work)->copy_count == 0) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 {
-    gb_holders_count(e, table);
-    for (uint32_t i = 0; i < table->count && !GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD); i++) {
-        const gb_shared_entry *entry = &table->entries[i];
-        const gb_record *own = own_record(e, table, entry);
-        if (entry->holders == 0 && (own == NULL || !is_copy(entry, own))) {
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && gb_holders_count(e, table, entry) == 0 &&
+            !is_copy(entry, record_of(e->self, table, entry))) {
             (void)publish(e, table, entry); /* a leave cannot wait for memory */
         }
     }

@@ -10,6 +10,7 @@
 
 #define FIELD(name) offsetof(gb_config, name), sizeof(((gb_config *)NULL)->name)
 #define SETTING(name) FIELD(node.settings.name)
+#define SHARED_LIMIT(name) FIELD(shared_limits.name)
 
 /* Longer than every key, so that a name that is cut here matches none. */
 #define FOLDED_MAX 64
@@ -56,6 +57,7 @@ const gb_config_key gb_config_keys[] = {
      "16384"},
     {"Cluster.MaxConnections", GB_FORM_INTEGER, FIELD(node.link_count_max), "1024", "64", "1024"},
     GB_CLUSTER_KEYS(SETTING, FIELD),
+    GB_SHARED_LIMIT_KEYS(SHARED_LIMIT),
     {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
 };
 

@@ -23,35 +23,52 @@ static integer_type integer_type_of(gb_value_type type)
     return type < GB_VALUE_TYPE_COUNT ? types[type] : (integer_type){0, false};
 }
 
+/* Which value is meant. */
+typedef struct place {
+    gb_node *node;
+    bool is_shared;
+    const char *member; /* the owner of a value that is not shared; NULL: this node */
+    const char *group;
+    const char *key;
+} place;
+
+static place of_member(gb_node *node, const char *member, const char *group, const char *key)
+{
+    return (place){node, false, member, group, key};
+}
+
+static place shared(gb_node *node, const char *group, const char *key)
+{
+    return (place){node, true, NULL, group, key};
+}
+
 /* ---- Setting --------------------------------------------------------------------------------- */
 
-static gb_err set(gb_node *node, const char *group, const char *key, gb_value_type type,
-                  const void *value, size_t size, uint64_t ttl_ms)
+static gb_err set(place at, gb_value_type type, const void *value, size_t size, uint64_t ttl_ms)
 {
-    if (node == NULL) {
+    if (at.node == NULL) {
         return GB_EINVAL;
     }
-    return gb_node_set(node, GB_LANE_USER, gb_slice_from_str(group), gb_slice_from_str(key), type,
-                       gb_slice_make(value, size), ttl_ms);
+    gb_slice group = gb_slice_from_str(at.group);
+    gb_slice key = gb_slice_from_str(at.key);
+    gb_slice bytes = gb_slice_make(value, size);
+    return at.is_shared ? gb_node_set_shared(at.node, group, key, type, bytes, ttl_ms, NULL)
+                        : gb_node_set(at.node, GB_LANE_USER, group, key, type, bytes, ttl_ms);
 }
 
-gb_err gb_node_set_string(gb_node *node, const char *group, const char *key, const char *value,
-                          uint64_t ttl_ms)
+static gb_err set_string(place at, const char *value, uint64_t ttl_ms)
 {
-    return value == NULL ? GB_EINVAL
-                         : set(node, group, key, GB_VALUE_STRING, value, strlen(value), ttl_ms);
+    return value == NULL ? GB_EINVAL : set(at, GB_VALUE_STRING, value, strlen(value), ttl_ms);
 }
 
-gb_err gb_node_set_bytes(gb_node *node, const char *group, const char *key, const void *value,
-                         size_t size, uint64_t ttl_ms)
+static gb_err set_bytes(place at, const void *value, size_t size, uint64_t ttl_ms)
 {
-    return value == NULL && size > 0 ? GB_EINVAL
-                                     : set(node, group, key, GB_VALUE_BYTES, value, size, ttl_ms);
+    return value == NULL && size > 0 ? GB_EINVAL : set(at, GB_VALUE_BYTES, value, size, ttl_ms);
 }
 
 /* `bits` is the value in two's complement. */
-static gb_err set_integer(gb_node *node, const char *group, const char *key, gb_value_type type,
-                          uint64_t bits, bool is_negative, uint64_t ttl_ms)
+static gb_err set_integer(place at, gb_value_type type, uint64_t bits, bool is_negative,
+                          uint64_t ttl_ms)
 {
     integer_type integer = integer_type_of(type);
     if (integer.size == 0 || (is_negative && !integer.is_signed)) {
@@ -63,50 +80,52 @@ static gb_err set_integer(gb_node *node, const char *group, const char *key, gb_
     }
     uint8_t bytes[8];
     gb_store_be64(bytes, bits);
-    return set(node, group, key, type, bytes + 8 - integer.size, integer.size, ttl_ms);
+    return set(at, type, bytes + 8 - integer.size, integer.size, ttl_ms);
 }
 
-gb_err gb_node_set_int(gb_node *node, const char *group, const char *key, gb_value_type type,
-                       int64_t value, uint64_t ttl_ms)
+static gb_err set_int(place at, gb_value_type type, int64_t value, uint64_t ttl_ms)
 {
-    return set_integer(node, group, key, type, (uint64_t)value, value < 0, ttl_ms);
+    return set_integer(at, type, (uint64_t)value, value < 0, ttl_ms);
 }
 
-gb_err gb_node_set_uint(gb_node *node, const char *group, const char *key, gb_value_type type,
-                        uint64_t value, uint64_t ttl_ms)
+static gb_err set_uint(place at, gb_value_type type, uint64_t value, uint64_t ttl_ms)
 {
-    return set_integer(node, group, key, type, value, false, ttl_ms);
+    return set_integer(at, type, value, false, ttl_ms);
 }
 
-gb_err gb_node_set_double(gb_node *node, const char *group, const char *key, double value,
-                          uint64_t ttl_ms)
+static gb_err set_double(place at, double value, uint64_t ttl_ms)
 {
     uint64_t bits;
     uint8_t bytes[8];
     memcpy(&bits, &value, sizeof bits);
     gb_store_be64(bytes, bits);
-    return set(node, group, key, GB_VALUE_FLOAT64, bytes, sizeof bytes, ttl_ms);
+    return set(at, GB_VALUE_FLOAT64, bytes, sizeof bytes, ttl_ms);
 }
 
-gb_err gb_node_set_bool(gb_node *node, const char *group, const char *key, bool value,
-                        uint64_t ttl_ms)
+static gb_err set_bool(place at, bool value, uint64_t ttl_ms)
 {
     uint8_t byte = value ? 1 : 0;
-    return set(node, group, key, GB_VALUE_BOOL, &byte, 1, ttl_ms);
+    return set(at, GB_VALUE_BOOL, &byte, 1, ttl_ms);
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 /* On success the caller releases `*record`, which `view` points into. */
-static gb_err get(gb_node *node, const char *member, const char *group, const char *key,
-                  gb_record **record, gb_delta *view)
+static gb_err get(place at, gb_record **record, gb_delta *view)
 {
-    if (node == NULL) {
+    if (at.node == NULL) {
         return GB_EINVAL;
     }
-    gb_slice name = member != NULL ? gb_slice_from_str(member) : gb_node_name(node);
-    gb_err err = gb_node_get(node, name, GB_LANE_USER, gb_slice_from_str(group),
-                             gb_slice_from_str(key), record, NULL);
+    gb_slice group = gb_slice_from_str(at.group);
+    gb_slice key = gb_slice_from_str(at.key);
+    if (at.is_shared) {
+        gb_shared_value value = {0};
+        gb_err err = gb_node_get_shared(at.node, group, key, &value, record);
+        *view = (gb_delta){.type = value.type, .value = value.value};
+        return err;
+    }
+    gb_slice name = at.member != NULL ? gb_slice_from_str(at.member) : gb_node_name(at.node);
+    gb_err err = gb_node_get(at.node, name, GB_LANE_USER, group, key, record, NULL);
     if (err == GB_OK) {
         gb_record_view(*record, view);
     }
@@ -119,12 +138,11 @@ typedef struct scalar {
     uint64_t bits;    /* sign-extended */
 } scalar;
 
-static gb_err get_scalar(gb_node *node, const char *member, const char *group, const char *key,
-                         scalar *out)
+static gb_err get_scalar(place at, scalar *out)
 {
     gb_record *record;
     gb_delta view;
-    gb_err err = get(node, member, group, key, &record, &view);
+    gb_err err = get(at, &record, &view);
     if (err != GB_OK) {
         return err;
     }
@@ -134,15 +152,14 @@ static gb_err get_scalar(gb_node *node, const char *member, const char *group, c
     for (size_t i = 0; i < view.value.len && i < sizeof out->bits; i++) {
         out->bits = (out->bits & (UINT64_MAX >> 8)) << 8 | view.value.base[i];
     }
-    gb_node_record_release(node, record);
+    gb_node_record_release(at.node, record);
     return GB_OK;
 }
 
-gb_err gb_node_get_int(gb_node *node, const char *member, const char *group, const char *key,
-                       int64_t *out)
+static gb_err get_int(place at, int64_t *out)
 {
     scalar value;
-    gb_err err = get_scalar(node, member, group, key, &value);
+    gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
     }
@@ -153,11 +170,10 @@ gb_err gb_node_get_int(gb_node *node, const char *member, const char *group, con
     return GB_OK;
 }
 
-gb_err gb_node_get_uint(gb_node *node, const char *member, const char *group, const char *key,
-                        uint64_t *out)
+static gb_err get_uint(place at, uint64_t *out)
 {
     scalar value;
-    gb_err err = get_scalar(node, member, group, key, &value);
+    gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
     }
@@ -168,11 +184,10 @@ gb_err gb_node_get_uint(gb_node *node, const char *member, const char *group, co
     return GB_OK;
 }
 
-gb_err gb_node_get_double(gb_node *node, const char *member, const char *group, const char *key,
-                          double *out)
+static gb_err get_double(place at, double *out)
 {
     scalar value;
-    gb_err err = get_scalar(node, member, group, key, &value);
+    gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
     }
@@ -183,11 +198,10 @@ gb_err gb_node_get_double(gb_node *node, const char *member, const char *group, 
     return GB_OK;
 }
 
-gb_err gb_node_get_bool(gb_node *node, const char *member, const char *group, const char *key,
-                        bool *out)
+static gb_err get_bool(place at, bool *out)
 {
     scalar value;
-    gb_err err = get_scalar(node, member, group, key, &value);
+    gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
     }
@@ -219,27 +233,168 @@ static gb_err copy_value(const gb_delta *view, gb_value_type type, uint8_t *out,
     return GB_OK;
 }
 
-static gb_err get_copy(gb_node *node, const char *member, const char *group, const char *key,
-                       gb_value_type type, void *out, size_t capacity, size_t *size)
+static gb_err get_copy(place at, gb_value_type type, void *out, size_t capacity, size_t *size)
 {
     gb_record *record;
     gb_delta view;
-    gb_err err = get(node, member, group, key, &record, &view);
+    gb_err err = get(at, &record, &view);
     if (err == GB_OK) {
         err = copy_value(&view, type, out, capacity, size);
-        gb_node_record_release(node, record);
+        gb_node_record_release(at.node, record);
     }
     return err;
+}
+
+static gb_err get_string(place at, char *out, size_t capacity, size_t *size)
+{
+    return get_copy(at, GB_VALUE_STRING, out, capacity, size);
+}
+
+static gb_err get_bytes(place at, void *out, size_t capacity, size_t *size)
+{
+    return get_copy(at, GB_VALUE_BYTES, out, capacity, size);
+}
+
+/* ---- Values of members ----------------------------------------------------------------------- */
+
+gb_err gb_node_set_string(gb_node *node, const char *group, const char *key, const char *value,
+                          uint64_t ttl_ms)
+{
+    return set_string(of_member(node, NULL, group, key), value, ttl_ms);
+}
+
+gb_err gb_node_set_bytes(gb_node *node, const char *group, const char *key, const void *value,
+                         size_t size, uint64_t ttl_ms)
+{
+    return set_bytes(of_member(node, NULL, group, key), value, size, ttl_ms);
+}
+
+gb_err gb_node_set_int(gb_node *node, const char *group, const char *key, gb_value_type type,
+                       int64_t value, uint64_t ttl_ms)
+{
+    return set_int(of_member(node, NULL, group, key), type, value, ttl_ms);
+}
+
+gb_err gb_node_set_uint(gb_node *node, const char *group, const char *key, gb_value_type type,
+                        uint64_t value, uint64_t ttl_ms)
+{
+    return set_uint(of_member(node, NULL, group, key), type, value, ttl_ms);
+}
+
+gb_err gb_node_set_double(gb_node *node, const char *group, const char *key, double value,
+                          uint64_t ttl_ms)
+{
+    return set_double(of_member(node, NULL, group, key), value, ttl_ms);
+}
+
+gb_err gb_node_set_bool(gb_node *node, const char *group, const char *key, bool value,
+                        uint64_t ttl_ms)
+{
+    return set_bool(of_member(node, NULL, group, key), value, ttl_ms);
+}
+
+gb_err gb_node_get_int(gb_node *node, const char *member, const char *group, const char *key,
+                       int64_t *out)
+{
+    return get_int(of_member(node, member, group, key), out);
+}
+
+gb_err gb_node_get_uint(gb_node *node, const char *member, const char *group, const char *key,
+                        uint64_t *out)
+{
+    return get_uint(of_member(node, member, group, key), out);
+}
+
+gb_err gb_node_get_double(gb_node *node, const char *member, const char *group, const char *key,
+                          double *out)
+{
+    return get_double(of_member(node, member, group, key), out);
+}
+
+gb_err gb_node_get_bool(gb_node *node, const char *member, const char *group, const char *key,
+                        bool *out)
+{
+    return get_bool(of_member(node, member, group, key), out);
 }
 
 gb_err gb_node_get_string(gb_node *node, const char *member, const char *group, const char *key,
                           char *out, size_t capacity, size_t *size)
 {
-    return get_copy(node, member, group, key, GB_VALUE_STRING, out, capacity, size);
+    return get_string(of_member(node, member, group, key), out, capacity, size);
 }
 
 gb_err gb_node_get_bytes(gb_node *node, const char *member, const char *group, const char *key,
                          void *out, size_t capacity, size_t *size)
 {
-    return get_copy(node, member, group, key, GB_VALUE_BYTES, out, capacity, size);
+    return get_bytes(of_member(node, member, group, key), out, capacity, size);
+}
+
+/* ---- Shared values --------------------------------------------------------------------------- */
+
+gb_err gb_node_set_shared_string(gb_node *node, const char *group, const char *key,
+                                 const char *value, uint64_t ttl_ms)
+{
+    return set_string(shared(node, group, key), value, ttl_ms);
+}
+
+gb_err gb_node_set_shared_bytes(gb_node *node, const char *group, const char *key,
+                                const void *value, size_t size, uint64_t ttl_ms)
+{
+    return set_bytes(shared(node, group, key), value, size, ttl_ms);
+}
+
+gb_err gb_node_set_shared_int(gb_node *node, const char *group, const char *key, gb_value_type type,
+                              int64_t value, uint64_t ttl_ms)
+{
+    return set_int(shared(node, group, key), type, value, ttl_ms);
+}
+
+gb_err gb_node_set_shared_uint(gb_node *node, const char *group, const char *key,
+                               gb_value_type type, uint64_t value, uint64_t ttl_ms)
+{
+    return set_uint(shared(node, group, key), type, value, ttl_ms);
+}
+
+gb_err gb_node_set_shared_double(gb_node *node, const char *group, const char *key, double value,
+                                 uint64_t ttl_ms)
+{
+    return set_double(shared(node, group, key), value, ttl_ms);
+}
+
+gb_err gb_node_set_shared_bool(gb_node *node, const char *group, const char *key, bool value,
+                               uint64_t ttl_ms)
+{
+    return set_bool(shared(node, group, key), value, ttl_ms);
+}
+
+gb_err gb_node_get_shared_int(gb_node *node, const char *group, const char *key, int64_t *out)
+{
+    return get_int(shared(node, group, key), out);
+}
+
+gb_err gb_node_get_shared_uint(gb_node *node, const char *group, const char *key, uint64_t *out)
+{
+    return get_uint(shared(node, group, key), out);
+}
+
+gb_err gb_node_get_shared_double(gb_node *node, const char *group, const char *key, double *out)
+{
+    return get_double(shared(node, group, key), out);
+}
+
+gb_err gb_node_get_shared_bool(gb_node *node, const char *group, const char *key, bool *out)
+{
+    return get_bool(shared(node, group, key), out);
+}
+
+gb_err gb_node_get_shared_string(gb_node *node, const char *group, const char *key, char *out,
+                                 size_t capacity, size_t *size)
+{
+    return get_string(shared(node, group, key), out, capacity, size);
+}
+
+gb_err gb_node_get_shared_bytes(gb_node *node, const char *group, const char *key, void *out,
+                                size_t capacity, size_t *size)
+{
+    return get_bytes(shared(node, group, key), out, capacity, size);
 }

@@ -354,7 +354,7 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
             return;
         }
         client->queued_event_count++;
-    } else if (event->kind == GB_EVENT_DELTA && gb_node_offer_event(node, event, 0)) {
+    } else if (gb_node_offer_event(node, event, 0)) {
         return;
     }
     if (!gb_event_queue_stage(&node->events, event)) {
@@ -466,6 +466,7 @@ static void node_publish_stats(gb_node *node, gb_time_us now)
         node->is_stats_dirty = true;
         return;
     }
+    gb_node_set_clock(node); /* often enough to follow a clock that was set */
     gb_engine_stats stats;
     gb_engine_read_stats(node->engine, &stats);
     if (pthread_mutex_trylock(&node->stats_mutex) != 0) {

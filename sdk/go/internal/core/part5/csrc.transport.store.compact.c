@@ -46,9 +46,9 @@ static int file_sync(void *user)
     return gb_os_sync_data(*(int *)user) == 0 ? 0 : -errno;
 }
 
-gb_journal_file gb_journal_file_of(int *fd, uint64_t size)
+gb_journal_file gb_journal_file_of(gb_journal_kind kind, int *fd, uint64_t size)
 {
-    return (gb_journal_file){file_read, file_write, file_truncate, file_sync, fd, size};
+    return (gb_journal_file){file_read, file_write, file_truncate, file_sync, fd, size, kind};
 }
 
 /* ---- Choosing what to remove ---------------------------------------------------------------- */
@@ -61,7 +61,7 @@ static size_t kept_size(const gb_inventory_entry *entry, uint64_t start)
     if (key == NULL || entry->at != key->last_at) {
         return 0;
     }
-    if (key->value != NULL && !key->is_deleted) {
+    if (key->is_wanted && !key->is_deleted) {
         return entry->size;
     }
     /* An older value before `start` would come back, unless a deletion follows it. */
@@ -115,7 +115,7 @@ typedef struct mover {
 static int write_header(const gb_journal_file *file, const gb_journal_gap *gap)
 {
     uint8_t header[GB_JOURNAL_HEADER_SIZE];
-    gb_journal_encode_header(header, gap);
+    gb_journal_encode_header(header, file->kind, gap);
     int status = file->sync(file->user);
     if (status == 0) {
         status = file->write(file->user, 0, gb_slice_make(header, sizeof header));
@@ -195,7 +195,7 @@ static int pass_entry(mover *m, const gb_inventory_entry *entry, uint64_t start)
     size_t kept = kept_size(entry, start);
     int status = keep(m, kept);
     m->gap.end += entry->size - kept;
-    if (status == 0 && kept > 0 && entry->key->value == NULL && !entry->key->is_deleted) {
+    if (status == 0 && kept > 0 && !entry->key->is_wanted && !entry->key->is_deleted) {
         m->gap.start -= kept;
         status = write_deletion(m);
     }
@@ -228,8 +228,17 @@ int gb_compact_recover(const gb_allocator *allocator, const gb_journal_file *fil
                : status;
 }
 
-int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_journal_delta *values,
-               size_t value_count, bool *has_gap)
+static void want_all_keys(gb_inventory *inventory)
+{
+    size_t cursor = 0;
+    for (gb_inventory_key *key; (key = gb_hash_map_next(&inventory->keys, &cursor)) != NULL;) {
+        key->is_wanted = true;
+    }
+}
+
+static int compact(const gb_allocator *allocator, gb_journal_file *file,
+                   const gb_journal_delta *values, size_t value_count, bool keeps_keys,
+                   bool *has_gap)
 {
     int status =
         file->size > GB_JOURNAL_GAP_END_MAX ? -ENOSPC : gb_compact_recover(allocator, file);
@@ -238,6 +247,9 @@ int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_jo
     }
     gb_inventory inventory;
     status = gb_inventory_take(&inventory, allocator, file, values, value_count);
+    if (keeps_keys) {
+        want_all_keys(&inventory);
+    }
     mover m = {.allocator = allocator, .file = file, .gap = inventory.gap};
     if (status == 0 && m.gap.start == 0) {
         uint64_t start = find_large_gap(&inventory);
@@ -256,4 +268,15 @@ int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_jo
         *has_gap = status != 0;
     }
     return status;
+}
+
+int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_journal_delta *values,
+               size_t value_count, bool *has_gap)
+{
+    return compact(allocator, file, values, value_count, false, has_gap);
+}
+
+int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bool *has_gap)
+{
+    return compact(allocator, file, NULL, 0, true, has_gap);
 }

@@ -15,6 +15,7 @@
 
 static const gb_config_key keys[] = {
     GB_CLUSTER_KEYS(ENGINE_FIELD, NO_FIELD),
+    GB_SHARED_LIMIT_KEYS(NO_FIELD),
     /* Only Swift nodes act on these. They are checked here, so that an invalid entry cannot
      * replace a valid one on some nodes only. */
     {"Cluster.ClusterNetworkType", GB_FORM_CHOICE, 0, 0, "LOCAL",

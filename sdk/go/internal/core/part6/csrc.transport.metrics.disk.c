@@ -6,6 +6,7 @@
 
 #include "platform/alloc.h"
 #include "transport/loop/loop.h"
+#include "transport/store/journal.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -25,18 +26,28 @@ struct gb_disk_reader {
     char directory[];
 };
 
-gb_disk_usage gb_disk_read_usage(const char *directory)
+static bool read_size(const char *directory, gb_journal_kind kind, uint64_t *out)
 {
     char path[PATH_MAX];
-    int size = snprintf(path, sizeof path, "%s/journal", directory);
-    struct stat journal;
+    int size = snprintf(path, sizeof path, "%s/%s", directory, gb_journal_name(kind));
+    struct stat file;
+    bool is_known = size >= 0 && (size_t)size < sizeof path && stat(path, &file) == 0;
+    *out = is_known ? (uint64_t)file.st_size : 0;
+    return is_known;
+}
+
+gb_disk_usage gb_disk_read_usage(const char *directory)
+{
+    uint64_t journal_bytes;
+    uint64_t shared_bytes;
     struct statvfs system;
-    if (size < 0 || (size_t)size >= sizeof path || stat(path, &journal) != 0 ||
-        statvfs(directory, &system) != 0) {
+    if (!read_size(directory, GB_JOURNAL_OWN, &journal_bytes) || statvfs(directory, &system) != 0) {
         return (gb_disk_usage){0};
     }
+    (void)read_size(directory, GB_JOURNAL_SHARED, &shared_bytes);
     return (gb_disk_usage){.is_known = true,
-                           .journal_bytes = (uint64_t)journal.st_size,
+                           .journal_bytes = journal_bytes,
+                           .shared_bytes = shared_bytes,
                            .free_bytes = (uint64_t)system.f_bavail * system.f_frsize,
                            .total_bytes = (uint64_t)system.f_blocks * system.f_frsize};
 }

@@ -73,6 +73,31 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "set this node's values again, or stop it and restore the journal",
             .quiet_us = SECONDS(3600),
         },
+    [GB_PROBLEM_SHARED_FILE_LOST] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the data directory had lost its file of shared values",
+            .advice = "other members send them again; if none has them, stop this node and restore "
+                      "the file \"shared\"",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_SHARED_CLOCK_SKEW] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a shared value is dated in the future, so its writer's clock or this "
+                       "node's clock is wrong",
+            .advice = "synchronize the clocks of both machines; until then, the faster clock wins "
+                      "concurrent writes",
+        },
+    [GB_PROBLEM_SHARED_NEAR_LIMIT] =
+        {
+            .code = "shared_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the shared values are near a limit, beyond which writes are refused",
+            .advice = "delete shared values, or raise the limit in the cluster configuration",
+        },
     /* Some refusals are repeated only once a minute, so a shorter quiet time would flap. */
     [GB_PROBLEM_LIMIT_REACHED] =
         {

@@ -16,7 +16,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define JOURNAL_MAGIC UINT32_C(0x4742444a)
 #define JOURNAL_VERSION 1u
 #define ENTRY_HEADER_SIZE 12u
 #define BODY_FIXED_SIZE 21u
@@ -27,6 +26,27 @@ enum { ENTRY_SET = 1, ENTRY_DELETE = 2, ENTRY_SEAL = 3 };
 enum { HEADER_GAP = 2, HEADER_GAP_WITH_DELETION = 3 };
 
 _Static_assert(SEAL_SIZE == GB_JOURNAL_ENTRY_FIXED_SIZE, "a seal has only the fixed fields");
+
+static const struct {
+    uint32_t magic;
+    const char *name;
+    const char *new_name;
+    const char *without; /* what removing the file means */
+} formats[GB_JOURNAL_KIND_COUNT] = {
+    [GB_JOURNAL_OWN] = {0x4742444a, "journal", "journal.new", "start without the stored values"},
+    [GB_JOURNAL_SHARED] = {0x47424453, "shared", "shared.new",
+                           "get the shared values from other members"},
+};
+
+const char *gb_journal_name(gb_journal_kind kind)
+{
+    return formats[kind].name;
+}
+
+const char *gb_journal_new_name(gb_journal_kind kind)
+{
+    return formats[kind].new_name;
+}
 
 /* ---- Writing -------------------------------------------------------------------------------- */
 
@@ -47,10 +67,11 @@ static uint64_t load_be40(const uint8_t *at)
     return (uint64_t)at[0] << 32 | gb_load_be32(at + 1);
 }
 
-void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], const gb_journal_gap *gap)
+void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], gb_journal_kind kind,
+                              const gb_journal_gap *gap)
 {
     if (gap == NULL) {
-        gb_store_be32(out, JOURNAL_MAGIC);
+        gb_store_be32(out, formats[kind].magic);
         gb_store_be32(out + 4, JOURNAL_VERSION);
         gb_store_be32(out + 8, gb_crc32c(0, out, 8));
         return;
@@ -75,10 +96,10 @@ bool gb_journal_decode_gap(const uint8_t header[GB_JOURNAL_HEADER_SIZE], uint64_
     return true;
 }
 
-void gb_journal_append_header(gb_buf *out)
+void gb_journal_append_header(gb_buf *out, gb_journal_kind kind)
 {
     uint8_t header[GB_JOURNAL_HEADER_SIZE];
-    gb_journal_encode_header(header, NULL);
+    gb_journal_encode_header(header, kind, NULL);
     gb_buf_append(out, header, sizeof header);
 }
 
@@ -171,6 +192,7 @@ typedef struct loaded_delta {
 typedef struct journal_loader {
     const gb_allocator *allocator;
     FILE *file;
+    gb_journal_kind kind;
     uint8_t *body; /* BODY_SIZE_MAX would be much for a journal of small values: grows */
     size_t body_capacity;
     uint64_t at;        /* offset of the current entry in the file */
@@ -207,9 +229,14 @@ static gb_err loader_damaged(const journal_loader *loader, const char *what)
 {
     return gb_err_info_set(
         loader->info, GB_ESTORE, 0,
-        "journal: damaged at byte %" PRIu64
-        ": %s; restore this file from a backup, or remove it to start without the stored values",
-        loader->at, what);
+        "%s: damaged at byte %" PRIu64 ": %s; restore this file from a backup, or remove it to %s",
+        formats[loader->kind].name, loader->at, what, formats[loader->kind].without);
+}
+
+static gb_err loader_unreadable(const journal_loader *loader)
+{
+    return gb_err_info_set(loader->info, GB_EIO, 0, "%s: cannot read the file",
+                           formats[loader->kind].name);
 }
 
 static void loaded_free(journal_loader *loader, loaded_delta *delta)
@@ -228,7 +255,8 @@ static gb_err loader_set(journal_loader *loader, const gb_delta *delta, uint64_t
     if (old != NULL) {
         loaded_free(loader, old);
     }
-    bool is_expired = expires_ms != 0 && expires_ms <= loader->now_ms;
+    bool is_expired =
+        loader->kind == GB_JOURNAL_OWN && expires_ms != 0 && expires_ms <= loader->now_ms;
     if (delta->type == GB_VALUE_TOMBSTONE || is_expired) {
         return GB_OK;
     }
@@ -351,7 +379,7 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
         return GB_OK;
     }
     if (!loader_take(loader, head, sizeof head)) {
-        return gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
+        return loader_unreadable(loader);
     }
     size_t size = gb_load_be32(head);
     if (gb_crc32c(0, head, 4) != gb_load_be32(head + 4) || size > BODY_SIZE_MAX ||
@@ -367,7 +395,7 @@ static gb_err loader_read(journal_loader *loader, uint64_t file_size, entry_stat
         loader->body_capacity = size;
     }
     if (!loader_take(loader, loader->body, size)) {
-        return gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
+        return loader_unreadable(loader);
     }
     if (gb_crc32c(0, loader->body, size) == gb_load_be32(head + 8)) {
         *state = ENTRY_WHOLE;
@@ -386,18 +414,17 @@ static gb_err loader_header(journal_loader *loader, uint64_t file_size)
     if (gb_journal_decode_gap(head, file_size, &loader->gap) && !loader->gap.has_deletion) {
         loader->has_gap = true;
         loader->gap.end = loader->gap.end < file_size ? loader->gap.end : file_size;
-        return loader_skip_gap(loader)
-                   ? GB_OK
-                   : gb_err_info_set(loader->info, GB_EIO, 0, "cannot read the journal");
+        return loader_skip_gap(loader) ? GB_OK : loader_unreadable(loader);
     }
-    if (gb_load_be32(head) != JOURNAL_MAGIC || gb_crc32c(0, head, 8) != gb_load_be32(head + 8)) {
+    if (gb_load_be32(head) != formats[loader->kind].magic ||
+        gb_crc32c(0, head, 8) != gb_load_be32(head + 8)) {
         return loader_damaged(loader, "invalid file header");
     }
     if (gb_load_be32(head + 4) != JOURNAL_VERSION) {
-        return gb_err_info_set(
-            loader->info, GB_ESTORE, 0,
-            "journal: unsupported format version %u (this release reads version %u)",
-            (unsigned)gb_load_be32(head + 4), JOURNAL_VERSION);
+        return gb_err_info_set(loader->info, GB_ESTORE, 0,
+                               "%s: unsupported format version %u (this release reads version %u)",
+                               formats[loader->kind].name, (unsigned)gb_load_be32(head + 4),
+                               JOURNAL_VERSION);
     }
     return GB_OK;
 }
@@ -449,16 +476,17 @@ static gb_err loader_collect(journal_loader *loader, gb_journal_content *content
     return GB_OK;
 }
 
-gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, uint64_t now_ms,
-                       gb_journal_content *content, gb_err_info *info)
+gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, gb_journal_kind kind,
+                       uint64_t now_ms, gb_journal_content *content, gb_err_info *info)
 {
     *content = (gb_journal_content){0};
+    journal_loader loader = {
+        .allocator = allocator, .file = file, .kind = kind, .info = info, .now_ms = now_ms};
     if (fseeko(file, 0, SEEK_END) != 0) {
-        return gb_err_info_set(info, GB_EIO, 0, "cannot read the journal");
+        return loader_unreadable(&loader);
     }
     off_t end = ftello(file);
     rewind(file);
-    journal_loader loader = {.allocator = allocator, .file = file, .info = info, .now_ms = now_ms};
     gb_hash_map_init(&loader.table, allocator, delta_is, NULL);
     gb_list_init(&loader.order);
     gb_err err = loader_run(&loader, end < 0 ? 0 : (uint64_t)end, content);
@@ -466,7 +494,7 @@ gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, uint64_t now_m
         err = loader_collect(&loader, content);
     }
     if (err == GB_ENOMEM) {
-        (void)gb_err_info_set(info, err, 0, "journal: out of memory");
+        (void)gb_err_info_set(info, err, 0, "%s: out of memory", formats[kind].name);
     }
     GB_LIST_EACH_SAFE(node, following, &loader.order)
     {

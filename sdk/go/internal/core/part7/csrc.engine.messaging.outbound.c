@@ -8,6 +8,7 @@
 #include "engine/messaging/selection.h"
 #include "engine/messaging/sending.h"
 #include "engine/messaging/sync.h"
+#include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 #include "state/record.h"
@@ -192,7 +193,9 @@ static gb_err obstacle(const gb_engine *e, const gb_outbound *call, const gb_tar
         return GB_EDIED;
     }
     /* After a restart, the flags are unknown until the new node record arrives. */
-    return peer->has_record && !peer_takes_calls(peer) ? GB_ETOO_OLD : GB_OK;
+    bool is_able = peer_takes_calls(peer) &&
+                   (call->message.version < GB_SHARED_RECEIPT_BIT || peer->holds_shared);
+    return peer->has_record && !is_able ? GB_ETOO_OLD : GB_OK;
 }
 
 /* A receipt must name its write's own version: an older value of the key may expire meanwhile, and
@@ -354,10 +357,10 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     return call;
 }
 
-gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
+/* `version` is that of a receipt. */
+static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, uint64_t version)
 {
     gb_messaging *m = e->calls.state;
-    uint64_t version = request->kind == GB_CALL_RECEIPT ? receipt_version(e, request) : 0;
     if (request->kind == GB_CALL_RECEIPT && version == 0) {
         return GB_ENOTFOUND;
     }
@@ -378,7 +381,8 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
     call->id = id;
     m->reserved_open_count += is_reserved(e, id) ? 1 : 0;
     call->message.version = version;
-    call->is_paced = version > gb_map_version(e->self, GB_LANE_USER);
+    call->is_paced =
+        version < GB_SHARED_RECEIPT_BIT && version > gb_map_version(e->self, GB_LANE_USER);
     m->paced_count += call->is_paced ? 1 : 0;
     gb_list_push_back(&m->open, &call->node);
     if (request->kind == GB_CALL_SYNC) {
@@ -390,4 +394,18 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
         advance(e, call);
     }
     return GB_OK;
+}
+
+gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
+{
+    if (request->kind != GB_CALL_SHARED_RECEIPT) {
+        return start(e, id, request,
+                     request->kind == GB_CALL_RECEIPT ? receipt_version(e, request) : 0);
+    }
+    /* On the wire it is an ordinary receipt, so that members of release 0.2 forward it. */
+    uint8_t group[GB_GROUP_SIZE_MAX];
+    gb_call receipt = *request;
+    receipt.kind = GB_CALL_RECEIPT;
+    receipt.group = gb_shared_group(request->group, group);
+    return start(e, id, &receipt, gb_values_receipt_version(e, receipt.group, receipt.key));
 }

@@ -9,6 +9,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/planted.h"
 #include "state/map.h"
@@ -63,7 +64,7 @@ static uint32_t fill_graft_entries(gb_engine *e, const uint32_t *slots, uint32_t
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             entry->version[lane] = 0;
             /* A lane that is being pulled is fed by its source. */
-            if (lane != GB_LANE_SYSTEM && peer != NULL &&
+            if (lane_uses_trees(e, (gb_lane)lane) && peer != NULL &&
                 pull_state(peer, (gb_lane)lane)->link == 0) {
                 entry->lane_mask |= GB_LANE_BIT(lane);
                 entry->version[lane] = gb_map_version(p, (gb_lane)lane);

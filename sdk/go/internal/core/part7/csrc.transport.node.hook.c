@@ -19,11 +19,13 @@ void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user)
     atomic_store(&node->hook.serve, hook);
 }
 
-static bool may_offer_delta(gb_node *node, const gb_event *event)
+static bool may_offer_change(gb_node *node, const gb_event *event)
 {
-    return event->lane == GB_LANE_USER && node->hook.delta_count++ < HOOK_DELTAS_PER_FLUSH_MAX &&
+    bool is_shared = event->kind == GB_EVENT_SHARED;
+    return (is_shared || (event->kind == GB_EVENT_DELTA && event->lane == GB_LANE_USER)) &&
+           node->hook.delta_count++ < HOOK_DELTAS_PER_FLUSH_MAX &&
            (event->record == NULL || event->record->value_size <= HOOK_VALUE_SIZE_MAX) &&
-           gb_event_queue_is_caught_up(&node->events);
+           (is_shared || gb_event_queue_is_caught_up(&node->events));
 }
 
 bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_count)
@@ -34,12 +36,15 @@ bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_c
     }
     bool is_offered = event->kind == GB_EVENT_CLIENT_REQUEST
                           ? event->payload.len <= HOOK_REQUEST_SIZE_MAX
-                          : event->kind == GB_EVENT_DELTA && may_offer_delta(node, event);
-    if (!is_offered || !serve(node->hook.user, event, queued_count)) {
+                          : may_offer_change(node, event);
+    if (!is_offered) {
         return false;
     }
-    node->hook.has_served = true;
-    return true;
+    node->hook.is_running = true;
+    bool is_served = serve(node->hook.user, event, queued_count);
+    node->hook.is_running = false;
+    node->hook.has_served = node->hook.has_served || is_served;
+    return is_served;
 }
 
 static uint64_t stored_version(gb_node *node, const gb_delta *change)

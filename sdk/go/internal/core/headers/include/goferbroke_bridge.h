@@ -15,9 +15,11 @@
  * It is offered:
  * - a small GB_EVENT_CLIENT_REQUEST. `queued_count` is the number of that client's requests and
  *   cancellations that were queued so far, so that the hook can tell if it would overtake one;
- * - a GB_EVENT_DELTA of a small user value, while the queue has nothing that it could overtake.
+ * - a GB_EVENT_DELTA of a small user value, while the queue has nothing that it could overtake;
+ * - a GB_EVENT_SHARED of a small value. It may overtake others, so read the current value.
  *
- * The event is lent until the hook returns or calls gb_bridge_write. */
+ * Inside the hook, gb_node_set_shared and gb_node_delete_shared apply their change at once. The
+ * event is lent until the hook returns, or calls one of them or gb_bridge_write. */
 typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_count);
 
 /* Call once, from any thread. `user` must stay valid until the node is closed. */

@@ -16,6 +16,7 @@
 #define GB_STATE_MAP_H
 
 #include "state/record.h"
+#include "state/table.h"
 
 typedef struct gb_lane_state gb_lane_state; /* state/lane.h */
 
@@ -74,6 +75,11 @@ void gb_map_close(gb_map *map);
  * is taken up to those of the options, since refusing one value would hide all that come after. */
 void gb_map_set_limits(gb_map *map, uint32_t key_count_max, uint32_t value_size_max,
                        uint64_t tombstone_grace_us);
+
+/* From now on the system lane of self has the limits of the options, and counts against self's
+ * limit of keys only as far as it leaves no room below those. It has copies that the host did not
+ * set. */
+void gb_map_exempt_system_lane(gb_map *map);
 
 /* ---- Participants ---------------------------------------------------------------------------- */
 
@@ -179,6 +185,8 @@ uint32_t gb_map_waiting_count(const gb_map *map);
 uint32_t gb_map_own_key_count(const gb_map *map);
 /* The same of the configuration, which has a limit of its own. */
 uint32_t gb_map_own_config_key_count(const gb_map *map);
+/* The keys in the system lane of self, tombstones included. */
+uint32_t gb_map_own_system_key_count(const gb_map *map);
 /* Owner thread: the change that has waited longest, walk with ->newer; the lane of one; the one of
  * a key. NULL: none. A tombstone stands for a delete. */
 gb_record *gb_map_waiting_first(const gb_map *map);
@@ -319,6 +327,16 @@ gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_
 /* Any thread, inside a read section: each participant (name, generation) once. */
 void gb_map_read_names(const gb_map *map,
                        bool (*visit)(void *user, const gb_participant *participant), void *user);
+
+/* ---- For other tables of records, with the same readers -------------------------------------- */
+
+/* Any thread. What gb_record.hash is in every lane. */
+uint32_t gb_map_key_hash(const gb_map *map, gb_slice group, gb_slice key);
+/* Hand over to the host's reclaim, or release at once without one. */
+void gb_map_retire(const gb_map *map, void (*release)(const gb_allocator *, void *), void *object);
+/* The map's reference of an unpublished record; NULL is allowed. */
+void gb_map_retire_record(const gb_map *map, gb_record *record);
+gb_table_retire gb_map_table_retire(const gb_map *map);
 
 /* ---- Self-check ------------------------------------------------------------------------------ */
 

@@ -27,6 +27,7 @@ struct gb_map {
     gb_map_options options; /* `allocator` is never NULL here */
     uint32_t own_key_count_max;
     uint32_t own_value_size_max;
+    bool is_system_lane_exempt;
     gb_table participants;  /* of gb_participant, by seeded hash of the name; readers probe it */
     gb_participant **slots; /* by slot; NULL: nobody there */
     uint32_t slot_end;
@@ -98,6 +99,16 @@ static inline uint64_t gb_map_keys_counted(const gb_participant *participant, gb
                                       : participant->key_count - membership - config_count;
 }
 
+/* Keys of self that its own limit does not count; see gb_map_exempt_system_lane. */
+static inline uint32_t gb_map_exempt_key_count(const gb_map *map)
+{
+    const gb_lane_state *lane =
+        map->is_system_lane_exempt ? gb_map_lane_there(map->self, GB_LANE_SYSTEM) : NULL;
+    uint32_t most = map->options.key_count_max;
+    uint32_t room = most > map->own_key_count_max ? most - map->own_key_count_max : 0;
+    return lane == NULL ? 0 : lane->table.count < room ? lane->table.count : room;
+}
+
 /* ---- Participants (participant.c) -------------------------------------------------------------
  */
 
@@ -112,11 +123,6 @@ gb_participant *gb_participant_find(const gb_map *map, gb_slice name);
 /* ---- Publishing and giving up -----------------------------------------------------------------
  */
 
-/* Hand over to the host's reclaim, or release at once without one. */
-void gb_map_retire(const gb_map *map, void (*release)(const gb_allocator *, void *), void *object);
-/* The map's reference of an unpublished record; NULL is allowed. */
-void gb_map_retire_record(const gb_map *map, gb_record *record);
-gb_table_retire gb_map_table_retire(const gb_map *map);
 /* on_change, with tombstones and expired copies as NULL, and nothing told where nothing visible
  * changed. */
 void gb_map_tell(const gb_map *map, const gb_participant *participant, gb_lane lane,

@@ -62,6 +62,15 @@ static inline uint64_t gb_record_expires_us(const gb_record *r)
     const gb_record_life *life = gb_record_life_of(r);
     return life == NULL ? UINT64_MAX : life->expires_us;
 }
+/* The time to live that is left at `now`, at least 1; 0: it has none. */
+static inline uint32_t gb_record_ttl_left_ms(const gb_record *r, gb_time_us now)
+{
+    uint64_t expires_us = gb_record_expires_us(r);
+    if (expires_us == UINT64_MAX) {
+        return gb_record_ttl_ms(r);
+    }
+    return expires_us >= now + 1000 ? (uint32_t)((expires_us - now) / 1000) : 1;
+}
 /* Before its publication, of a record that has a TTL: asserted. */
 void gb_record_set_expires_us(gb_record *record, uint64_t expires_us);
 

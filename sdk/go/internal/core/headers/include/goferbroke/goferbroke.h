@@ -38,6 +38,7 @@
 #include "goferbroke/traversal.h"
 #include "goferbroke/messaging.h"
 #include "goferbroke/cluster_config.h"
+#include "goferbroke/shared.h"
 
 /* Layer 4, detector. */
 #include "goferbroke/detector.h"

@@ -81,6 +81,10 @@ enum {
      * another member, it always succeeds at once. After a timeout, `payload` says what is missing.
      */
     GB_CALL_SYNC = 5,
+    /* As GB_CALL_RECEIPT, for the shared value `group` and `key` (shared.h). A member that keeps no
+     * shared values has the outcome GB_ETOO_OLD. Its GB_EVENT_CALL_DONE has GB_CALL_RECEIPT as
+     * `reason`. */
+    GB_CALL_SHARED_RECEIPT = 6,
 };
 
 /* gb_call.flags of a request: use a connection apart from the gossip link. If the member cannot be

@@ -28,6 +28,7 @@
 #include <goferbroke/messaging.h>
 #include <goferbroke/network.h>
 #include <goferbroke/security.h>
+#include <goferbroke/shared.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -244,6 +245,29 @@ GB_EXTERN gb_err gb_node_sync_key(gb_node *node, gb_slice group, gb_slice key, g
  * and fills `info` (may be NULL) as gb_node_sync does while writes fail. Returns GB_OK once a retry
  * has written everything, and for a node without a data directory. */
 GB_EXTERN gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info);
+
+/* ---- Shared values (see shared.h) ------------------------------------------------------------ */
+
+/* As gb_engine_set_shared and gb_engine_delete_shared. On return, readers of this node see the
+ * change, so both wait for the loop. `ttl_ms` is at most UINT32_MAX.
+ * Further errors: GB_EINVAL (`ttl_ms`), GB_EBUSY (called from the loop's thread), GB_EFULL. */
+GB_EXTERN gb_err gb_node_set_shared(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                                    gb_slice value, uint64_t ttl_ms, gb_err_info *info);
+GB_EXTERN gb_err gb_node_delete_shared(gb_node *node, gb_slice group, gb_slice key,
+                                       gb_err_info *info);
+/* As gb_engine_get_shared; it never waits. Returns owned `*record` for gb_node_record_release. The
+ * slices of `out` point into that. */
+GB_EXTERN gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key,
+                                    gb_shared_value *out, gb_record **record);
+/* As gb_engine_list_shared, on the caller's thread; it never waits. Changes made meanwhile may or
+ * may not be seen. `visit` must not call gb_node_close. */
+GB_EXTERN bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit,
+                                   void *user);
+/* As gb_engine_read_shared. It waits for the loop.
+ * Further errors: GB_ECLOSED, GB_EBUSY (called from the loop's thread), GB_EFULL, GB_ENOMEM. */
+GB_EXTERN gb_err gb_node_read_shared(gb_node *node, gb_shared_stats *out);
+/* As gb_node_sync, for all shared values that readers of this node could see before the call. */
+GB_EXTERN gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info);
 
 /* ---- Calls (see messaging.h) ----------------------------------------------------------------- */
 

@@ -19,6 +19,7 @@
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
+#include "engine/core/shared_limits.h"
 #include "platform/list.h"
 #include "platform/rng.h"
 #include "state/map.h"
@@ -324,6 +325,19 @@ struct gb_engine {
 
     /* shared/config.c. NULL: the engine only relays the cluster configuration. */
     struct gb_cluster_config *config;
+
+    /* shared/values.c */
+    struct {
+        _Atomic(struct gb_shared_values *) values; /* NULL until the first one */
+        bool is_kept;                              /* otherwise the engine only relays them */
+        bool is_used;          /* it keeps them and has seen one, so system lanes are pushed */
+        bool was_pull_cut;     /* of a system lane, since shared/completeness.c last looked */
+        atomic_bool is_synced; /* the latest result of sync_check, for other threads */
+        uint64_t clock_offset; /* from `now` to the wall clock, modulo 2^64 */
+        void (*observer)(void *user, const gb_record *record);
+        void *observer_user;
+        gb_shared_limits own_limits;
+    } shared;
 
     /* session/stalls.c */
     gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];

@@ -54,12 +54,13 @@ typedef struct gb_peer {
     bool was_dialled_to_leave : 1;
     bool is_passed_over : 1; /* it cannot be reached, so the next member takes its place */
     uint16_t slot;
-    uint16_t accuser_count;     /* standing accusations against this life */
-    uint16_t verdict_count;     /* those of them with GB_ACCUSE_VERDICT */
-    uint16_t news_ms;           /* when its parent link brought the last; tree.h's short clock */
-    uint8_t dial_failures;      /* stays at its greatest value */
-    uint8_t record_flags : 3;   /* GB_NODE_RECORD_… */
-    bool is_behind_nat : 1;     /* it publishes the fact ENGINE_NAT_GROUP */
+    uint16_t accuser_count;      /* standing accusations against this life */
+    uint16_t verdict_count : 15; /* those of them with GB_ACCUSE_VERDICT */
+    bool holds_shared : 1;       /* as holds_config */
+    uint16_t news_ms;            /* when its parent link brought the last; tree.h's short clock */
+    uint8_t dial_failures;       /* stays at its greatest value */
+    uint8_t record_flags : 3;    /* GB_NODE_RECORD_… */
+    bool is_behind_nat : 1;      /* it publishes the fact ENGINE_NAT_GROUP */
     uint8_t answered_at : 4;    /* 1 + the index of the address at which this generation answered */
     uint32_t status : 2;        /* gb_status */
     uint32_t address_count : 4; /* of `addresses`, or of its record */
@@ -80,7 +81,8 @@ typedef struct gb_peer {
 _Static_assert(sizeof(gb_peer) <= 128, "a simulation holds millions of them");
 _Static_assert(GB_KEYS_PER_PARTICIPANT_MAX + GB_PARTICIPANTS_MAX < 1 << 20,
                "accuse_count can count a full membership lane");
-_Static_assert(GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 3, "they fit their bits");
+_Static_assert(GB_PARTICIPANTS_MAX < 1 << 15 && GB_HELLO_ADDRESSES_MAX <= 15 && GB_STATUS_LEFT <= 3,
+               "they fit their bits");
 
 static inline gb_peer *peer_at(const gb_engine *e, uint32_t slot)
 {

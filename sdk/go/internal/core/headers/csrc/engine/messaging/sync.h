@@ -15,8 +15,8 @@
 bool sync_check(gb_engine *e);
 /* Says what a node that is not synced waits for. The result may point into `text`. */
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
-/* The part of sync_check that concerns the membership and config lanes, which arrive first. */
-bool gb_sync_has_config_lanes(gb_engine *e);
+/* The part of sync_check that concerns the lanes up to `last`, which arrive first. */
+bool gb_sync_has_lanes(gb_engine *e, gb_lane last);
 /* Forgets what the links' peers held, because one of the links has closed. */
 void sync_reset(gb_engine *e);
 

@@ -14,12 +14,16 @@
 
 /* A lane of our own has changed. */
 void push_own(gb_engine *e, gb_lane lane);
-/* System facts are never pushed: they are not worth a message each. */
+/* System facts are not worth a message each, so their lane is pushed only for shared values. */
+static inline bool lane_uses_trees(const gb_engine *e, gb_lane lane)
+{
+    return lane != GB_LANE_SYSTEM || e->shared.is_used;
+}
 static inline bool lane_is_pushed(const gb_engine *e, gb_lane lane)
 {
     /* Who is accused must hear of it in time to refute, however slowly data may spread. */
     bool is_for_rounds = (engine_is_paper(e) || e->settings.is_push_disabled) && lane_is_data(lane);
-    return lane != GB_LANE_SYSTEM && !is_for_rounds;
+    return lane_uses_trees(e, lane) && !is_for_rounds;
 }
 /* A lane that was at version `before`, to all but where its news came from. */
 void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before,

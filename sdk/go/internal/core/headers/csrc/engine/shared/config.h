@@ -18,12 +18,20 @@
 /* Once this key has an entry, entries with stamp 0 do not count. */
 #define CONFIG_MARK "Established"
 
+typedef struct gb_config_row {
+    gb_shared_entry entry;
+    /* To report conflicts. */
+    gb_time_us fresh_until; /* this node wrote the winner recently */
+    uint64_t loser_hash;    /* of the value that was last reported as lost */
+} gb_config_row;
+
 typedef struct gb_cluster_config {
-    gb_shared_table table;
-    bool is_dirty;     /* a config lane has changed */
-    bool has_changed;  /* a winner has changed, and is not applied and reported yet */
-    bool needs_rescan; /* the table may lack entries that are in the map */
-    uint64_t epoch;    /* gb_engine.calls.epoch when the members were last looked at */
+    gb_shared_table table; /* of gb_config_row */
+    uint64_t stamp_seen;   /* the greatest for any key */
+    bool is_dirty;         /* a config lane has changed */
+    bool has_changed;      /* a winner has changed, and is not applied and reported yet */
+    bool needs_rescan;     /* the table may lack entries that are in the map */
+    uint64_t epoch;        /* gb_engine.calls.epoch when the members were last looked at */
     gb_time_us due_at;
 
     /* config_founding.c */
@@ -43,10 +51,17 @@ typedef struct gb_cluster_config {
     uint64_t overridden;       /* a bit for each known key that the host changed after its entry */
 } gb_cluster_config;
 
+/* NULL: the key has no entry. */
+static inline gb_shared_entry *gb_config_find(const gb_cluster_config *c, gb_slice key)
+{
+    return gb_shared_find(&c->table, gb_slice_from_str(GB_GROUP_CONFIG), key);
+}
+
 /* All functions below except the first need e->config. */
 void gb_cluster_config_close(gb_engine *e);
 /* A record of a config lane has changed. Called inside the map, so it publishes nothing. */
-void gb_cluster_config_note(gb_engine *e, const gb_participant *publisher, const gb_record *after);
+void gb_cluster_config_note(gb_engine *e, const gb_participant *publisher, const gb_record *before,
+                            const gb_record *after);
 /* Whether gb_cluster_config_work would use `has_lanes`, which takes time to find out. */
 bool gb_cluster_config_awaits_lanes(const gb_engine *e);
 /* `has_lanes`: this node has caught up with the cluster's config lanes. Returns true if the
@@ -59,8 +74,8 @@ void gb_cluster_config_hand_over(gb_engine *e);
 gb_err gb_cluster_config_publish(gb_engine *e, gb_slice key, const gb_stamped *value);
 
 /* config_founding.c */
-const gb_shared_entry *gb_founding_mark(const gb_cluster_config *c);
-/* After gb_holders_count. Returns when to call it again if nothing changes before. */
+gb_shared_entry *gb_founding_mark(const gb_cluster_config *c);
+/* Returns when to call it again if nothing changes before. */
 gb_time_us gb_founding_work(gb_engine *e, bool has_lanes);
 void gb_founding_release_file(gb_engine *e);
 

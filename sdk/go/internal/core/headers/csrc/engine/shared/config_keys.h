@@ -60,6 +60,11 @@
      "1000000", "128", "1000000"}, \
     {"Cluster.MaxValueSize", GB_FORM_SIZE, ENGINE(value_size_max), "4MiB", "1KiB", "4MiB"}, \
     {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, ENGINE(link_queue_max), "4MiB", "64KiB", "4MiB"}
+/* The same for the limits of shared values. LIMIT takes a field of gb_shared_limits. */
+#define GB_SHARED_LIMIT_KEYS(LIMIT) \
+    {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, LIMIT(keys), "200000", "1", "400000"}, \
+    {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
+    {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
 /* clang-format on */
 
 /* NULL for a key that this release does not know. Only the exact spelling counts, because all

@@ -20,6 +20,8 @@ typedef struct gb_stamped {
 
 /* Any bytes are safe. The slices of `out` point into them. */
 bool gb_stamped_decode(gb_slice bytes, gb_stamped *out);
+/* The same for bytes that gb_stamped_decode has accepted. */
+gb_stamped gb_stamped_view(gb_slice bytes);
 /* `buffer` needs room for the header, the writer and the value. Returns the part that was used. */
 gb_slice gb_stamped_encode(const gb_stamped *stamped, uint8_t *buffer);
 /* Positive if `a` wins. The values decide only if a writer used a stamp twice, which it can after

@@ -3,54 +3,93 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* table.h: a last-writer-wins table of values that outlive their writer.
  *
- * Members publish stamped values as ordinary deltas of one key group. The table keeps the winner of
- * each key, also after every delta that carried it is gone. holders.h keeps the winners published.
- */
+ * Members publish stamped values as ordinary deltas. The table keeps the winner of each group and
+ * key, also after every delta that carried it is gone. holders.h keeps the winners published.
+ *
+ * Other threads may find and walk entries, and load their records, inside a read section of the
+ * map. */
 #ifndef GB_ENGINE_SHARED_TABLE_H
 #define GB_ENGINE_SHARED_TABLE_H
 
 #include "engine/core/base.h"
 #include "engine/shared/stamped.h"
-#include "state/record.h"
+#include "platform/list.h"
+#include "state/map.h"
+#include "state/table.h"
+
+#define GB_SHARED_COPIES_NOTED 4u
 
 typedef struct gb_shared_entry {
-    gb_record *record; /* referenced: the first delta that carried the winner */
-    gb_stamped winner; /* points into `record` */
+    _Atomic(gb_record *) record; /* referenced: the first delta that carried the winner */
 
     /* holders.c */
-    gb_time_us short_since;  /* when it began to have too few holders; GB_NO_TIME: it has enough */
-    uint16_t holders;        /* other live members that can hold it and publish it */
-    uint16_t holders_before; /* those of them whose names sort before ours */
-    bool has_copy;           /* some lane has it, if only that of a dead member */
+    gb_list_node in_work;   /* in the table's `changed` or `waiting`, or in neither */
+    gb_time_us short_since; /* when it began to have too few holders; GB_NO_TIME: it has enough */
+    uint16_t copies[GB_SHARED_COPIES_NOTED]; /* slots of other participants that publish it */
+    uint8_t copy_count;
+    bool has_more_copies; /* `copies` was full when one came */
 
-    /* For the table's owner, to report conflicts. */
-    gb_time_us fresh_until; /* this node wrote the winner recently */
-    uint64_t loser_hash;    /* of the value that was last reported as lost */
+    bool is_marked; /* for the table's owner; cleared when the winner changes */
 } gb_shared_entry;
+
+typedef struct gb_shared_rules {
+    gb_lane lane;
+    uint32_t count_max;
+    size_t entry_size; /* the owner's struct, which begins with gb_shared_entry and starts zeroed */
+    bool is_sorted;    /* keeps `sorted`, at a linear cost for each new key */
+    bool (*can_hold)(const gb_peer *peer); /* whether a member keeps this table */
+    bool is_spread;    /* each key prefers other members as holders; otherwise the least names */
+    uint64_t delay_us; /* from a change until holders react, so that they do not compete with it */
+} gb_shared_rules;
 
 typedef struct gb_shared_table {
     const gb_allocator *allocator;
-    gb_lane lane;
-    gb_slice group;
-    uint32_t count_max;
-    bool (*can_hold)(const gb_peer *peer); /* whether a member's release keeps this table */
+    gb_map *map;
+    const gb_shared_rules *rules;
 
-    gb_shared_entry *entries; /* sorted by key; they move when a key is added or removed */
+    gb_table index;
+    gb_shared_entry **sorted; /* by key */
     uint32_t count;
-    uint32_t capacity;
-    uint64_t stamp_seen; /* the greatest for any key */
+    gb_shared_entry *spare; /* see gb_shared_reserve */
 
-    uint32_t candidates_before; /* holders.c: live members before us by name that can hold */
+    /* holders.c */
+    gb_list changed; /* entries to look at */
+    gb_time_us changed_at;
+    gb_list waiting; /* entries that lack holders, and for which it is another member's turn */
+    gb_time_us waiting_at;
+    uint64_t epoch;           /* gb_engine.calls.epoch when the members were last looked at */
+    uint64_t candidates_hash; /* of the members that can hold entries, and their zones */
+    bool has_zones;           /* they are in at least two */
+    bool is_alone;            /* this node has no link to a member that is alive */
 } gb_shared_table;
 
+/* Borrows `rules`. The table must not be moved afterwards. */
+void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_rules *rules);
 void gb_shared_deinit(gb_shared_table *table);
-/* Whether a record of the table's lane belongs to the table. */
-bool gb_shared_covers(const gb_shared_table *table, const gb_record *record);
+
+static inline gb_record *gb_shared_record(const gb_shared_entry *entry)
+{
+    return atomic_load_explicit(&entry->record, memory_order_acquire);
+}
+/* Points into the entry's record. */
+static inline gb_stamped gb_shared_winner(const gb_shared_entry *entry)
+{
+    return gb_stamped_view(gb_record_value(gb_shared_record(entry)));
+}
+
 /* NULL: the key has no winner. */
-gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice key);
-/* Makes a record the winner of its key if it beats the present one. `value` is its decoded value.
- * Errors (nothing changed): GB_EDUPLICATE (it does not win), GB_EKEYS, GB_ENOMEM. */
-gb_err gb_shared_merge(gb_shared_table *table, const gb_record *record, const gb_stamped *value);
+gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice group, gb_slice key);
+/* The same for the key of a record of the map, which saves hashing it. */
+gb_shared_entry *gb_shared_find_for(const gb_shared_table *table, const gb_record *record);
+/* Whether `value` would replace the winner of `entry`, which may be NULL. */
+bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value);
+/* Ensures that the next new key needs no memory. Errors: GB_EKEYS, GB_ENOMEM. */
+gb_err gb_shared_reserve(gb_shared_table *table);
+/* Makes `record` the winner of its key. `*entry` is that key's entry, or NULL and then gets a new
+ * one. A record that is in no lane needs the `hash` of gb_map_key_hash.
+ * Errors (nothing changed): as gb_shared_reserve. */
+gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_record *record);
+/* A walk of `index` may go on after it. */
 void gb_shared_remove(gb_shared_table *table, gb_shared_entry *entry);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include <goferbroke/config.h>
 
+#include "engine/core/shared_limits.h"
 #include "platform/key.h"
 #include "transport/api/lists.h"
 
@@ -22,6 +23,7 @@ struct gb_config {
     gb_node_options node;
     gb_security_options security;
     gb_detector_options detector;
+    gb_shared_limits shared_limits;
     bool has_detector;
     bool has_fast_crash_detection;
     bool has_traversal;

@@ -14,6 +14,7 @@
 typedef struct gb_disk_usage {
     bool is_known; /* otherwise the rest is zero */
     uint64_t journal_bytes;
+    uint64_t shared_bytes; /* 0: there is no such file */
     uint64_t free_bytes;
     uint64_t total_bytes;
 } gb_disk_usage;

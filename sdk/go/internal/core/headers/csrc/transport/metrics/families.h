@@ -7,6 +7,8 @@
 #ifndef GB_TRANSPORT_METRICS_FAMILIES_H
 #define GB_TRANSPORT_METRICS_FAMILIES_H
 
+#include <goferbroke/shared.h>
+
 #include "engine/driver.h"
 #include "platform/buf.h"
 #include "transport/metrics/disk.h"
@@ -24,6 +26,7 @@ typedef struct gb_loop_readings {
     gb_counts counts;
     gb_handler_counts handlers;
     gb_bridge_detector_work detector;
+    gb_shared_stats shared;
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;

@@ -23,8 +23,10 @@
  *   authorize.c   what a connection's credentials allow
  *   traversal.c   hole punches and tunnels
  *   cluster_config.c  following and reading the cluster configuration
+ *   shared.c      reading and writing shared values
  *   persist.c     what the node keeps in its data directory
- *   sync.c        waiting until own changes are on disk
+ *   restore.c     gives the stored values to a new engine
+ *   sync.c        waiting until changes are on disk
  *   socket_folder.c  the folder of the client socket
  *   addresses.c   the node's own addresses
  *   problems.c    the facts behind the node's problems
@@ -147,6 +149,7 @@ typedef struct gb_node_hook {
     /* the loop's thread, in the current flush */
     uint32_t delta_count;
     bool has_served;
+    bool is_running;
 } gb_node_hook;
 
 /* Calls of gb_node_sync are numbered from 1. One round of writing serves all calls up to a number.
@@ -159,6 +162,8 @@ typedef struct gb_sync_state {
     gb_err_info error;
     uint64_t failed_wholly;  /* for later calls, only the keys in `unwritten` have failed */
     gb_key_filter unwritten; /* as of the latest round that ran out of room */
+    uint64_t shared_failed; /* calls of gb_node_sync_shared up to this one return `shared_status` */
+    int shared_status;
     /* the loop's thread */
     enum { GB_SYNC_IDLE, GB_SYNC_APPLYING, GB_SYNC_WRITING } phase;
     uint64_t serving;     /* the latest call that a round was started for */
@@ -225,6 +230,8 @@ typedef struct gb_problem_checks {
     gb_time_us members_at;
     gb_time_us members_from_us; /* the earliest time for the next check */
     gb_time_us pacing_at;
+    gb_time_us shared_at;
+    gb_time_us shared_from_us; /* from then on, any turn checks; UINT64_MAX: no shared value yet */
     gb_time_us dates_at;
     gb_time_us dates_from_us; /* from then on, any turn reads the wall clock */
     /* The seconds of the wall clock for which the last check of the credentials holds. */
@@ -425,22 +432,31 @@ void gb_node_follow_settings(gb_node *node);
 /* The same, and replaces what gb_node_read_config returns. */
 void gb_node_follow_config(gb_node *node, gb_time_us now);
 
+/* shared.c. Gives the engine the time of the wall clock. */
+void gb_node_set_clock(gb_node *node);
+
 /* problems.c. Finds the problems that exist at the start, once the node has its engine. */
 void gb_node_start_checks(gb_node *node);
 /* Loop thread, as the rest. It does not call the engine. */
 void gb_node_check_event(gb_node *node, const gb_event *event);
 /* After a reload of the credentials, with its result. */
 void gb_node_check_security(gb_node *node, const gb_err_info *reload);
+/* The shared values have changed. It does not call the engine. */
+void gb_node_note_shared(gb_node *node);
 /* Runs the checks that are due, and stages GB_EVENT_PROBLEM. */
 void gb_node_run_checks(gb_node *node, gb_time_us now);
 gb_time_us gb_node_checks_deadline(const gb_node *node);
 /* The GB_BRIDGE_NETWORK_… in force for this node. */
 uint32_t gb_node_network_type(const gb_node *node);
 
+/* restore.c. While the node is being opened, gives the engine all that the data directory holds.
+ * Errors: GB_ESTORE, GB_ENOMEM. */
+gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info);
+
 /* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
 void gb_node_advance_sync(gb_node *node);
 /* The store's `synced` hook. `user` is the node. */
-void gb_node_on_synced(void *user, int status);
+void gb_node_on_synced(void *user, int status, int shared_status);
 
 /* socket_folder.c. Remembers the folder of the client socket, while the node is being opened. */
 void gb_node_note_socket_folder(gb_node *node);
@@ -495,6 +511,8 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
  */
 
 gb_err gb_node_start_store(gb_node *node);
+/* The engine's gb_shared_observer. `user` is the node, which may have no data directory. */
+void gb_node_on_shared(void *user, const gb_record *record);
 /* On disk before anything of the new generation leaves. */
 void gb_node_store_generation(gb_node *node, uint64_t generation);
 /* Members' addresses that were known in an earlier life, beside no seeds of the host's. */

@@ -40,6 +40,12 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
     return stats->is_pacing && stats->pending_count > 0;
 }
 
+/* ---- shared.c -------------------------------------------------------------------------------- */
+
+/* Returns whether a problem may exist. Time alone can end it, so the check must then be repeated.
+ */
+bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
+
 /* ---- security.c ------------------------------------------------------------------------------ */
 
 /* Each address is NULL unless other machines can reach that port. */

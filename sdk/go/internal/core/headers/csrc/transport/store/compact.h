@@ -14,7 +14,7 @@
 #include "transport/store/inventory.h"
 
 /* Returns access to the file `*fd`, which is open for reading and writing without O_APPEND. */
-gb_journal_file gb_journal_file_of(int *fd, uint64_t size);
+gb_journal_file gb_journal_file_of(gb_journal_kind kind, int *fd, uint64_t size);
 
 /* Makes a journal loadable whose compaction was interrupted. It changes no other file. */
 int gb_compact_recover(const gb_allocator *allocator, const gb_journal_file *file);
@@ -25,5 +25,7 @@ int gb_compact_recover(const gb_allocator *allocator, const gb_journal_file *fil
  * it, nothing may be appended. */
 int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_journal_delta *values,
                size_t value_count, bool *has_gap);
+/* The same, but it removes only replaced entries, so the file loads as it did before. */
+int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bool *has_gap);
 
 #endif

@@ -21,6 +21,7 @@ typedef struct gb_journal_file {
     int (*sync)(void *user);
     void *user;
     uint64_t size; /* compaction updates it */
+    gb_journal_kind kind;
 } gb_journal_file;
 
 #define GB_JOURNAL_HEAD_SIZE_MAX (GB_JOURNAL_ENTRY_FIXED_SIZE + GB_GROUP_SIZE_MAX + GB_KEY_SIZE_MAX)
@@ -31,9 +32,9 @@ typedef struct gb_inventory_key {
     uint64_t first_at; /* of the key's oldest entry */
     uint64_t last_at;  /* of its newest one */
     size_t last_size;
-    uint64_t expires_ms;           /* of the newest entry */
-    bool is_deleted;               /* the newest entry is a deletion */
-    const gb_journal_delta *value; /* the node's current value; NULL if it has none */
+    uint64_t expires_ms; /* of the newest entry */
+    bool is_deleted;     /* the newest entry is a deletion */
+    bool is_wanted;      /* the node has a value for it */
 } gb_inventory_key;
 
 typedef struct gb_inventory_entry {
