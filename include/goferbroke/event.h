@@ -95,11 +95,11 @@ enum {
     GB_EVENT_CONFIG_REFUSED = 62,  /* name (the publisher), payload (the key), text (the reason): an
                                       invalid entry was ignored */
     /* --- shared values (shared.h) --- */
-    GB_EVENT_SHARED = 65, /* record, before (at most one is NULL): a shared value was set, deleted or
-                             has expired. Decode both with gb_shared_view, at `time_us`. `before` is
-                             NULL if the key was not set. `record` is NULL if the key was deleted so
-                             long ago that the deletion is purged. After GB_EVENT_LAGGED, list the
-                             values again */
+    GB_EVENT_SHARED = 65, /* record, before (at most one is NULL): a shared value was set, deleted
+                             or has expired. Decode both with gb_shared_view, at `time_us`. `before`
+                             is NULL if the key was not set. `record` is NULL if the key was deleted
+                             so long ago that the deletion is purged. After GB_EVENT_LAGGED, list
+                             the values again */
     /* --- problems (monitoring.h) --- */
     GB_EVENT_PROBLEM = 70, /* name (its code), text (message), payload (detail), context (advice),
                               reason (GB_SEVERITY_…), flags (GB_PROBLEM_…): a problem has begun or

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* completeness.c: the flags "partial" and "restored", and the stored copy of the first. */
+/* completeness.c: this node's flags, and the stored copy of "partial". */
 #include "engine/shared/completeness.h"
 
 #include "engine/core/link.h"
@@ -11,8 +11,9 @@
 #define FLAG_GROUP "shared"
 #define LOOK_PAUSE ENGINE_S
 
-typedef enum flag { PARTIAL, RESTORED } flag;
-static const char *const flag_keys[] = {[PARTIAL] = "partial", [RESTORED] = "restored"};
+typedef enum flag { PARTIAL, CUT, RESTORED } flag;
+static const char *const flag_keys[] = {
+    [PARTIAL] = "partial", [CUT] = "cut", [RESTORED] = "restored"};
 
 static bool has_flag(const gb_engine *e, const gb_peer *peer, flag which)
 {
@@ -76,7 +77,8 @@ gb_err gb_completeness_restore(gb_engine *e, const gb_delta *delta)
     if (!gb_stamped_decode(delta->value, &stamped)) {
         return GB_EMALFORMED;
     }
-    c->partial_at = stamped.stamp != 0 ? e->now : GB_NO_TIME;
+    c->is_cut = stamped.stamp != 0;
+    c->partial_at = c->is_cut ? e->now : GB_NO_TIME;
     return store(e, c, stamped.stamp != 0);
 }
 
@@ -101,16 +103,23 @@ gb_err gb_completeness_note_arrival(gb_engine *e, const gb_participant *publishe
 }
 
 /* Whether anti-entropy has brought this node what it lacked at `since`: from a complete neighbour,
- * or from all members if none is complete. */
+ * or from all members if none is complete. Dead members matter only if a transfer was cut. */
 static bool has_caught_up(const gb_engine *e, gb_time_us since)
 {
     if (!e->join.has_met_member || gb_purge_is_pulling(e) || gb_holders_has_new_link(e)) {
         return false;
     }
     bool reaches_all = true;
+    bool has_dead = false;
+    bool has_cut = gb_values_of(e)->completeness.is_cut;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer_is_self(e, peer) || peer->status == GB_STATUS_LEFT) {
+            continue;
+        }
+        has_cut = has_cut || has_flag(e, peer, CUT);
+        if (peer->status == GB_STATUS_DEAD) {
+            has_dead = true;
             continue;
         }
         bool is_heard = peer->link != NULL && peer->link->heard_at >= since;
@@ -122,7 +131,7 @@ static bool has_caught_up(const gb_engine *e, gb_time_us since)
         reaches_all =
             reaches_all && peer->status == GB_STATUS_ALIVE && (is_heard || !peer->is_wanted);
     }
-    return reaches_all;
+    return reaches_all && !(has_dead && has_cut);
 }
 
 gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes)
@@ -132,12 +141,14 @@ gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes)
     gb_time_us at = GB_NO_TIME;
     if (e->shared.was_pull_cut) {
         e->shared.was_pull_cut = false;
+        c->is_cut = true;
         c->partial_at = e->now;
     }
     if (c->partial_at != GB_NO_TIME) {
         at = c->partial_at + gb_purge_settle_time(e);
         if (e->now >= at && has_lanes && has_caught_up(e, at)) {
             c->partial_at = at = GB_NO_TIME;
+            c->is_cut = false;
         } else if (e->now >= at) {
             at = e->now + LOOK_PAUSE;
         }
@@ -146,7 +157,7 @@ gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes)
     bool is_partial = c->partial_at != GB_NO_TIME;
     bool has_failed =
         store(e, c, is_partial || (is_stored_partial(c) && gb_purge_is_pulling(e))) != GB_OK ||
-        publish(e, c, PARTIAL, is_partial) != GB_OK ||
+        publish(e, c, PARTIAL, is_partial) != GB_OK || publish(e, c, CUT, c->is_cut) != GB_OK ||
         publish(e, c, RESTORED, c->is_restored) != GB_OK;
     return has_failed ? earlier(at, e->now + LOOK_PAUSE) : at;
 }

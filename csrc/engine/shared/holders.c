@@ -292,6 +292,17 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     return entry->short_since + (place - missing + 1) * HOLDER_TURN;
 }
 
+static bool has_failed_holder(const gb_engine *e, const gb_shared_entry *entry)
+{
+    for (uint32_t i = 0; i < entry->copy_count; i++) {
+        const gb_peer *peer = peer_at(e, entry->copies[i]);
+        if (peer != NULL && peer->status != GB_STATUS_LEFT) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
     uint64_t spread = spread_of(table, entry);
@@ -314,8 +325,9 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
             err =
                 self_delete(e, table->rules->lane, gb_record_group(record), gb_record_key(record));
         }
-    } else if (table->is_alone && table->rules->is_spread && entry->copy_count > 0) {
-        /* The lanes of departed members still carry it. Otherwise an outage that isolates every
+    } else if (table->is_alone && table->rules->is_spread && own == NULL &&
+               has_failed_holder(e, entry)) {
+        /* The lane of a failed member still carry it. Otherwise an outage that isolates every
          * member would leave a copy of the whole table in each lane. */
         entry->short_since = GB_NO_TIME;
     } else {

@@ -3,10 +3,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* completeness.h: tracks whether this node and the cluster have each other's shared values.
  *
- * Two flags in this node's system lane tell the other members (docs/ALGORITHM.md):
+ * Three flags in this node's system lane tell the other members (docs/ALGORITHM.md):
  *
  *   "partial"   A transfer to this node has not ended. It may have a later write of some process
  *               without an earlier one, so a purge by this node could cover a value in use.
+ *   "cut"       Set with "partial" if the transfer was interrupted.
  *   "restored"  This node's data directory may have entries that are in no lane yet, so a new
  *               member must not conclude that a key is not set. */
 #ifndef GB_ENGINE_SHARED_COMPLETENESS_H
@@ -17,6 +18,7 @@
 
 typedef struct gb_completeness {
     gb_time_us partial_at; /* the latest sign of an unfinished transfer; GB_NO_TIME: complete */
+    bool is_cut;
     bool is_restored;
     uint8_t published; /* the flags that are in the lane */
     /* A record for the data directory, which is in no lane or table; NULL until it is needed. */
