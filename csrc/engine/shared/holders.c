@@ -70,7 +70,6 @@ static void add_work(gb_shared_table *table, gb_shared_entry *entry, gb_time_us 
 static void follow_members(const gb_engine *e, gb_shared_table *table)
 {
     uint64_t hash = 0;
-    bool is_alone = true;
     domain_set zones = {0, 0};
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_participant *p = slot == e->self->slot ? e->self : candidate_at(e, table, slot);
@@ -79,17 +78,13 @@ static void follow_members(const gb_engine *e, gb_shared_table *table)
             hash += gb_hash_mix(p->name_hash ^ gb_hash_mix(p->generation + zone));
             add_domain(&zones, zone);
         }
-        const gb_peer *peer = peer_at(e, slot);
-        is_alone =
-            is_alone && (peer == NULL || peer->link == NULL || peer->status != GB_STATUS_ALIVE);
     }
     table->epoch = e->calls.epoch;
-    if (hash == table->candidates_hash && is_alone == table->is_alone) {
+    if (hash == table->candidates_hash) {
         return;
     }
     table->candidates_hash = hash;
     table->has_zones = zones.count == HOLDERS_WANTED;
-    table->is_alone = is_alone;
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         add_work(table, entry, e->now);
@@ -292,17 +287,6 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     return entry->short_since + (place - missing + 1) * HOLDER_TURN;
 }
 
-static bool has_failed_holder(const gb_engine *e, const gb_shared_entry *entry)
-{
-    for (uint32_t i = 0; i < entry->copy_count; i++) {
-        const gb_peer *peer = peer_at(e, entry->copies[i]);
-        if (peer != NULL && peer->status != GB_STATUS_LEFT) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
     uint64_t spread = spread_of(table, entry);
@@ -325,11 +309,6 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
             err =
                 self_delete(e, table->rules->lane, gb_record_group(record), gb_record_key(record));
         }
-    } else if (table->is_alone && table->rules->is_spread && own == NULL &&
-               has_failed_holder(e, entry)) {
-        /* The lane of a failed member still carry it. Otherwise an outage that isolates every
-         * member would leave a copy of the whole table in each lane. */
-        entry->short_since = GB_NO_TIME;
     } else {
         entry->short_since = earlier(entry->short_since, e->now);
         gb_time_us at = turn_at(e, table, entry, spread, &others);

@@ -58,7 +58,6 @@ typedef struct gb_shared_table {
     uint64_t epoch;           /* gb_engine.calls.epoch when the members were last looked at */
     uint64_t candidates_hash; /* of the members that can hold entries, and their zones */
     bool has_zones;           /* they are in at least two */
-    bool is_alone;            /* this node has no link to a member that is alive */
 } gb_shared_table;
 
 /* Borrows `rules`. The table must not be moved afterwards. */

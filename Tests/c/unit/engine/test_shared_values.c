@@ -784,21 +784,6 @@ GB_TEST(shared_values, a_restored_value_expires_before_the_node_has_joined)
     world_close(w);
 }
 
-GB_TEST(shared_values, isolated_members_add_no_copies)
-{
-    world *w = open_cluster(t, 8, 8);
-    set(w, 3, "k", "v");
-    world_run(w, WORLD_S);
-    uint32_t holders = publishers(w, "k");
-    for (uint32_t i = 0; i < 8; i++) {
-        w->nodes[i].part = i;
-    }
-    separate_parts(w);
-    world_run(w, 20 * WORLD_S);
-    expect_uint(publishers(w, "k"), holders);
-    world_close(w);
-}
-
 GB_TEST(shared_values, a_purge_replaces_the_greatest_number_of_purge_records)
 {
     world *w = open_cluster(t, 2, 2);
