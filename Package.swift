@@ -136,6 +136,17 @@ let package = Package(
             ],
             swiftSettings: swiftSettings
         ),
+        // Health checks and the DNS server. It is not a product: only `gofer` links it.
+        .target(
+            name: "GoferBrokeServices",
+            dependencies: [
+                "GoferBroke",
+                "GoferBrokeConfiguration",
+                "GoferBrokeHTTP",
+                .product(name: "Logging", package: "swift-log"),
+            ],
+            swiftSettings: swiftSettings
+        ),
         .executableTarget(
             name: "gofer",
             dependencies: [
@@ -145,6 +156,7 @@ let package = Package(
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
                 "GoferBrokeKit",
+                "GoferBrokeServices",
                 "GoferBrokeSimulation",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Configuration", package: "swift-configuration"),
@@ -217,6 +229,14 @@ let package = Package(
                 "GoferBrokeHTTP",
                 .product(name: "Instrumentation", package: "swift-distributed-tracing"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .testTarget(
+            name: "GoferBrokeServicesTests",
+            dependencies: [
+                "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeServices",
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
         ),

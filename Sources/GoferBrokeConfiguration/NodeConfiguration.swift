@@ -104,6 +104,8 @@ public struct NodeConfiguration: KeyedConfiguration {
     package var scripts = Scripts()
     package var files = Files()
     package var http = HTTP()
+    package var services = Services()
+    package var dns = DNS()
 
     /// Creates a configuration with every default.
     public init() {}
@@ -178,7 +180,8 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Every key of the document with the property it fills.
     public static let settings: [Setting<NodeConfiguration>] =
-        general + scriptSettings + fileSettings + httpSettings + securitySettings + internals + fallbackSecuritySettings + withoutMeaning
+        general + scriptSettings + fileSettings + httpSettings + serviceSettings + securitySettings + internals
+        + fallbackSecuritySettings + withoutMeaning
 
     private static let general: [Setting<NodeConfiguration>] = [
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),

@@ -213,12 +213,17 @@ private struct TestFolder: ~Copyable {
         case .float(let range): return "\(range.upperBound)"
         case .duration: return entry.key.path == "Cluster.SystemFactsInterval" ? "90s" : "59s"
         case .size(let range): return range.upperBound == 1 << 30 ? "1GiB" : "\(range.lowerBound + 6)"
-        case .name, .host: return ["Tags": "role=api", "Handlers": #"["other"]"#][entry.key.path] ?? "other"
+        case .name, .host: return Self.samples[entry.key.path] ?? "other"
         case .port: return "4242"
         case .choice(let words): return words.last ?? ""
         case .endpoints: return "a:1,[::1]:2"
         }
     }
+
+    /// Values for the text keys that have a syntax.
+    private static let samples = [
+        "Tags": "role=api", "Handlers": #"["other"]"#, "Services": "web=80", "Checks": #"["web=tcp://localhost:80"]"#,
+    ]
 
     @Test func aNodesNameIsNotTheClustersName() throws {
         let environment = ["GOFERBROKE_NAME": "n1", "GOFERBROKE_CLUSTER_NAME": "shop"]

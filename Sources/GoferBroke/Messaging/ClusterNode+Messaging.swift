@@ -151,6 +151,9 @@ extension ClusterNode {
         guard !Task.isCancelled else {
             throw GoferBrokeError(code: .cancelled, operation: call.operation, reason: "the task was cancelled")
         }
+        var call = call
+        // The core compares tags by value, and instances differ in their ports.
+        if call.filter.service != nil { call.filter.names = Set(self.members(matching: call.filter).map(\.name)) }
         return try self.requireMessenger(call.operation).start(call)
     }
 

@@ -128,6 +128,7 @@ extension ConfigurationKey {
     /// Reads a value of this key from text.
     func value(of text: String) throws(ValueProblem) -> SettingValue {
         if takesHandlers { return try handlers(in: text) }
+        if let value = try serviceValue(of: text) { return value }
         if isTags { return .tags(try TagList(parsing: text).tags) }
         guard takesSeedSources else { return try type.value(of: text, defaultPort: defaultPort) }
         let (addresses, sources) = try seeds(in: text)

@@ -167,6 +167,7 @@ private struct DocumentReader<Configuration: KeyedConfiguration> {
     private func value(of value: ConfigurationValue, for key: ConfigurationKey) throws(ConfigurationError) -> SettingValue {
         do throws(ValueProblem) {
             if key.isTags { return .tags(try TagList(reading: value).tags) }
+            if key.takesServiceEntries { return try key.serviceEntries(in: value) }
             switch value.content {
             case .scalar(let scalar): return try key.value(of: scalar.text)
             case .array(let elements) where key.path == "ClientSocketUsers" && elements.allSatisfy({ $0.text != nil }):

@@ -19,6 +19,8 @@ package struct ScriptHandler: Sendable, Hashable {
         case query(String?)
         case change(String?)
         case shared(String?)
+        /// The name is in lower case.
+        case service(String?)
     }
 
     /// The most handlers of one node.
@@ -49,9 +51,15 @@ package struct ScriptHandler: Sendable, Hashable {
         guard !command.unicodeScalars.contains(where: { $0.isForbidden || $0 == "\r" }) else {
             throw ValueProblem(code: .wrongType, expected: "a command without control characters", found: command.quotedForError)
         }
-        // Releases without the filter `shared` accept that word as a command.
+        // Releases without the filters `shared` and `service` accept those words as commands.
         let asFilters = parts.count == 2 ? [] : (try? Self.filters(text.unwrapped)) ?? []
-        guard asFilters.allSatisfy({ if case .shared = $0 { true } else { false } }) else {
+        let isReleased = asFilters.contains {
+            switch $0 {
+            case .shared, .service: false
+            default: true
+            }
+        }
+        guard !isReleased else {
             throw ValueProblem(code: .wrongType, expected: "FILTER=COMMAND", found: "only the filter \(text.quotedForError)")
         }
     }
@@ -61,14 +69,17 @@ package struct ScriptHandler: Sendable, Hashable {
         if let event = MemberEvent(rawValue: word.lowercased()) { return [.member(event)] }
         let parts = word.unicodeScalars.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map { String($0).unwrapped }
         // Serf reads "user:" and "query:" as every name.
-        let isEveryName = parts.count < 2 || parts[1] == "*" || (parts[1].isEmpty && !["change", "shared"].contains(parts[0].lowercased()))
+        let isEveryName = parts.count < 2 || parts[1] == "*" || (parts[1].isEmpty && ["user", "query"].contains(parts[0].lowercased()))
         let name = isEveryName ? nil : parts[1]
-        let named = ["user": Filter.user(name), "query": .query(name), "change": .change(name), "shared": .shared(name)]
+        let named = [
+            "user": Filter.user(name), "query": .query(name), "change": .change(name), "shared": .shared(name),
+            "service": .service(name?.lowercased()),
+        ]
         guard let filter = named[parts[0].lowercased()] else {
             throw ValueProblem(
                 code: .wrongType,
                 expected: "a filter (\(MemberEvent.allCases.map(\.rawValue).joined(separator: ", ")), user[:NAME], query[:NAME], "
-                    + "change[:GROUP], shared[:GROUP] or *)",
+                    + "change[:GROUP], shared[:GROUP], service[:NAME] or *)",
                 found: word.quotedForError,
                 hint: "if the first = is part of the command, put *= before the command"
             )
@@ -80,6 +91,7 @@ package struct ScriptHandler: Sendable, Hashable {
                 found: word.quotedForError
             )
         }
+        if case .service = filter, let problem = name.flatMap(ServiceName.problem) { throw problem }
         return [filter]
     }
 }
@@ -90,20 +102,24 @@ extension ScriptHandler {
         texts.isEmpty ? "" : "[" + texts.map(\.quotedForDocument).joined(separator: ", ") + "]"
     }
 
-    /// Reads the text of the key `Handlers`: nothing, one handler, or a list in square brackets.
-    static func list(_ text: String) throws(ValueProblem) -> [ScriptHandler] {
+    /// Splits a text that is nothing, one entry, or a list in square brackets.
+    static func texts(in text: String, example: String) throws(ValueProblem) -> [String] {
         let visible = text.unicodeScalars.filter { !$0.properties.isWhitespace }
-        guard visible.first == "[", visible.last == "]" else { return visible.isEmpty ? [] : [try ScriptHandler(text)] }
-        let document = try? ConfigurationDocument.parse("Handlers = \(text)".utf8, fileSystem: NoConfigurationFiles())
-        guard document?.root.statements.count == 1, case .array(let elements) = document?.value(at: "Handlers")?.content,
+        guard visible.first == "[", visible.last == "]" else { return visible.isEmpty ? [] : [text] }
+        let document = try? ConfigurationDocument.parse("List = \(text)".utf8, fileSystem: NoConfigurationFiles())
+        guard document?.root.statements.count == 1, case .array(let elements) = document?.value(at: "List")?.content,
             elements.allSatisfy({ $0.text != nil })
-        else {
-            throw ValueProblem(code: .wrongType, expected: "a list such as [\"user=a.sh\", \"query=b.sh\"]", found: text.quotedForError)
+        else { throw ValueProblem(code: .wrongType, expected: "a list such as \(example)", found: text.quotedForError) }
+        return elements.compactMap(\.text)
+    }
+
+    /// Reads the text of the key `Handlers`.
+    static func list(_ text: String) throws(ValueProblem) -> [ScriptHandler] {
+        let texts = try texts(in: text, example: "[\"user=a.sh\", \"query=b.sh\"]")
+        guard texts.count <= countMax else {
+            throw ValueProblem(code: .outOfRange, expected: "at most \(countMax) handlers", found: "\(texts.count)")
         }
-        guard elements.count <= countMax else {
-            throw ValueProblem(code: .outOfRange, expected: "at most \(countMax) handlers", found: "\(elements.count)")
-        }
-        return try elements.compactMap(\.text).map { text throws(ValueProblem) in try ScriptHandler(text) }
+        return try texts.map { text throws(ValueProblem) in try ScriptHandler(text) }
     }
 }
 

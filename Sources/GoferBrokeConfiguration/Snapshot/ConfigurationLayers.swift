@@ -78,7 +78,8 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         for (provider, source) in zip(providers, sources) {
             if let text = try? provider.value(forKey: absolute, type: .string).value?.content, case .string(let text) = text {
                 // As if it were not given: the next layer counts, not the default. In a file an empty list is a list.
-                if text.isEmpty, key.type.emptyMeansDefault || ((key.type.isList || key.isTags) && source(key) != file) { continue }
+                let isList = key.type.isList || key.isTags || key.takesServiceEntries
+                if text.isEmpty, key.type.emptyMeansDefault || (isList && source(key) != file) { continue }
                 return (text, source(key))
             }
         }
@@ -161,7 +162,9 @@ extension ConfigReader {
                 // These strings come from a program or a parsed file, so quotes in them are ordinary characters.
                 return value.map { TagText.quoted($0.withoutStrayPadding) }.joined(separator: ",")
             }
-            if key.takesHandlers, let value = try? await fetchStringArray(forKey: name) { return ScriptHandler.joined(value) }
+            if key.takesHandlers || key.takesServiceEntries, let value = try? await fetchStringArray(forKey: name) {
+                return ScriptHandler.joined(value)
+            }
             if let value = try? await fetchStringArray(forKey: name) { return SeedSource.joined(value) }
             throw ConfigurationError(.wrongType, key: key.path, expected: key.type.expectation, found: "\(error)")
         }

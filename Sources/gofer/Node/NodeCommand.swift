@@ -135,7 +135,8 @@ struct NodeCommand: AsyncParsableCommand {
         name: .long,
         help: ArgumentHelp(
             "A shell command to run for events. The filter is member-join, member-leave, member-failed, member-update, member-reap, "
-                + "user[:NAME], query[:NAME], change[:GROUP] or shared[:GROUP]. Can be repeated. See docs/HANDLERS.md.",
+                + "user[:NAME], query[:NAME], change[:GROUP], shared[:GROUP] or service[:NAME]. Can be repeated. "
+                + "See docs/HANDLERS.md.",
             valueName: "[filter=]command"
         )
     )
@@ -147,6 +148,7 @@ struct NodeCommand: AsyncParsableCommand {
     var showConfig = false
     @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
     @OptionGroup var go: GoOptions
+    @OptionGroup(title: "Services") var services: NodeServiceOptions
     @OptionGroup(title: "Security") var security: NodeSecurityOptions
 
     /// The flags that were given.
@@ -174,6 +176,7 @@ struct NodeCommand: AsyncParsableCommand {
             flags.minimumMembers = self.minimumMembers
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
+            flags.services = try self.services.settings()
             flags.security = self.security.given
             try self.go.apply(to: &flags)
             return flags

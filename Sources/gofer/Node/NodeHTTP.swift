@@ -9,17 +9,27 @@ internal import Logging
 enum NodeHTTP {
     /// The keys that a value of `--http` sets.
     static func settings(of text: String?) throws(CommandFailure) -> [(flag: String, key: String, value: String?)] {
+        try self.settings(of: text, flag: "--http", keyPrefix: "HTTP", loopback: "localhost")
+    }
+
+    /// The keys that a flag of the form `[HOST:]PORT` sets: `keyPrefix` followed by `Host` and by `Port`.
+    static func settings(
+        of text: String?,
+        flag: String,
+        keyPrefix: String,
+        loopback: String
+    ) throws(CommandFailure) -> [(flag: String, key: String, value: String?)] {
         guard let text else { return [] }
-        if text == "off" { return [("--http", "HTTPPort", text)] }
+        if text == "off" { return [(flag, keyPrefix + "Port", text)] }
         let colon = text.lastIndex(of: ":")
         let port = colon.map { String(text[text.index(after: $0)...]) } ?? text
         var host = colon.map { String(text[..<$0]) } ?? ""
         let isBracketed = host.hasPrefix("[") && host.hasSuffix("]")
         guard UInt16(port) != nil, isBracketed ? host.count > 2 : !host.contains(":") else {
-            throw .usage("--http: expected HOST:PORT, [IPV6]:PORT, a port from 0 to 65535 or off, found \(text.quoted)")
+            throw .usage("\(flag): expected HOST:PORT, [IPV6]:PORT, a port from 0 to 65535 or off, found \(text.quoted)")
         }
         if isBracketed { host = String(host.dropFirst().dropLast()) }
-        return [("--http", "HTTPHost", host.isEmpty ? "localhost" : host), ("--http", "HTTPPort", port)]
+        return [(flag, keyPrefix + "Host", host.isEmpty ? loopback : host), (flag, keyPrefix + "Port", port)]
     }
 
     /// Nil if the server is off.

@@ -28,6 +28,8 @@ struct NodeFlags: Sendable, Equatable {
     var tags: [String] = []
     var http: String?
     var usesHTTPTLS = false
+    /// What ``NodeServiceOptions`` set.
+    var services: [NodeServiceOptions.Setting] = []
     /// The values of ``NodeSecurityOptions``, by flag.
     var security: [String: String] = [:]
 
@@ -70,7 +72,8 @@ struct NodeFlags: Sendable, Equatable {
         for setting in security where setting.value?.allSatisfy(\.isWhitespace) == true {
             throw .usage("\(setting.flag) is empty; give a value or omit the option")
         }
-        let settings = try self.nodeSettings + [self.tagSetting()] + security + NodeHTTP.settings(of: self.http)
+        let services = self.services.map { (flag: $0.flag, key: $0.key, value: Optional($0.value)) }
+        let settings = try self.nodeSettings + [self.tagSetting()] + security + NodeHTTP.settings(of: self.http) + services
         return try NodeFlags.checked(settings, NodeConfiguration.self)
     }
 

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// The rules for service names and for the domain that they appear under.
+
+package enum ServiceName {
+    /// A DNS label may have 63 bytes, but the name must fit into a tag key after `service.`.
+    package static let sizeMax = TagList.keySizeMax - "service.".utf8.count
+
+    /// Why this is not a service name; nil if it is one. Names are compared in lower case.
+    package static func reasonToRefuse(_ name: String) -> String? {
+        problem(with: name).map { "expected \($0.expected), found \($0.found)" }
+    }
+
+    /// A port from 1 to 65535, written with digits alone.
+    package static func port(_ text: String) -> UInt16? {
+        Endpoint.port(text).flatMap { $0 > 0 ? $0 : nil }
+    }
+
+    /// Reads `NAME=PORT` entries, as the key `Services` does.
+    package static func parse(_ entries: [String]) throws(ConfigurationError) -> [String: UInt16] {
+        try NodeConfiguration().setting(key: "Services", to: ScriptHandler.joined(entries), isRunning: false).services.ports
+    }
+
+    private static func isLabel(_ text: String) -> Bool {
+        let hyphen = UInt8(ascii: "-")
+        return !text.isEmpty && text.utf8.first != hyphen && text.utf8.last != hyphen
+            && text.utf8.allSatisfy { $0 == hyphen || (0x30...0x39).contains($0) || (0x61...0x7A).contains($0 | 0x20) }
+    }
+
+    static func problem(with name: String) -> ValueProblem? {
+        guard !isLabel(name) || name.utf8.count > sizeMax else { return nil }
+        let expected =
+            isLabel(name)
+            ? "a service name of at most \(sizeMax) characters, because it is part of a tag key"
+            : "a service name of letters, digits and inner hyphens, because it becomes a DNS label"
+        return ValueProblem(code: .outOfRange, expected: expected, found: name.quotedForError)
+    }
+
+    /// Splits `NAME=VALUE`, and returns the name in lower case.
+    static func entry(_ text: String, form: String) throws(ValueProblem) -> (name: String, value: String) {
+        let parts = text.unicodeScalars.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map { String($0) }
+        guard parts.count == 2, !parts[0].unicodeScalars.contains(":") else {
+            throw ValueProblem(code: .wrongType, expected: form, found: text.quotedForError)
+        }
+        let name = TagText.trimmed(parts[0])
+        if let problem = problem(with: name) { throw problem }
+        return (name.lowercased(), TagText.trimmed(parts[1]))
+    }
+
+    /// Reads entries that are separated by commas, or a list in square brackets.
+    static func ports(in text: String) throws(ValueProblem) -> [String: UInt16] {
+        var ports: [String: UInt16] = [:]
+        let entries = try ScriptHandler.texts(in: text, example: "[\"web=8000\", \"api=9000\"]").flatMap {
+            $0.unicodeScalars.split(separator: ",", omittingEmptySubsequences: $0.contains("=")).map { String($0) }
+        }
+        for entry in entries {
+            let (name, value) = try self.entry(entry, form: "NAME=PORT, such as web=8000")
+            guard let port = self.port(value) else {
+                throw ValueProblem(code: .outOfRange, expected: "a port from 1 to 65535 for \(name)", found: value.quotedForError)
+            }
+            if let other = ports.updateValue(port, forKey: name), other != port {
+                let hint = "a node has one instance of each service; use another name or another node"
+                throw ValueProblem(code: .outOfRange, expected: "one port for \(name)", found: "\(other) and \(port)", hint: hint)
+            }
+        }
+        guard ports.count <= TagList.countMax else {
+            throw ValueProblem(code: .outOfRange, expected: "at most \(TagList.countMax) services", found: "\(ports.count)")
+        }
+        return ports
+    }
+
+    /// In lower case, without dots at its ends. The limit leaves room for the labels in front of it.
+    static func domain(_ text: String) throws(ValueProblem) -> String {
+        var labels = TagText.trimmed(text).unicodeScalars.split(separator: ".", omittingEmptySubsequences: false).map { String($0) }
+        if labels.count > 1, labels.last == "" { labels.removeLast() }
+        if labels.count > 1, labels.first == "" { labels.removeFirst() }
+        let domain = labels.joined(separator: ".").lowercased()
+        guard domain.utf8.count <= 128, labels.allSatisfy({ isLabel($0) && $0.utf8.count <= 63 }) else {
+            let expected = "a domain of at most 128 letters, digits, hyphens and dots, such as shop.internal"
+            throw ValueProblem(code: .outOfRange, expected: expected, found: text.quotedForError)
+        }
+        return domain
+    }
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+// The keys for the services, health checks and DNS server of `gofer node`.
+
+extension NodeConfiguration {
+    /// A node in an application ignores these. It publishes a service by setting its tag.
+    package struct Services: Sendable, Hashable {
+        /// By service name, in lower case.
+        package var ports: [String: UInt16] = [:]
+        package var checks: [ServiceCheck] = []
+        /// From the start of one run of a check to the start of the next.
+        package var interval = Duration.seconds(2)
+        package var timeout = Duration.seconds(2)
+        /// The failures in a row that withdraw a service.
+        package var failures = 2
+        /// The successes in a row that offer a service.
+        package var successes = 1
+        /// Empty means the system's trust store.
+        package var tlsCAFile = ""
+        package var verifiesTLS = true
+
+        package init() {}
+
+        // The texts are checked before they are set.
+        var portsText: String {
+            get { ports.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",") }
+            set { ports = (try? ServiceName.ports(in: newValue)) ?? [:] }
+        }
+
+        var checksText: String {
+            get { ScriptHandler.joined(checks.map(\.text)) }
+            set { checks = (try? ServiceCheck.list(newValue)) ?? [] }
+        }
+    }
+
+    package struct DNS: Sendable, Hashable {
+        /// Nil turns the server off.
+        package var port: UInt16?
+        package var host = "127.0.0.1"
+        /// In lower case, without a final dot.
+        package var domain = "gofer"
+        var lifetime = Duration.zero
+
+        package init() {}
+
+        /// In seconds.
+        package var timeToLive: Int {
+            get { Int(lifetime.components.seconds) }
+            set { lifetime = .seconds(newValue) }
+        }
+    }
+
+    static let serviceSettings: [Setting<NodeConfiguration>] = [
+        .name(
+            "Services",
+            \.services.portsText,
+            bytes: 0...4_096,
+            .live,
+            "The services of this node as `NAME=PORT,NAME=PORT`, or as a block in a file; see [SERVICES.md](SERVICES.md)"
+        ),
+        .name(
+            "Checks",
+            \.services.checksText,
+            bytes: 0...65_536,
+            .live,
+            "One health check as `NAME=URL` or `NAME=exec:COMMAND`, or a list or block of up to 64"
+        ),
+        .duration("CheckInterval", \.services.interval, checkTimes, .live, "Time between two runs of a check"),
+        .duration("CheckTimeout", \.services.timeout, checkTimes, .live, "A check that takes longer has failed"),
+        .integer("CheckFailures", \.services.failures, 1...100, .live, "Failed checks in a row that withdraw a service"),
+        .integer("CheckSuccesses", \.services.successes, 1...100, .live, "Passed checks in a row that offer a service"),
+        .name(
+            "CheckCAFile",
+            \.services.tlsCAFile,
+            bytes: 0...4_096,
+            .live,
+            "A PEM file with the authorities that HTTPS checks trust, instead of the system's"
+        ),
+        .boolean("CheckVerifyTLS", \.services.verifiesTLS, .live, "Whether HTTPS checks verify the server's certificate"),
+        .optionalPort("DNSPort", \.dns.port, .restart, "The UDP and TCP port of the DNS server"),
+        .host("DNSHost", \.dns.host, .restart, "The address that the DNS server listens on"),
+        .name("DNSDomain", \.dns.domain, .restart, "The domain that the DNS server answers for"),
+        .duration(
+            "DNSTimeToLive",
+            \.dns.lifetime,
+            .zero ... .seconds(86_400),
+            .restart,
+            "How long resolvers may cache an answer, in whole seconds"
+        ),
+    ]
+
+    private static let checkTimes = Duration.milliseconds(50) ... .seconds(3_600)
+}
+
+extension ConfigurationKey {
+    /// Whether the value is a list of `NAME=VALUE`, which a file may also write as a block.
+    var takesServiceEntries: Bool { document == .node && (path == "Services" || path == "Checks") }
+
+    /// The canonical value of a key above that has a syntax of its own, and nil for other keys.
+    func serviceValue(of text: String) throws(ValueProblem) -> SettingValue? {
+        guard document == .node else { return nil }
+        var services = NodeConfiguration.Services()
+        switch path {
+        case "Services":
+            services.ports = try ServiceName.ports(in: text)
+            return try type.value(of: services.portsText)
+        case "Checks":
+            services.checks = try ServiceCheck.list(text)
+            return try type.value(of: services.checksText)
+        case "DNSDomain": return try type.value(of: try ServiceName.domain(text))
+        case "DNSTimeToLive":
+            let value = try type.value(of: text)
+            guard case .duration(let time) = value, time.components.attoseconds != 0 else { return value }
+            throw ValueProblem(code: .outOfRange, expected: "whole seconds", found: text.quotedForError)
+        default: return nil
+        }
+    }
+
+    /// Reads a list or block of `Services` or `Checks`, so that an error points at its entry.
+    func serviceEntries(in value: ConfigurationValue) throws(ValueProblem) -> SettingValue {
+        var entries: [(name: String?, value: ConfigurationValue)] = []
+        switch value.content {
+        case .scalar(let scalar): return try self.value(of: scalar.text)
+        case .array(let elements): entries = elements.map { (nil, $0) }
+        case .block(let block):
+            for statement in block.statements {
+                if path == "Checks", case .array(let elements) = statement.value.content {
+                    entries += elements.map { (statement.key, $0) }
+                } else {
+                    entries.append((statement.key, statement.value))
+                }
+            }
+        }
+        let texts = try entries.map { name, value throws(ValueProblem) -> String in
+            do throws(ValueProblem) {
+                guard let text = value.text else {
+                    let example = path == "Checks" ? "web = \"http://127.0.0.1:8000/health\"" : "web = 8000"
+                    throw ValueProblem(code: .wrongType, expected: "entries such as \(example)", found: value.shown)
+                }
+                let entry = name.map { "\($0)=\(text)" } ?? text
+                _ = try self.value(of: ScriptHandler.joined([entry]))
+                return entry
+            } catch {
+                throw ValueProblem(placed: error.error(at: value.position, key: path))
+            }
+        }
+        return try self.value(of: ScriptHandler.joined(texts))
+    }
+}
