@@ -110,6 +110,7 @@ let package = Package(
         .target(
             name: "GoferBrokeHTTP",
             dependencies: [
+                "COpenSSL",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 .product(name: "Instrumentation", package: "swift-distributed-tracing"),

@@ -114,7 +114,7 @@ final class OTLPExporter: @unchecked Sendable {
         self.backoffTimer.take()?.cancel()
         self.batch?.attemptCount += 1
         guard let batch = self.batch else { return }
-        OTLPRequest.post(batch.body, settings: self.settings, version: CoreVersion.text, on: self.loop)
+        OTLPRequest.post(batch.body, settings: self.settings, on: self.loop)
             .whenSuccess { self.handle($0, of: batch) }
     }
 

@@ -1,22 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// One POST to a collector, on a connection of its own, and what its answer means.
+// One POST to a collector, and what its answer means.
 
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
 #else
     internal import Foundation
-#endif
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#elseif canImport(Darwin)
-    internal import Darwin
 #endif
 
 enum OTLPOutcome: Sendable {
@@ -27,35 +18,21 @@ enum OTLPOutcome: Sendable {
 }
 
 enum OTLPRequest {
-    /// For the head and the body together, in bytes.
-    static let responseSizeMax = 64 * 1024
-
-    /// The future succeeds within the settings' timeout, and never fails. No outcome quotes the response, which may repeat our headers.
-    static func post(_ body: ByteBuffer, settings: OTLPSettings, version: String, on loop: any EventLoop) -> EventLoopFuture<OTLPOutcome> {
-        let timeout = TimeAmount.milliseconds(Int64(settings.timeoutMilliseconds))
-        let deadline = NIODeadline.now() + timeout
-        let head = self.head(settings, version: version, bodySize: body.readableBytes)
-        let connected = ClientBootstrap(group: loop).connectTimeout(timeout)
-            .connect(host: settings.endpoint.host, port: settings.endpoint.port)
-        let answered = connected.flatMapThrowing { channel -> EventLoopFuture<OTLPOutcome> in
-            guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
-            let pipeline = channel.pipeline.syncOperations
-            try pipeline.addHandler(ResponseSizeLimit())
-            try pipeline.addHTTPClientHandlers()
-            let promise = loop.makePromise(of: OTLPOutcome.self)
-            try pipeline.addHandler(ResponseReader(encoding: settings.encoding, promise: promise))
-            let timer = loop.scheduleTask(deadline: deadline) { channel.pipeline.fireErrorCaught(ResponseError.timedOut) }
-            promise.futureResult.whenComplete { _ in timer.cancel() }
-            channel.write(HTTPClientRequestPart.head(head), promise: nil)
-            channel.write(HTTPClientRequestPart.body(.byteBuffer(body)), promise: nil)
-            channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
-            return promise.futureResult
+    /// Call it on `loop`. The future succeeds within the settings' timeout, and never fails.
+    /// No outcome quotes the response, which may repeat our headers.
+    static func post(_ body: ByteBuffer, settings: OTLPSettings, on loop: any EventLoop) -> EventLoopFuture<OTLPOutcome> {
+        let timeout = Duration.milliseconds(settings.timeoutMilliseconds)
+        let client = HTTPClient(host: settings.endpoint.host, port: settings.endpoint.port, timeout: timeout)
+        return ClientExchange(client: client, loop: loop).send(self.head(settings, bodySize: body.readableBytes), body: body).map {
+            switch $0 {
+            case .success(let response): self.outcome(of: response, encoding: settings.encoding)
+            case .failure(let failure): self.outcome(of: failure)
+            }
         }
-        return answered.flatMap { $0 }.recover { .retry(reason: "cannot connect: \(self.describe($0))", afterSeconds: nil) }
     }
 
-    private static func head(_ settings: OTLPSettings, version: String, bodySize: Int) -> HTTPRequestHead {
-        var headers = HTTPHeaders([("Host", settings.endpoint.authority), ("User-Agent", "goferbroke/\(version)")])
+    private static func head(_ settings: OTLPSettings, bodySize: Int) -> HTTPRequestHead {
+        var headers = HTTPClient.headers(authority: settings.endpoint.authority)
         for (name, value) in settings.headers { headers.replaceOrAdd(name: name, value: value) }
         // The settings cannot change how the body is framed or encoded.
         headers.remove(name: "Transfer-Encoding")
@@ -66,13 +43,36 @@ enum OTLPRequest {
         return HTTPRequestHead(version: .http1_1, method: .POST, uri: settings.endpoint.target, headers: headers)
     }
 
-    private static func describe(_ error: any Error) -> String {
-        if let error = error as? NIOConnectionError {
-            return error.connectionErrors.first.map { self.describe($0.error) } ?? "the host name has no address"
+    private static func outcome(of response: HTTPClient.Response, encoding: OTLPEncoding) -> OTLPOutcome {
+        let reason = "HTTP status \(response.status)"
+        switch response.status {
+        case 200...299:
+            guard let interruption = response.interruption else {
+                return .accepted(rejectedCount: self.rejectedCount(in: response.body, encoding: encoding) ?? 0)
+            }
+            // After a status of success, a retry would duplicate the spans.
+            return [.tooLarge, .notHTTP].contains(interruption) ? self.outcome(of: interruption) : .accepted(rejectedCount: 0)
+        case 429, 502, 503, 504: return .retry(reason: reason, afterSeconds: response.header("Retry-After").flatMap { self.retryAfter($0) })
+        default: return .failed(reason: reason)
         }
-        if case ChannelError.connectTimeout = error { return "timed out" }
-        if let error = error as? IOError { return String(cString: strerror(error.errnoCode)).lowercased() }
-        return "\(error)"
+    }
+
+    private static func outcome(of failure: HTTPClient.Failure) -> OTLPOutcome {
+        switch failure {
+        case .cannotConnect(let reason), .tls(let reason): .retry(reason: "cannot connect: \(reason)", afterSeconds: nil)
+        case .timedOut: .retry(reason: "no response in time", afterSeconds: nil)
+        case .connectionLost, .cancelled: .retry(reason: "the connection was lost", afterSeconds: nil)
+        case .notHTTP: .failed(reason: "the response is not HTTP/1.1; this may be the collector's gRPC port")
+        case .tooLarge: .failed(reason: "the response is larger than \(HTTPClient.responseSizeMax) bytes")
+        }
+    }
+
+    /// The field `partial_success.rejected_spans` of the response, which has the encoding of the request.
+    private static func rejectedCount(in body: [UInt8], encoding: OTLPEncoding) -> Int? {
+        guard encoding == .protobuf else { return (try? JSONDecoder().decode(ExportResponse.self, from: Data(body)))?.rejectedCount }
+        guard let partial = Protobuf.content(ofField: 1, in: body[...]), var count = Protobuf.content(ofField: 1, in: partial)
+        else { return nil }
+        return Protobuf.takeVarint(&count).map { Int(truncatingIfNeeded: $0) }
     }
 
     /// The seconds that a Retry-After header asks for. It holds a number, or a date such as `Sun, 06 Nov 1994 08:49:37 GMT`.
@@ -92,89 +92,6 @@ enum OTLPRequest {
             second: numbers[4]
         )
         return calendar.date(from: parts).map { Int(max(0, $0.timeIntervalSince(now)).rounded(.up)) }
-    }
-}
-
-private enum ResponseError: Error {
-    case timedOut
-    case tooLarge
-}
-
-/// Counts bytes before the HTTP parser, so that endless headers are bounded too.
-private final class ResponseSizeLimit: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    private var size = 0
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        self.size += self.unwrapInboundIn(data).readableBytes
-        guard self.size <= OTLPRequest.responseSizeMax else { return context.fireErrorCaught(ResponseError.tooLarge) }
-        context.fireChannelRead(data)
-    }
-}
-
-private final class ResponseReader: ChannelInboundHandler {
-    typealias InboundIn = HTTPClientResponsePart
-
-    private let encoding: OTLPEncoding
-    private var promise: EventLoopPromise<OTLPOutcome>?
-    private var isAccepted = false
-    private var body: [UInt8] = []
-
-    init(encoding: OTLPEncoding, promise: EventLoopPromise<OTLPOutcome>) {
-        self.encoding = encoding
-        self.promise = promise
-    }
-
-    /// The field `partial_success.rejected_spans` of the response, which has the encoding of the request.
-    private var rejectedCount: Int? {
-        guard self.encoding == .protobuf else {
-            return (try? JSONDecoder().decode(ExportResponse.self, from: Data(self.body)))?.rejectedCount
-        }
-        guard let partial = Protobuf.content(ofField: 1, in: self.body[...]), var count = Protobuf.content(ofField: 1, in: partial)
-        else { return nil }
-        return Protobuf.takeVarint(&count).map { Int(truncatingIfNeeded: $0) }
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        switch self.unwrapInboundIn(data) {
-        case .head(let head):
-            let reason = "HTTP status \(head.status.code)"
-            switch head.status.code {
-            case 200...299: self.isAccepted = true
-            case 429, 502, 503, 504:
-                let seconds = head.headers.first(name: "Retry-After").flatMap { OTLPRequest.retryAfter($0) }
-                self.finish(.retry(reason: reason, afterSeconds: seconds), context)
-            default: self.finish(.failed(reason: reason), context)
-            }
-        case .body(let buffer): self.body += buffer.readableBytesView
-        case .end: self.finish(.accepted(rejectedCount: self.rejectedCount ?? 0), context)
-        }
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        if error as? ResponseError == .tooLarge {
-            self.finish(.failed(reason: "the response is larger than \(OTLPRequest.responseSizeMax) bytes"), context)
-        } else if let error = error as? HTTPParserError, error != .invalidEOFState {
-            self.finish(.failed(reason: "the response is not HTTP/1.1; this may be the collector's gRPC port"), context)
-        } else {
-            self.lose(error is ResponseError ? "no response in time" : "the connection was lost", context)
-        }
-    }
-
-    func channelInactive(context: ChannelHandlerContext) {
-        self.lose("the connection was lost", context)
-    }
-
-    private func lose(_ reason: String, _ context: ChannelHandlerContext) {
-        // After a status of success, a retry would duplicate the spans.
-        self.finish(self.isAccepted ? .accepted(rejectedCount: 0) : .retry(reason: reason, afterSeconds: nil), context)
-    }
-
-    private func finish(_ outcome: OTLPOutcome, _ context: ChannelHandlerContext) {
-        guard let promise = self.promise.take() else { return }
-        context.close(promise: nil)
-        promise.succeed(outcome)
     }
 }
 

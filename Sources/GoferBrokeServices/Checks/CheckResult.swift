@@ -1,12 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
+// The outcome of one run of a health check.
 
-/// The result of one run of a health check.
+/// Whether a check passed, and why.
 package struct CheckResult: Sendable, Hashable {
+    /// The most bytes of a response body or of a command's output that ``output`` quotes.
+    static let quoteSizeMax = 1024
+
     package var passed: Bool
-    /// The cause, followed by the start of what the server or command wrote.
+    /// One line without control characters: the cause, and then the start of the response body or of the command's output.
     package var output: String
 
     package init(passed: Bool, output: String) {
         (self.passed, self.output) = (passed, output)
+    }
+
+    init(passed: Bool, cause: String, quoting bytes: [UInt8] = []) {
+        let quote = Self.line(bytes.prefix(Self.quoteSizeMax))
+        self.init(passed: passed, output: Self.line(cause.utf8) + (quote.isEmpty ? "" : ": \(quote)"))
+    }
+
+    /// The text goes into tags, logs and terminals, so each run of spaces and unprintable characters becomes one space.
+    private static func line(_ bytes: some Collection<UInt8>) -> String {
+        let words = String(decoding: bytes, as: UTF8.self).unicodeScalars.split {
+            $0.properties.isWhitespace || $0 == "\u{FFFD}" || [.control, .format].contains($0.properties.generalCategory)
+        }
+        return words.map { String($0) }.joined(separator: " ")
     }
 }
