@@ -84,8 +84,10 @@ need_packages() {
     [ ${#missing[@]} -gt 0 ] || return 0
     say "installing system packages with apt-get: ${missing[*]}"
     # Debian would start these as unauthenticated servers on all addresses. The tests need only the programs.
-    for package in serf prometheus; do
-        [[ " ${missing[*]} " == *" $package "* && -d /run/systemd/system ]] || continue
+    for package in serf prometheus haproxy nginx; do
+        [[ " ${missing[*]/nginx-light/nginx} " == *" $package "* && -d /run/systemd/system ]] || continue
+        # nginx-light may be missing where nginx itself is installed and in use.
+        ! has_package "$package" || continue
         say "masking $package.service, so that the package starts no server"
         as_root systemctl mask "$package.service" >>"$log" 2>&1 || die "systemctl mask $package.service failed, see $log"
     done
@@ -112,13 +114,13 @@ need_ruff() { need_pip_package "$lint_scratch/venv" ruff 0.17.8; }
 need_gunicorn() { need_pip_package "$c_scratch/gunicorn" gunicorn 27.0.1; }
 need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 
-# What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc.
-demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev)
+# What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc and ldns.
+demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev libldns-dev)
 # What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
 # of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
 # an independent TLS peer, a name server, a tool that empties the tables of a NAT router, Serf, whose scripts must run unchanged,
 # what the Go and Python packages are built with, and the consumers of the metrics, the web page and the OpenAPI file,
-# an HTTP client and a proxy.
+# an HTTP client, two proxies, and two DNS clients.
 test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
     clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf golang-go python3-dev patchelf
-    prometheus chromium chromium-driver fonts-dejavu-core python3-jsonschema curl haproxy)
+    prometheus chromium chromium-driver fonts-dejavu-core python3-jsonschema curl haproxy nginx-light bind9-dnsutils dnsperf)

@@ -5,7 +5,7 @@
 
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libc-ares-dev libmimalloc-dev libssl-dev libuv1-dev pkg-config
+    && apt-get install -y --no-install-recommends libc-ares-dev libldns-dev libmimalloc-dev libssl-dev libuv1-dev pkg-config
 WORKDIR /src
 COPY . .
 # The commit that `gofer version` prints. The build context has no .git.
@@ -14,7 +14,7 @@ RUN built=$(scripts/package --build-only) && strip -o /gofer "$built" && cp "${b
 
 FROM debian:12-slim
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libc-ares2 libmimalloc2.0 libssl3 libuv1 \
+    && apt-get install -y --no-install-recommends libc-ares2 libldns3 libmimalloc2.0 libssl3 libuv1 \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 65532 gofer \
     && useradd --no-log-init --uid 65532 --gid 65532 --home-dir /var/lib/gofer --shell /usr/sbin/nologin gofer \

@@ -79,6 +79,9 @@ stage_file-spread() { integration_tests test_file_spread; }
 # A handler keeps a folder of backends through a burst, a restart, a partition and a rolling restart. Only in a long run.
 stage_backend-folder() { integration_tests test_backend_folder; }
 
+# The DNS server with 200 instances, and beside dnsmasq under dnsperf. It measures time, so it runs alone, and only in a long run.
+stage_dns-load() { integration_tests test_dns_load; }
+
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
     local mode=debug

@@ -5,6 +5,7 @@ internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
+internal import GoferBrokeServices
 internal import Logging
 internal import ServiceLifecycle
 internal import Synchronization
@@ -214,8 +215,9 @@ struct NodeCommand: AsyncParsableCommand {
             await node.shutdown()
             throw CommandFailure(error)
         }
+        let dns = try await NodeDNS.start(on: node)
         let http = try await NodeHTTP.start(on: node)
-        NodeCommand.logDoors(node, logger, http: http?.address)
+        NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.server.address)
         let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager) {
             () throws(CommandFailure) in
@@ -233,7 +235,8 @@ struct NodeCommand: AsyncParsableCommand {
             gracefulShutdownSignals: [.sigterm, .sigint],
             logger: quiet
         )
-        // Services stop in reverse order, so the server answers while the node leaves.
+        // Services stop in reverse order, so the servers answer while the node leaves.
+        if let dns { group.services.insert(.init(service: dns), at: 0) }
         if let http { group.services.insert(.init(service: http), at: 0) }
         do {
             try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
@@ -309,12 +312,13 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     /// Says where clients find the node, unless its configuration wants no such line.
-    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil) {
+    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil, dns: Endpoint? = nil) {
         guard !node.nodeConfiguration.isStartupMessageOff else { return }
         var metadata: Logger.Metadata = ["node": "\(node.name)", "cluster": "\(node.cluster)"]
         if let port = node.clientPort { metadata["clients"] = "\(Endpoint(host: node.nodeConfiguration.host, port: port))" }
         if let path = node.clientSocketPath { metadata["client-socket"] = "\(path)" }
         if let http { metadata["http"] = "\(node.nodeConfiguration.http.usesTLS ? "https://" : "")\(http)" }
+        if let dns { metadata["dns"] = "\(dns)" }
         logger.info("node started", metadata: metadata.merging(node.security.logMetadata) { first, _ in first })
     }
 }

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer node --dns
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import GoferBrokeServices
+internal import ServiceLifecycle
+
+/// The DNS server as a member of the node's service group.
+struct NodeDNS: Service {
+    let server: DNSServer
+
+    /// Starts the server if it is configured. Shuts the node down if that fails.
+    static func start(on node: GossipNode) async throws(CommandFailure) -> NodeDNS? {
+        let dns = node.nodeConfiguration.dns
+        guard let port = dns.port else { return nil }
+        let resolver = HostResolver()
+        do {
+            let endpoint = Endpoint(host: dns.host, port: port)
+            let server = try await DNSServer(node: node, listeningOn: endpoint, domain: dns.domain, timeToLive: dns.timeToLive) {
+                await resolver.address(of: $0)
+            }
+            return NodeDNS(server: server)
+        } catch {
+            var explained = error
+            explained.reason += "; choose another address with --dns"
+            await node.shutdown()
+            throw CommandFailure(explained)
+        }
+    }
+
+    func run() async {
+        await cancelWhenGracefulShutdown { await self.server.run() }
+    }
+}
