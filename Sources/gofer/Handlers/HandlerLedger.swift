@@ -174,7 +174,7 @@ extension ScriptHandler.Filter {
     /// Whether its events are in the state file.
     var hasState: Bool {
         switch self {
-        case .member, .change, .shared: true
+        case .member, .change, .shared, .service: true
         case .user, .query: false
         }
     }
