@@ -11,8 +11,23 @@ extension SharedChecker {
         // A node that has not joined publishes nothing, so there is no cluster to check.
         guard self.simulation.running.contains(where: \.isJoined), !self.running.isEmpty else { return self.note("no_keeper_left") }
         _ = self.simulation.run(within: FaultScenario.calmBound, step: .milliseconds(500)) { self.unsettled() == nil }
+        if self.unsettled()?.check == .purge, self.running.allSatisfy(self.waitsForDeadMember) {
+            self.note("purge_waited_for_a_dead_member")
+            for process in self.running {
+                self.simulation.forgetDepartedMembers(at: process.place)
+            }
+            _ = self.simulation.run(within: FaultScenario.calmBound, step: .milliseconds(500)) { self.unsettled() == nil }
+        }
         if let failure = self.unsettled() { return self.report(failure.check, at: failure.process, failure.text) }
         self.checkSurvival()
+    }
+
+    /// Whether the node must not purge, because a dead member may have the rest of a transfer that was cut.
+    private func waitsForDeadMember(_ process: SharedProcess) -> Bool {
+        guard let engine = process.place.engine else { return false }
+        func has(_ flag: DeltaLabel, _ name: String) -> Bool { engine.delta(lane: .system, group: "shared", key: flag, from: name) != nil }
+        return has("partial", process.place.name) && engine.members.contains { $0.status == .dead }
+            && engine.members.contains { has("cut", $0.name) }
     }
 
     /// Every node must show the greatest write that any running node has had, in this process or through its directory.
