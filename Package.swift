@@ -250,6 +250,7 @@ let package = Package(
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
+                "GoferBrokeServices",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

@@ -50,7 +50,7 @@ struct Gofer: AsyncParsableCommand {
         version: CoreVersion.text,
         subcommands: [
             NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
-            WatchCommand.self, SharedCommand.self,
+            WatchCommand.self, SharedCommand.self, ServicesCommand.self,
             EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
             JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
             TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, FileCommand.self, SimulateCommand.self,

@@ -3,6 +3,7 @@
 
 import GoferBrokeConfiguration
 import GoferBrokeMembership
+import GoferBrokeServices
 import Logging
 import Testing
 
@@ -66,6 +67,9 @@ struct KeyConsumerTests {
     }
     /// What ``ScriptHandlers`` reads. Tests/integration/test_handlers.py shows the effect of each key.
     private static let scripts: Consumer = { _, node in String(describing: node.scripts) }
+    /// Tests/integration/test_services.py, test_service_checks.py and test_dns_server.py show the effect of each key.
+    private static let services: Consumer = { _, node in String(describing: ServiceTable(node).settings) }
+    private static let dns: Consumer = { _, node in String(describing: node.dns) }
     private static let files: Consumer = { _, node in String(describing: FileService.options(node)) }
     private static let http: Consumer = { _, node in String(describing: NodeHTTP.options(node)) }
     private static let httpOnAPort: Consumer = { cluster, node in
@@ -161,6 +165,18 @@ struct KeyConsumerTests {
         "node HTTPHost": httpOnAPort,
         "node HTTPAllowedHosts": httpOnAPort,
         "node HTTPUseTLS": httpOnAPort,
+        "node Services": services,
+        "node Checks": services,
+        "node CheckInterval": services,
+        "node CheckTimeout": services,
+        "node CheckFailures": services,
+        "node CheckSuccesses": services,
+        "node CheckCAFile": services,
+        "node CheckVerifyTLS": services,
+        "node DNSPort": dns,
+        "node DNSHost": dns,
+        "node DNSDomain": dns,
+        "node DNSTimeToLive": dns,
         "node FileQuota": files,
         "node FileRateLimit": files,
         "node Internal.LogOutput": log,
@@ -199,7 +215,8 @@ struct KeyConsumerTests {
         case .integer(let range), .size(let range): return "\(range.lowerBound + 1)"
         case .float(let range): return "\(range.upperBound)"
         case .duration(let range, _): return "\(Quantity.microseconds(range.upperBound))us"
-        case .name: return key.path == "Tags" ? "role=api" : "/other"
+        case .name:
+            return ["Tags": "role=api", "Services": "web=80", "Checks": "web=exec:true", "DNSDomain": "other"][key.path] ?? "/other"
         case .host: return "127.0.0.2"
         case .port: return "9"
         case .choice(let words): return words.last ?? ""

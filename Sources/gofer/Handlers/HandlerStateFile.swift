@@ -65,31 +65,18 @@ struct HandlerStateFile: Sendable {
     }
 
     func append(_ entries: [HandlerState.Entry], sync: Bool) throws {
-        try Self.write(Self.lines(entries), to: self.path, options: .append, sync: sync)
+        try DurableFile.write(Self.lines(entries), to: self.path, options: .append, sync: sync)
     }
 
     /// After a crash or a failure, the file has either its old or its new contents.
     func replace(with state: HandlerState) throws {
-        let temporary = self.path + ".tmp"
-        defer { unlink(temporary) }
         let bytes = try Array("\(Self.prefix)1\n".utf8) + Self.lines(state.subjects.map(state.entry))
-        try Self.write(bytes, to: temporary, options: [.create, .truncate], sync: true)
-        guard rename(temporary, self.path) == 0 else { throw Errno(rawValue: errno) }
-        let folder = try FileDescriptor.open(self.directory, .readOnly, options: .closeOnExec)
-        try folder.closeAfter { if fsync(folder.rawValue) != 0 { throw Errno(rawValue: errno) } }
+        try DurableFile.replace("handlers", in: self.directory, with: bytes)
     }
 
     private static func lines(_ entries: [HandlerState.Entry]) throws -> [UInt8] {
         let encoder = JSONEncoder()
         return try entries.flatMap { try [UInt8](encoder.encode($0)) + [UInt8(ascii: "\n")] }
-    }
-
-    private static func write(_ bytes: [UInt8], to path: String, options: FileDescriptor.OpenOptions, sync: Bool) throws {
-        let file = try FileDescriptor.open(path, .writeOnly, options: options.union(.closeOnExec), permissions: .ownerReadWrite)
-        try file.closeAfter {
-            try file.writeAll(bytes)
-            if sync, fsync(file.rawValue) != 0 { throw Errno(rawValue: errno) }
-        }
     }
 }
 

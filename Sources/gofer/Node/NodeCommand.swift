@@ -207,10 +207,15 @@ struct NodeCommand: AsyncParsableCommand {
         }
         let tracing = OTLPTracing.bootstrap(environment: environment, logger: logger)
         defer { tracing?.finish() }
-        let node = try NodeCommand.makeNode(settings, logger: logger)
+        let start = try NodeServices.Start(settings.node.configuration)
+        var tagged = settings
+        tagged.node.configuration.tags = start.tags
+        let node = try NodeCommand.makeNode(tagged, logger: logger)
         tracing?.start(on: node)
+        let services: NodeServices
         do {
             try FileService.start(on: node, configuration: settings.node.configuration)
+            services = try NodeServices(start, on: node, environment: environment)
         } catch {
             await node.shutdown()
             throw CommandFailure(error)
@@ -219,7 +224,7 @@ struct NodeCommand: AsyncParsableCommand {
         let http = try await NodeHTTP.start(on: node)
         NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.server.address)
         let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
-        let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager) {
+        let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager, services: services) {
             () throws(CommandFailure) in
             try NodeSettings.reload(flags, environment: environment)
         }
@@ -247,7 +252,9 @@ struct NodeCommand: AsyncParsableCommand {
                 }
                 try await ServiceGroup(configuration: group).run()
             }
+            await services.stop()
         } catch let error as GoferBrokeError {
+            await services.stop()
             throw CommandFailure(NodeCommand.explained(error, settings))
         }
         if let loss = node.storageFailure { throw CommandFailure(.failed, ClientFailure(loss).code, loss.description) }
@@ -392,6 +399,7 @@ struct ReloadService: Service {
     let sink: LogSink
     let logger: Logger
     var manager: ServiceManager?
+    var services: NodeServices?
     let load: @Sendable () throws(CommandFailure) -> NodeSettings
 
     /// Lasts until the group shuts down.
@@ -420,6 +428,13 @@ struct ReloadService: Service {
         } catch {
             self.logger.error("security settings not reloaded; the previous ones stay in force", metadata: ["error": "\(error.reason)"])
             new.node.configuration = new.node.configuration.withSecurity(of: current.node.configuration)
+        }
+        do {
+            // All keys together, because a new service must not be offered before its check exists.
+            try self.services?.configure(new.node.configuration)
+        } catch {
+            self.logger.error("services not reloaded; the previous ones stay in force", metadata: ["error": "\(error)"])
+            new.node.configuration.services = current.node.configuration.services
         }
         self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new, over: current)
         return new
@@ -452,7 +467,12 @@ struct ReloadService: Service {
         case .seeds, .seedServers:
             try self.node.setSeeds(new.seeds)
             try self.node.setSeedSources(new.node.configuration.seedSources)
-        case .tags: try self.node.changeTags(from: old.node.configuration.tags, to: new.node.configuration.tags)
+        case .tags:
+            try self.node.changeTags(
+                from: ServiceTable.otherTags(old.node.configuration),
+                to: ServiceTable.otherTags(new.node.configuration)
+            )
+        case .services, .checks, .checkInterval, .checkTimeout, .checkFailures, .checkSuccesses, .checkCAFile, .checkVerifyTLS: break
         case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
         case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
         case nil where key.isSecurity: break

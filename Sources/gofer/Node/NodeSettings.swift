@@ -130,6 +130,7 @@ struct NodeSettings: Sendable {
     ) throws(CommandFailure) -> NodeSettings {
         let nodeValues = try flags.nodeValues()
         let clusterValues = try flags.clusterValues()
+        let settings: NodeSettings
         do {
             let cluster = try ConfigurationLayers<ClusterConfiguration>(
                 flags: clusterValues,
@@ -144,10 +145,12 @@ struct NodeSettings: Sendable {
                 fileSystem: fileSystem
             ).resolved()
             let warnings = ConfigurationEnvironment.warnings(environment) + cluster.warnings + node.warnings
-            return NodeSettings(cluster: cluster, node: node, warnings: warnings)
+            settings = NodeSettings(cluster: cluster, node: node, warnings: warnings)
         } catch {
             throw CommandFailure(error)
         }
+        try NodeServices.validate(settings.node.configuration)
+        return settings
     }
 
     /// The addresses to try in order to join.
@@ -176,6 +179,14 @@ enum LiveKey: String, CaseIterable {
     case tags = "Tags"
     case logLevel = "LogLevel"
     case leaveTimeout = "LeaveTimeout"
+    case services = "Services"
+    case checks = "Checks"
+    case checkInterval = "CheckInterval"
+    case checkTimeout = "CheckTimeout"
+    case checkFailures = "CheckFailures"
+    case checkSuccesses = "CheckSuccesses"
+    case checkCAFile = "CheckCAFile"
+    case checkVerifyTLS = "CheckVerifyTLS"
 }
 
 /// What reading the configuration again brought.

@@ -34,6 +34,9 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
     if (was_live != is_live) {
         if (is_live) {
             peer->departed_at = GB_NO_TIME;
+        } else if (peer->is_forget_requested && status == GB_STATUS_DEAD) {
+            /* The request came while a silent link kept it alive here, and is not repeated. */
+            peer->departed_at = e->now - e->settings.departed_retention_us;
         } else if (peer->departed_at == GB_NO_TIME) {
             peer->departed_at = e->now;
         }

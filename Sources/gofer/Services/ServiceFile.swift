@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// The file `services` in the data directory: the line "goferbroke-services 1", and a line with ServiceChanges in JSON.
+
+internal import Dispatch
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import GoferBrokeServices
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+/// Keeps what `gofer services` changed, so that a restart neither loses a service nor ends a drain.
+final class ServiceFile: Sendable {
+    private static let header = Array("goferbroke-services 1\n".utf8)
+
+    private let directory: String
+    private let queue = DispatchQueue(label: "gofer.services")
+    private let stored: Mutex<ServiceChanges>
+
+    /// Reads the file. A node does not start with one that it cannot read, because it might offer a drained service.
+    init(directory: String) throws(CommandFailure) {
+        let path = directory + "/services"
+        var changes = ServiceChanges()
+        if access(path, F_OK) == 0 {
+            guard let bytes = try? LocalConfigurationFileSystem().contents(of: path, limit: 1 << 16), bytes.starts(with: Self.header),
+                let read = try? ClientJSON.decode(ServiceChanges.self, from: Array(bytes.dropFirst(Self.header.count))),
+                read.added.allSatisfy({ ServiceName.reasonToRefuse($0.key) == nil && $0.key == $0.key.lowercased() && $0.value > 0 })
+            else {
+                let advice = "delete it to start without the services that were added or drained at run time"
+                throw CommandFailure(.failed, .dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
+            }
+            changes = read
+        }
+        (self.directory, self.stored) = (directory, Mutex(changes))
+    }
+
+    var changes: ServiceChanges { self.stored.withLock { $0 } }
+
+    /// Stores what `latest` returns when its turn comes, so that concurrent calls end with the newest state.
+    func write(_ latest: @escaping @Sendable () -> ServiceChanges) async throws {
+        try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Void, any Error>) in
+            self.queue.async {
+                continuation.resume(
+                    with: Result {
+                        let changes = latest()
+                        guard changes != self.changes else { return }
+                        try DurableFile.replace("services", in: self.directory, with: Self.header + ClientJSON.encode(changes) + [10])
+                        self.stored.withLock { $0 = changes }
+                    }
+                )
+            }
+        }
+    }
+}
