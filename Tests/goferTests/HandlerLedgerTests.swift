@@ -145,7 +145,7 @@ extension HandlerLedger {
         var backlog = HandlerBacklog(filters: everything, lengthMax: 1)
         let (set, delete) = (change("k", to: "1"), change("k", to: nil))
         for number in 0..<HandlerBacklog.transientCountMax + 10 {
-            let id = ValueID(owner: [], group: [], key: Array("\(number)".utf8))
+            let id = ValueID(owner: [97], group: [], key: Array("\(number)".utf8))
             backlog.add(set, of: id, isNew: true)
             backlog.add(delete, of: id, isNew: false)
         }
