@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Script handlers of `gofer node`, and their compatibility with Serf."""
 
+import contextlib
 import json
 import os
 import pathlib
 import random
+import re
 import signal
 
 from http_support import HTTP, fetch
-from support import GOFER, Case, interrupt, wait_until
+from support import GOFER, ROOT, Case, interrupt, wait_until
 
 # A handler written for Serf. Serf groups members into runs as it likes and lists tags in any order, so each record is one sorted line.
 SERF_SCRIPT = r"""
@@ -335,6 +337,38 @@ class RestartTests(HandlerCase):
         # The new process listens on another port.
         self.assertEqual(set(self.lines("after", 7)), expected | {"member-update proxy"})
         self.assertEqual(problems(proxy), set())
+
+    def test_the_manuals_script_follows_a_service_also_through_a_restart(self):
+        (script,) = re.findall(r"^    cd /etc/nginx/web.d.*?nginx -s reload\n", (ROOT / "docs/HANDLERS.md").read_text(), re.M | re.S)
+        path = self.place.file("web.sh", script.replace("/etc/nginx/web.d", "$DIR").replace("nginx -s reload", ""))
+
+        def expect(**ports):
+            def read():
+                # The script can remove a file between the listing and the read.
+                with contextlib.suppress(FileNotFoundError):
+                    return {file.stem: file.read_text() for file in self.place.folder.glob("*.conf")}
+                return None
+
+            expected = {node: f"server 127.0.0.1:{port};\n" for node, port in ports.items()}
+            wait_until(lambda: read() == expected, lambda: f"the servers are {ports}: {read()}")
+
+        n1 = self.place.found("n1", "--tag", "service.web=8001", "--handler", "*=echo $GOFER_EVENT >>$DIR/all")
+        n2 = self.place.join("n2", n1, arguments=("--tag", "service.web=8002", "--tag", "service.zoo=1"))
+        n3 = self.place.join("n3", n1, arguments=("--tag", "service.web=8003"))
+        proxy = self.proxy(n1, f"service:web=sh {path}")
+        expect(n1=8001, n2=8002, n3=8003)
+        n3.kill()
+        expect(n1=8001, n2=8002)
+        proxy.kill()
+        self.assertEqual(interrupt(n2), 0)
+        self.assert_exit(n1.ask("tags", "set", "service.web=9001"), 0)
+        proxy = self.proxy(n1, f"service:web=sh {path}")
+        self.assert_exit(proxy.ask("tags", "set", "service.web=8004"), 0)
+        expect(n1=9001, proxy=8004)
+        self.assertEqual(interrupt(proxy), 0)
+        expect(n1=9001)
+        self.assertEqual(interrupt(n1), 0)
+        self.assertNotIn("service", self.lines("all", 1))
 
     def test_a_damaged_or_unwritable_state_file_is_a_problem_and_scripts_still_run(self):
         (self.place.folder / "data/handlers.tmp").mkdir(parents=True)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs the handlers for member events, changes and user events, and keeps the state file in step with them.
+// Runs the handlers for member events, service events, changes and user events, and keeps the state file in step with them.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -20,7 +20,8 @@ actor EventDispatcher {
     private var workers: [Int: Task<Void, Never>] = [:]
     /// By handler: the latest delay before interrupted runs are repeated, and whether it is still passing.
     private var retries: [Int: (delay: Duration, isPending: Bool)] = [:]
-    /// Set when the node begins to stop. Only member events start after `lastStart`, since a later run would likely be cut short.
+    /// Set when the node begins to stop. Only member and service events start after `lastStart`, since a later run would likely
+    /// be cut short.
     private var stopTimes: (lastStart: ContinuousClock.Instant, deadline: ContinuousClock.Instant)?
     /// The node is about to unlock its data directory, so nothing that would have to be stored may start.
     private var isStateClosed = false

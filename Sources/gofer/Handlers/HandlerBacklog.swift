@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// The member events, changes and user events that wait for one handler.
+// The member events, service events, changes and user events that wait for one handler.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 
-/// Merges member events per member and changes per key, so that only user events are ever refused.
+/// Merges member events per member, service events per instance and changes per key, so that only user events are ever refused.
 struct HandlerBacklog {
     /// The most bytes of user events, and likewise of queries, that may wait.
     static let inputSizeMax = 16 << 20
-    /// The most members in the input of one run.
-    private static let batchCountMax = 1_024
-    /// Member events go first, but other events get a turn after this many runs.
+    /// The most members or instances in the input of one run.
+    static let batchCountMax = 1_024
+    /// Member and service events go first, but other events get a turn after this many runs.
     private static let memberRunsMax = 8
     /// Above this many waiting keys, a key that came and went unseen is left out, so that short-lived keys cannot fill the memory.
     static let transientCountMax = 65_536
@@ -18,6 +18,7 @@ struct HandlerBacklog {
     private typealias WaitingMember = (number: UInt64, events: [MemberRecord.Event], record: MemberRecord)
 
     let filters: Set<ScriptHandler.Filter>
+    var services: ServiceBacklog
     private let lengthMax: Int
     private var members: [[UInt8]: WaitingMember] = [:]
     private var lastNumber: UInt64 = 0
@@ -34,15 +35,16 @@ struct HandlerBacklog {
     private var interrupted: Set<HandlerSubject> = []
     private var memberRuns = 0
     private var isTurnOfChanges = false
+    private var isTurnOfServices = false
 
     init(filters: Set<ScriptHandler.Filter>, lengthMax: Int) {
-        (self.filters, self.lengthMax) = (filters, lengthMax)
+        (self.filters, self.services, self.lengthMax) = (filters, ServiceBacklog(filters: filters), lengthMax)
     }
 
-    /// The members, keys and user events that wait.
-    var count: Int { self.members.count + self.changes.count + self.userEvents.count }
+    /// The members, instances, keys and user events that wait.
+    var count: Int { self.members.count + self.services.count + self.changes.count + self.userEvents.count }
     var userEventCount: Int { self.userEvents.count }
-    var hasInterrupted: Bool { !self.interrupted.isEmpty }
+    var hasInterrupted: Bool { !self.interrupted.isEmpty || self.services.hasInterrupted }
 
     func watches(_ id: ValueID) -> Bool {
         guard !id.isShared else {
@@ -52,7 +54,7 @@ struct HandlerBacklog {
             || self.filters.contains { if case .change(let name?) = $0 { name.utf8.elementsEqual(id.group) } else { false } }
     }
 
-    /// Whether the script has yet to finish a run about the subject.
+    /// Whether the script has yet to finish a member event or a change about the subject.
     func owes(_ subject: HandlerSubject) -> Bool {
         if self.running.contains(subject) { return true }
         switch subject {
@@ -96,10 +98,12 @@ struct HandlerBacklog {
         return nil
     }
 
-    /// Begins the next run among the given kinds. ``finish(isComplete:)`` must follow before the next call.
+    /// Begins the next run among the given kinds; `members` includes service events.
+    /// ``finish(isComplete:)`` must follow before the next call.
     mutating func take(members: Bool = true, changes: Bool = true, userEvents: Bool = true) -> ScriptEvent? {
         let (hasChanges, hasUserEvents) = (changes && !self.changeOrder.isEmpty, userEvents && !self.userEvents.isEmpty)
-        if members, self.memberRuns < Self.memberRunsMax || !(hasChanges || hasUserEvents), let event = self.takeMembers() {
+        if members, self.memberRuns < Self.memberRunsMax || !(hasChanges || hasUserEvents), let event = self.takeMembersOrServices() {
+            self.isTurnOfServices = event.kind != "service"
             self.memberRuns += 1
             return event
         }
@@ -120,8 +124,9 @@ struct HandlerBacklog {
     /// Ends the current run, and returns its subjects. Those of an incomplete run wait again.
     mutating func finish(isComplete: Bool) -> Set<HandlerSubject> {
         defer { (self.running, self.runningMembers, self.runningChange) = ([], [:], nil) }
+        let subjects = self.running.union(self.services.finish(isComplete: isComplete))
         // A script that never completes must not fill the memory with short-lived keys.
-        guard !isComplete, self.interrupted.count < Self.transientCountMax else { return self.running }
+        guard !isComplete, self.interrupted.count < Self.transientCountMax else { return subjects }
         for (id, member) in self.runningMembers {
             self.members[id] = member
             if member.number <= self.numberAtStart { self.interrupted.insert(.member(id)) }
@@ -130,13 +135,20 @@ struct HandlerBacklog {
             self.changes[id] = (change, false)
             self.interrupted.insert(.value(id))
         }
-        return self.running
+        return subjects
     }
 
     /// Lets the subjects of interrupted runs run again.
     mutating func retry() {
         for case .value(let id) in self.interrupted { self.changeOrder.append(id) }
         self.interrupted = []
+        self.services.retry()
+    }
+
+    /// The two kinds take turns, because one member event can cause both.
+    private mutating func takeMembersOrServices() -> ScriptEvent? {
+        if self.isTurnOfServices, let event = self.services.take() { return event }
+        return self.takeMembers() ?? self.services.take()
     }
 
     private mutating func takeMembers() -> ScriptEvent? {

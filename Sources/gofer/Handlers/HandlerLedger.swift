@@ -23,7 +23,7 @@ struct HandlerLedger {
     init(backlogs: [HandlerBacklog], stored: HandlerState?) {
         var state = stored ?? HandlerState()
         state.values = state.values.filter { id in backlogs.contains { $0.watches(id) } }
-        if !backlogs.contains(where: { $0.filters.contains(where: \.isMember) }) { state.members = [:] }
+        if !backlogs.contains(where: { $0.filters.contains(where: \.needsMembers) }) { state.members = [:] }
         (self.backlogs, self.state, self.unconfirmed, self.isCatchingUp) = (backlogs, state, Set(state.subjects), stored != nil)
     }
 
@@ -145,6 +145,7 @@ struct HandlerLedger {
     private mutating func post(_ events: [MemberRecord.Event], of record: MemberRecord) {
         var record = record
         record.unfinished = MemberRecord.merge(self.state.members[record.id]?.unfinished ?? [], events)
+        if self.backlogs.contains(where: \.services.isUsed) { self.postInstances(of: &record) }
         self.state.members[record.id] = record
         self.unconfirmed.remove(.member(record.id))
         self.changed.insert(.member(record.id))
@@ -154,15 +155,35 @@ struct HandlerLedger {
         self.settle(.member(record.id))
     }
 
-    /// Records that the subject's events are finished, if that is so for every handler.
+    /// Reports the instances that differ from those of the member's last record. After a restart it reports all of them.
+    private mutating func postInstances(of record: inout MemberRecord) {
+        let old = self.state.members[record.id]
+        let known = (old?.goneInstances ?? []) + (old?.instances ?? [])
+        let current = record.instances
+        let gone = known.filter { instance in !current.contains { $0.service == instance.service } }.map(\.gone)
+        record.goneInstances = gone
+        let (knownNames, reported) = (Set(known.map(\.service)), Set(self.unconfirmed.contains(.member(record.id)) ? [] : known))
+        for instance in gone + current where !reported.contains(instance) {
+            for index in self.backlogs.indices {
+                self.backlogs[index].services.add(instance, isNew: !knownNames.contains(instance.service))
+            }
+        }
+    }
+
+    /// Records which of the subject's events every handler has finished.
     private mutating func settle(_ subject: HandlerSubject) {
-        guard !self.backlogs.contains(where: { $0.owes(subject) }) else { return }
+        let isOwed = self.backlogs.contains { $0.owes(subject) }
         switch subject {
         case .member(let id):
-            self.state.members[id]?.unfinished = []
-            if self.state.members[id]?.status == .reap { self.state.members[id] = nil }
+            guard var record = self.state.members[id] else { return }
+            let gone = (record.goneInstances ?? []).filter { instance in self.backlogs.contains { $0.services.owes(instance.id) } }
+            record.goneInstances = gone.isEmpty ? nil : gone
+            if !isOwed { record.unfinished = [] }
+            let isOver = record.status == .reap && !isOwed && gone.isEmpty
+            guard isOver || record != self.state.members[id] else { return }
+            self.state.members[id] = isOver ? nil : record
         case .value(let id):
-            guard self.deleted.remove(id) != nil else { return }
+            guard !isOwed, self.deleted.remove(id) != nil else { return }
             self.state.values.remove(id)
         }
         self.changed.insert(subject)
@@ -170,11 +191,17 @@ struct HandlerLedger {
 }
 
 extension ScriptHandler.Filter {
-    var isMember: Bool { if case .member = self { true } else { false } }
+    /// Whether its events follow from the node's member events.
+    var needsMembers: Bool {
+        switch self {
+        case .member, .service: true
+        case .user, .query, .change, .shared: false
+        }
+    }
     /// Whether its events are in the state file.
     var hasState: Bool {
         switch self {
-        case .member, .change, .shared, .service: true
+        case .member, .service, .change, .shared: true
         case .user, .query: false
         }
     }

@@ -19,9 +19,26 @@ struct MemberRecord: Sendable, Equatable, Codable {
     var tags: [String: String]
     /// The events that some handler has not finished.
     var unfinished: [Event] = []
+    /// The instances whose end some handler has not finished. It is optional, because the files of older releases lack it.
+    var goneInstances: [InstanceRecord]?
 
     /// The name's bytes, because Swift considers some different names equal.
     var id: [UInt8] { Array(self.name.utf8) }
+
+    /// The member's current service instances.
+    var instances: [InstanceRecord] {
+        let status: Member.Status = self.status == .join ? .alive : self.status == .failed ? .dead : .left
+        return ServiceInstance.list(node: self.name, host: self.address, status: status, tags: self.tags).map {
+            InstanceRecord(
+                service: $0.service,
+                node: self.name,
+                address: self.address,
+                port: $0.port,
+                health: $0.health.rawValue,
+                output: $0.output
+            )
+        }
+    }
 
     /// The events that remain to be told when `later` follows `earlier`: those that the later ones do not contradict.
     static func merge(_ earlier: [Event], _ later: [Event]) -> [Event] {
@@ -32,6 +49,34 @@ struct MemberRecord: Sendable, Equatable, Codable {
             case .failed, .leave: return events.filter { ($0 == .failed || $0 == .leave) && $0 != event } + [event]
             }
         }
+    }
+}
+
+/// A service instance as handlers see it.
+struct InstanceRecord: Sendable, Hashable, Codable {
+    struct ID: Hashable {
+        let member: [UInt8]
+        let service: String
+    }
+
+    private static let goneHealth = "gone"
+
+    var service: String
+    var node: String
+    var address: String
+    var port: UInt16
+    /// The instance's health, or `gone` if it no longer exists.
+    var health: String
+    var output: String
+
+    var id: ID { ID(member: Array(self.node.utf8), service: self.service) }
+    var isGone: Bool { self.health == Self.goneHealth }
+
+    /// The record that reports the end of this instance.
+    var gone: InstanceRecord {
+        var record = self
+        (record.health, record.output) = (Self.goneHealth, "")
+        return record
     }
 }
 
@@ -70,7 +115,7 @@ extension DeltaChange {
     }
 }
 
-/// What a member event or a change is about.
+/// What an event or a change is about. A service instance belongs to its member.
 enum HandlerSubject: Sendable, Hashable {
     case member([UInt8])
     case value(ValueID)

@@ -20,6 +20,16 @@ struct ScriptEvent: Sendable {
         self.input = members.flatMap { Self.line(for: $0).utf8 }
     }
 
+    init(instances: [InstanceRecord]) {
+        self.kind = "service"
+        self.input = instances.flatMap { instance -> [UInt8] in
+            // The shell's `read` merges adjacent tabs, so only the last field may be empty.
+            let address = instance.address.isEmpty ? "-" : instance.address
+            let fields = [instance.service, instance.node, address, "\(instance.port)", instance.health, instance.output]
+            return Array((fields.map(Self.escaped).joined(separator: "\t") + "\n").utf8)
+        }
+    }
+
     init(userEvent name: String, payload: [UInt8], from sender: CallSender) {
         self.kind = "user"
         self.serfVariables = ["USER_EVENT": name, "USER_LTIME": "\(sender.number)"]

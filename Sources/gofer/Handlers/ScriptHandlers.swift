@@ -45,7 +45,7 @@ struct ScriptHandlers: Sendable {
         let result: Result<Void, any Error> = await withTaskGroup(of: Void.self) { group in
             group.addTask { await dispatcher.catchUp() }
             group.addTask { await dispatcher.keepStateStored() }
-            if filters.contains(where: \.isMember) {
+            if filters.contains(where: \.needsMembers) {
                 group.addTask {
                     for await event in node.events {
                         await dispatcher.observe(event)

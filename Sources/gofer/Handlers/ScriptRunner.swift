@@ -122,7 +122,7 @@ final class ScriptRunner: Sendable {
         return [
             family("script_runs", .counter, "Runs of a handler's script that have ended.", counts.runs),
             family("script_failures", .counter, "Runs that failed, timed out or could not start.", counts.failures),
-            family("script_events_waiting", .gauge, "Members, keys and user events that wait for a handler.", counts.waiting),
+            family("script_events_waiting", .gauge, "Members, instances, keys and user events that wait for a handler.", counts.waiting),
             MetricFamily(
                 name: "script_events_dropped",
                 kind: .counter,
