@@ -2,7 +2,7 @@
 // The members that match a filter, as they change.
 
 extension ClusterNode {
-    /// The result of ``members(matching:)`` now, and again whenever a member's generation, status or tags change it.
+    /// The result of ``members(matching:)`` now, and again whenever a member's generation, status, address or tags change it.
     ///
     /// On a node that is neither a ``GossipNode`` nor a simulated node, the sequence yields the current members and ends.
     public func liveMembers(matching filter: MemberFilter = .live) -> LiveMembers {
@@ -55,7 +55,7 @@ public struct LiveMembers: AsyncSequence, Sendable {
 
         private static func isSame(_ left: Member, _ right: Member) -> Bool {
             left.name.utf8.elementsEqual(right.name.utf8) && left.generation == right.generation && left.status == right.status
-                && left.tags == right.tags
+                && left.address == right.address && left.tags == right.tags
         }
     }
 }

@@ -94,9 +94,12 @@ final class BalancerState: Sendable {
                 if !tried.isEmpty { state.retryCount += 1 }
                 return candidate
             }
+            let noMatch =
+                state.picker.filter.service.map { "no matching member has a healthy instance of the service \($0); see `gofer services`" }
+                ?? "no live member matches the balancer's filter; start a server, or check its tags"
             let reason =
                 state.picker.matchCount == 0
-                ? "no live member matches the balancer's filter; start a server, or check its tags"
+                ? noMatch
                 : "every live member that matches the balancer's filter is draining or has weight 0; start another server"
             throw GoferBrokeError(code: .unknownNode, operation: operation, reason: reason)
         }

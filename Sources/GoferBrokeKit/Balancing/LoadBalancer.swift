@@ -12,6 +12,9 @@ public import GoferBroke
 /// that call a service. It follows three tags: `weight` (0 to 10,000; 1 by default), `zone` and `draining`. A member that drains or has
 /// weight 0 gets no requests. A suspect member gets requests only if no other is alive.
 ///
+/// With `among: .service("web")` it uses only the members that have a healthy instance of that service, and
+/// ``withInstance(key:idempotent:timeout:_:)`` gives you the instance's host and port.
+///
 /// A member that has just failed counts as busy. One that fails far more often than the others is ejected for a growing time, but at
 /// most half of the members are. Errors that all members have, such as those of bad input, eject none.
 ///
@@ -67,6 +70,7 @@ public final class LoadBalancer: Sendable {
     private let node: any ClusterNode
     private let runtime: any NodeRuntime
     private let options: Options
+    private let service: String?
     private let watcher: Task<Void, Never>
     private let close: @Sendable () -> Void
     private let ended: NodePromise<Void>
@@ -98,6 +102,7 @@ public final class LoadBalancer: Sendable {
         self.node = node
         self.runtime = runtime
         self.options = options
+        self.service = filter.service?.lowercased()
         self.state = state
         self.watcher = runtime.spawn {
             for await members in node.liveMembers() {
@@ -209,6 +214,31 @@ public final class LoadBalancer: Sendable {
                 Task.isCancelled ? (.cancelled, "the task was cancelled") : (.timedOut, "it did not end within \(time)")
             return .failure(GoferBrokeError(code: code, operation: "work with \(member.name)", reason: reason))
         }.get()
+    }
+
+    /// As ``withMember(key:idempotent:timeout:_:)``, but `body` gets the chosen member's healthy instance of the filter's service.
+    ///
+    ///     let balancer = try LoadBalancer(on: node, among: .service("web"))
+    ///     let page = try await balancer.withInstance { try await fetch(host: $0.host, port: $0.port) }
+    ///
+    /// - Throws: As ``withMember(key:idempotent:timeout:_:)``, and `invalidArgument` if the balancer's filter names no service.
+    public func withInstance<Value: Sendable>(
+        key: String? = nil,
+        idempotent: Bool = false,
+        timeout: Duration = .seconds(10),
+        _ body: @escaping @Sendable (ServiceInstance) async throws -> Value
+    ) async throws -> Value {
+        let operation = "choose an instance"
+        guard let service = self.service else {
+            let reason = "the balancer's filter names no service; make the balancer with among: .service(NAME)"
+            throw GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason)
+        }
+        return try await self.withMember(key: key, idempotent: idempotent, timeout: timeout) { member in
+            guard let instance = member.services.first(where: { $0.service == service }) else {
+                throw GoferBrokeError(code: .unknownNode, operation: operation, reason: "\(member.name) has no instance of \(service)")
+            }
+            return try await body(instance)
+        }
     }
 
     /// Runs `send` with one member after another. It throws only if there was no attempt.

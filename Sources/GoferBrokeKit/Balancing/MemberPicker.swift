@@ -54,7 +54,7 @@ struct MemberPicker: Sendable {
     /// A member with fewer requests in flight keeps its keys. Otherwise two overlapping requests could exceed the bound on load.
     private static let stickyLoadMin = 8
 
-    private let filter: MemberFilter
+    let filter: MemberFilter
     private let options: LoadBalancer.Options
     private var randomState: UInt64
     private var pools = Pools([])
