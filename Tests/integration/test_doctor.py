@@ -116,6 +116,15 @@ class HealthyTests(TLSCase):
 
 
 class FaultTests(TLSCase):
+    def test_a_service_without_a_healthy_instance(self):
+        first = self.place.found("n1", "--tag", "offline.web=80 failing connection refused")
+        other = self.place.join("n2", first, arguments=("--tag", "service.web=80"))
+        wait_until(lambda: first.members().get("n2", {}).get("tags"), "n1 has the tags of n2")
+        expect_findings(first, {})
+        self.assert_exit(other.ask("tags", "delete", "service.web"), 0)
+        code, findings = expect_findings(first, {"service_down": ["n1"]})
+        self.assertEqual((code, findings["service_down"]["details"]), (1, ["web is failing on n1 (connection refused)"]))
+
     def test_a_full_disk_is_critical(self):
         disk = self.folder / "disk"
         disk.mkdir()

@@ -94,6 +94,7 @@ class Basics(HTTPCase):
             closed.bind(("127.0.0.1", 0))
             node = self.place.launch("n1", *HTTP, "--node-port", "0", "--seed", f"127.0.0.1:{closed.getsockname()[1]}")
             self.assert_refused(fetch(node, "/v1/prometheus-targets"), 503, "not joined")
+            self.assert_refused(fetch(node, "/v1/prometheus-service-targets"), 503, "not joined")
 
     def test_the_flag(self):
         shown = self.place.gofer("node", "--http", "[::1]:9100", "--show-config").output
@@ -249,6 +250,42 @@ class Protocol(HTTPCase):
             self.assertEqual(reader.readline(), b"HTTP/1.1 200 OK\r\n")
 
 
+class Services(HTTPCase):
+    def test_instances_and_their_targets(self):
+        node = self.start()
+        self.assertEqual((fetch(node, "/v1/services").json, fetch(node, "/v1/prometheus-service-targets").json), ({"services": []}, []))
+        servers = fetch(node, "/v1/prometheus-targets").json
+        other = self.place.join("n2", node, arguments=("--tag", "service.web=8002", "--tag", "service.db=5432"))
+        wait_until(lambda: len(fetch(node, "/v1/services").json["services"]) == 2, "the services of n2 are listed")
+        self.assertEqual(fetch(node, "/v1/prometheus-targets").json, servers)
+        self.write("tags_set", tags={"offline.web": "8001 failing status 503"})
+        host = node.address.rpartition(":")[0]
+        expected = [
+            {"service": "db", "node": "n2", "address": host, "port": 5432, "health": "healthy"},
+            {"service": "web", "node": "n1", "address": host, "port": 8001, "health": "failing", "output": "status 503"},
+            {"service": "web", "node": "n2", "address": host, "port": 8002, "health": "healthy"},
+        ]
+        self.assertEqual(fetch(node, "/v1/services").json, {"services": expected})
+        self.assertEqual(fetch(node, "/v1/services?name=WEB").json, {"services": expected[1:]})
+        self.assertEqual(fetch(node, "/v1/services?name=none").json, {"services": []})
+
+        def targets(query=""):
+            groups = fetch(node, f"/v1/prometheus-service-targets{query}").json
+            return [(*group["targets"], *map(group["labels"].get, ("service", "node", "__meta_gofer_health"))) for group in groups]
+
+        self.assertEqual(targets(), [(f"{host}:{i['port']}", i["service"], i["node"], i["health"]) for i in expected])
+        other.kill()
+        wait_until(lambda: targets("?name=db") == [(f"{host}:5432", "db", "n2", "dead")], lambda: f"db is dead: {targets()}")
+        self.write("tags_set", tags={"service.db": "5432"})
+        self.assertEqual(targets("?name=db"), [(f"{host}:5432", "db", "n1", "healthy")], "a live member has taken the address")
+
+        for path in ("/v1/services", "/v1/prometheus-service-targets"):
+            for query, word in [("name=a.b", "a.b"), ("name=", "name"), ("service=web", '"name"'), ("name=a&name=b", "twice")]:
+                self.assert_refused(fetch(node, f"{path}?{query}"), 400, word)
+            self.assert_refused(fetch(node, path, headers={"X-Forwarded-For": "192.0.2.1"}), 401, "needs a token")
+            self.assertEqual(fetch(node, path, headers={"X-Forwarded-For": "192.0.2.1"}, token=READER).status, 200)
+
+
 class Description(HTTPCase):
     def test_it_has_every_verb_with_its_fields_and_methods(self):
         node = self.start()
@@ -310,6 +347,8 @@ class Description(HTTPCase):
         ask("join", addresses=[other.address])
         ask("tags_set", tags={"a": "b"})
         ask("tags_delete", keys=["a"])
+        ask("tags_set", tags={"service.web": "80", "offline.db": "5432 failing refused"})
+        self.assertEqual(len(check("services", fetch(node, "/v1/services").json)["services"]), 2)
         ask("event", name="deploy", payload={"base64": "/w=="})
         for verb, fields in [("request", {"node": "n1"}), ("query", {})]:
             caller = send(node, f"/v1/{verb}", {"name": "job", **fields}, token=WRITER)

@@ -7,11 +7,12 @@ import re
 import resource
 import shutil
 import subprocess
+import textwrap
 import time
 import urllib.parse
 import urllib.request
 
-from http_support import HTTP, READER, fetch, http_address, token_arguments
+from http_support import HTTP, READER, fetch, http_address, http_port, token_arguments
 from support import PATIENCE, ROOT, Case, wait_until
 
 DEPLOY = ROOT / "deploy/prometheus"
@@ -66,6 +67,7 @@ class Metrics(MetricsCase):
         self.assertEqual(first.value("problems", code="data_directory_full", severity="error"), 0)
         self.assertEqual(first.value("connections_refused_total", reason="plain"), 0)
         self.assertIsNone(first.value("storage_writes_failing"))
+        self.assertNotIn("service_instances", first.text)
         self.assertIsNone(first.value("certificate_expiry_timestamp_seconds"))
         self.assertTrue(before - 5 <= first.value("process_start_time_seconds") <= time.time() + 2, first.text)
         self.assertTrue(1e6 < first.value("process_resident_memory_bytes") < first.value("process_virtual_memory_bytes"))
@@ -74,7 +76,8 @@ class Metrics(MetricsCase):
         expect(a, "serving", 1)
         expect(a, "responsive", 1)
 
-        b = self.place.join("b", a, arguments=(*HTTP, "--handler", "query:echo=cat"))
+        b = self.place.join("b", a, arguments=(*HTTP, "--handler", "query:echo=cat", "--tag", "service.web=80"))
+        expect(a, "service_instances", 1, service="web", health="healthy")
         expect(a, "members", 2, status="alive")
         wait_until(lambda: Scrape(a).value("peer_round_trip_seconds", peer="b"), "the round-trip time is measured")
         self.assert_exit(a.ask("request", "b", "echo", "hello"), 0)
@@ -88,6 +91,8 @@ class Metrics(MetricsCase):
 
         b.kill()
         expect(a, "members", 1, status="dead")
+        expect(a, "service_instances", 0, service="web", health="healthy")
+        expect(a, "service_instances", 1, service="web", health="dead")
         expect(a, "detector_deaths_total", 1)
         expect(a, "peer_phi", None, peer="b")
         self.assertEqual(Scrape(a).value("process_start_time_seconds"), first.value("process_start_time_seconds"))
@@ -122,7 +127,8 @@ class Metrics(MetricsCase):
             return ("--tls-ca", f"{ca}/ca.crt", "--tls-cert", f"{ca}/{name}.crt", "--tls-key", f"{ca}/{name}.key")
 
         a = self.place.found("a", *HTTP, *tls("a"), "--tls-crl", f"{ca}/ca.crl", "--data-directory", str(data), "--handler", "user=true")
-        self.place.join("b", a, arguments=tls("b"))
+        self.place.join("b", a, arguments=(*tls("b"), "--tag", "service.web=80"))
+        expect(a, "service_instances", 1, health="healthy")
         self.place.launch("plain", "--node-port", "0", "--seed", a.address)
         wait_until(lambda: Scrape(a).value("connections_refused_total", reason="plain"), "the plain node is refused")
         wait_until(lambda: Scrape(a).value("peer_round_trip_seconds", peer="b"), "the round-trip time is measured")
@@ -166,8 +172,9 @@ class Prometheus(MetricsCase):
         self.assertEqual(alerts, set(re.findall(r"^\| `(GoferBroke\w+)` \|", MANUAL.read_text(), re.M)))
 
     def start_prometheus(self, node):
-        """Runs the shipped files with another address, token file and intervals. Returns a function that evaluates a query."""
-        text = (DEPLOY / "prometheus.yml").read_text().replace("10.0.0.1:9081", http_address(node))
+        """Runs the shipped files and the manual's job with another address, token file and intervals. Returns a query function."""
+        (job,) = re.findall(r"```yaml\n(- job_name: web\n.*?)```", MANUAL.read_text(), re.S)
+        text = ((DEPLOY / "prometheus.yml").read_text() + textwrap.indent(job, "  ")).replace("10.0.0.1:9081", http_address(node))
         text = text.replace("/etc/prometheus/goferbroke.token", self.place.file("token", READER + "\n"))
         configuration = self.place.file("prometheus.yml", re.sub(r"_interval: \w+", "_interval: 1s", text))
         shutil.copy(DEPLOY / "alerts.yml", self.place.folder)
@@ -189,15 +196,21 @@ class Prometheus(MetricsCase):
 
     def test_five_nodes_are_found_through_one_and_a_kill_fires_an_alert(self):
         nodes = self.place.cluster(5, *HTTP, *token_arguments(self.place))
+        # The nodes' own servers stand in for a program with metrics.
+        self.assert_exit(nodes[3].ask("tags", "set", f"service.web={http_port(nodes[3])}"), 0)
+        self.assert_exit(nodes[4].ask("tags", "set", f"offline.web={http_port(nodes[4])} draining"), 0)
         query = self.start_prometheus(nodes[0])
 
         def scraped():
-            series = query('goferbroke_node_info and on (instance) goferbroke_members{status="alive"} == 5')
+            series = query('goferbroke_node_info{job="goferbroke"} and on (instance) goferbroke_members{status="alive"} == 5')
             return {(labels["name"], labels["instance"], labels.get("cluster")) for labels in series}
 
         expected = {(node.name, http_address(node), "test") for node in nodes}
         wait_until(lambda: scraped() == expected, lambda: f"all nodes are scraped: {scraped()}", 2 * PATIENCE)
         self.assertEqual(query('ALERTS{alertstate="firing"}'), [])
+        instances = wait_until(lambda: query('goferbroke_node_info{job="web"}'), "the healthy instance is scraped")
+        self.assertEqual([(labels["name"], labels["node"], labels["service"]) for labels in instances], [(nodes[3].name,) * 2 + ("web",)])
+        self.assertEqual(query('ALERTS{alertname="GoferBrokeServiceDown"}'), [])
 
         nodes[3].kill()
         firing = wait_until(lambda: query('ALERTS{alertstate="firing"}'), "an alert fires")
@@ -205,3 +218,4 @@ class Prometheus(MetricsCase):
         # The dead node stays a target, so the alert that names it follows after its minute.
         down = f'ALERTS{{alertname="GoferBrokeNodeDown", instance="{http_address(nodes[3])}"}}'
         wait_until(lambda: query(down), "the alert for the node is pending")
+        wait_until(lambda: query('ALERTS{alertname="GoferBrokeServiceDown", service="web"}'), "the alert for the service is pending")

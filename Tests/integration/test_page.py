@@ -95,6 +95,30 @@ class PageTests(BrowserCase):
         self.page.type("#member-search", "DISCOVERY")
         self.assertEqual(self.page.texts("#members .name"), ["n2"])
 
+    def test_services_are_shown_live_and_a_checks_output_stays_text(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP)
+        self.open(node)
+        page.expect("#verdict", "Healthy")
+        self.assertEqual(page.texts("#services-card"), [])
+        self.assertNotIn("v1/services", page.run("return performance.getEntriesByType('resource').map(e => e.name).join()"))
+        other = self.place.join("n2", node, arguments=("--tag", "service.web=8002"))
+        self.assert_exit(node.ask("tags", "set", f"offline.web=8001 failing <img src=x>{SCRIPT}"), 0)
+        page.expect("#service-counts", "web: 1 of 2 healthy")
+        host = node.address.rpartition(":")[0]
+        rows = ["web", "n1", f"{host}:8001", "failing", f"<img src=x>{SCRIPT}", "web", "n2", f"{host}:8002", "healthy", ""]
+        self.assertEqual(page.texts("#instances td"), rows)
+        page.expect("#verdict", "Healthy")
+        other.kill()
+        page.expect("#problems", "The service web has no healthy instance")
+        page.type("#instance-search", "dead")
+        self.assertEqual(page.texts("#instances .name"), ["n2"])
+        self.assert_exit(node.ask("forget", "n2"), 0)
+        self.assert_exit(node.ask("tags", "delete", "offline.web"), 0)
+        page.expect("#verdict", "Healthy")
+        self.assertEqual(page.texts("#services-card"), [])
+        self.assertEqual(page.console(), [])
+
     def test_shared_values_appear_with_the_first_one_and_stay_text(self):
         page = self.page
         node = self.place.found("n1", *HTTP, *token_arguments(self.place))

@@ -41,6 +41,16 @@ groups:
           summary: "The nodes of cluster {{ $labels.cluster }} count different numbers of live members."
           description: Run gofer doctor and gofer reachability to find the partition or the one-way link.
 
+      # With `max`, one node that is cut off does not raise it. A service whose last instance was removed or has left has no series.
+      - alert: GoferBrokeServiceDown
+        expr: max by (job, cluster, service) (goferbroke_service_instances{job="goferbroke", health="healthy"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The service {{ $labels.service }} of cluster {{ $labels.cluster }} has no healthy instance."
+          description: Run gofer services to see which instances are failing, draining or dead.
+
       - alert: GoferBrokeUnresponsive
         expr: goferbroke_responsive{job="goferbroke"} == 0
         for: 1m

@@ -234,3 +234,23 @@ tests:
             exp_annotations:
               summary: "Cluster shop has run 2 versions for an hour."
               description: Finish the upgrade. gofer doctor lists the nodes of each version.
+
+  - interval: 1m
+    input_series:
+      - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="a", service="web", health="healthy"}
+        values: 1 0 0
+      - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="a", service="web", health="failing"}
+        values: 0 1 1
+      - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="a", service="db", health="healthy"}
+        values: 0 0 0
+      - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="b", service="db", health="healthy"}
+        values: 1 1 1
+    alert_rule_test:
+      - {alertname: GoferBrokeServiceDown, eval_time: 1m}
+      - alertname: GoferBrokeServiceDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: goferbroke, cluster: shop, service: web, severity: critical}
+            exp_annotations:
+              summary: "The service web of cluster shop has no healthy instance."
+              description: Run gofer services to see which instances are failing, draining or dead.

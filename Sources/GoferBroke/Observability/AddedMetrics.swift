@@ -49,8 +49,8 @@ final class AddedMetrics: Sendable {
     }
 
     /// The text to append to `own`, the core's text. A name that occurs there is omitted, because a duplicate would fail the scrape.
-    func text(after own: [UInt8]) -> [UInt8] {
-        let families = self.collect()
+    func text(after own: [UInt8], including more: [MetricFamily] = []) -> [UInt8] {
+        let families = self.collect(including: more)
         guard !families.isEmpty else { return [] }
         let taken = Set(
             own.split(separator: UInt8(ascii: "\n")).compactMap { line in
@@ -104,9 +104,9 @@ final class AddedMetrics: Sendable {
     }
 
     /// The valid series of all contributors, by the family's name in Prometheus.
-    private func collect() -> [String: Family] {
+    private func collect(including more: [MetricFamily] = []) -> [String: Family] {
         var families: [String: Family] = [:]
-        for family in (self.collectors.withLock { $0 } ?? []).flatMap({ $0.collect() }) where Self.isName(family.name) {
+        for family in more + (self.collectors.withLock { $0 } ?? []).flatMap({ $0.collect() }) where Self.isName(family.name) {
             let name = "goferbroke_\(family.name)" + (family.kind == .counter ? "_total" : "")
             var merged = families[name] ?? Family(first: family)
             guard merged.first.kind == family.kind, families[name] != nil || families.count < Self.familyCountMax else { continue }

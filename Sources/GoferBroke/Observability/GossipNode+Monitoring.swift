@@ -28,7 +28,8 @@ extension GossipNode {
     package func metricsText() throws(GoferBrokeError) -> [UInt8] {
         let running = self.messenger?.runningCount ?? 0
         let own = try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
-        return own + self.metrics.added.text(after: own)
+        // `members` would wait for the failure detector, and a scrape must also work while that hangs.
+        return own + self.metrics.added.text(after: own, including: [MetricFamily(servicesOf: self.handle.membersWithTags())])
     }
 
     /// Whether `host` stands only for loopback addresses. It resolves a name, so it may block.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/prometheus-targets: the cluster's HTTP servers, in the format of Prometheus' HTTP service discovery.
+// The cluster's HTTP servers and its service instances, in the format of Prometheus' HTTP service discovery.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -11,6 +11,8 @@ enum PrometheusTargets {
     private struct Group: Encodable {
         var targets: [String]
         var labels: [String: String]
+
+        var order: (String, String) { (self.labels["service", default: ""], self.labels["node", default: ""]) }
     }
 
     /// The host fact: `IP:PORT`, or `:PORT` if the server listens on all addresses.
@@ -36,35 +38,61 @@ enum PrometheusTargets {
 
     /// Dead members stay in the list, so that an alert on `up == 0` can fire, unless another member has taken their address.
     static func response(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
+        self.response(to: request, on: node) { member in
+            guard let fact = node.fact(self.key, of: member.name) else { return [] }
+            return [(fact, node.fact(self.schemeKey, of: member.name) == "https" ? ["__scheme__": "https"] : [:])]
+        }
+    }
+
+    /// Instances of every health are listed, because the metrics of one that fails or drains are still of interest.
+    static func serviceResponse(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
+        do {
+            let name = try ServiceList.name(in: request)
+            return self.response(to: request, on: node) { member in
+                member.services.filter { name == nil || $0.service == name }.map {
+                    (":\($0.port)", ["service": $0.service, "__meta_gofer_health": $0.health.rawValue])
+                }
+            }
+        } catch {
+            return HTTPResponse(error)
+        }
+    }
+
+    /// `servers` gives a member's addresses, in the form of the host fact, each with its own labels.
+    private static func response(
+        to request: HTTPRequest,
+        on node: GossipNode,
+        servers: (Member) -> [(address: String, labels: [String: String])]
+    ) -> HTTPResponse {
         // After an error Prometheus keeps its last list. A list with only this node would drop all others and their alerts.
         guard node.isJoined else { return HTTPResponse(ClientFailure(.notJoined, "this node has not joined its cluster yet")) }
         let members = node.members
         let ownHost = members.first(where: \.isSelf)?.address?.host
         var groups: [Group] = []
-        var listed: Set<String> = []
+        var listed: Set<[String?]> = []
         // Of several members with one address, the healthiest has it, and then the one that started last.
         let ranked = members.sorted { ($0.status, $1.generation, $0.name) < ($1.status, $0.generation, $1.name) }
         for member in ranked where member.status != .left {
             let gossipHost = member.address?.host
-            guard let fact = node.fact(self.key, of: member.name), let target = self.target(fact, gossipHost: gossipHost) else { continue }
-            if self.isLoopback(target.host) {
-                // The address means the member only to a client on the member's machine.
-                let isHere = member.isSelf || gossipHost.map { $0 == ownHost || self.isLoopback($0) } == true
-                guard request.isLocal, isHere else { continue }
+            for server in servers(member) {
+                guard let target = self.target(server.address, gossipHost: gossipHost) else { continue }
+                if self.isLoopback(target.host) {
+                    // The address means the member only to a client on the member's machine.
+                    let isHere = member.isSelf || gossipHost.map { $0 == ownHost || self.isLoopback($0) } == true
+                    guard request.isLocal, isHere else { continue }
+                }
+                guard listed.insert([server.labels["service"], target.description]).inserted else { continue }
+                var labels = server.labels
+                (labels["cluster"], labels["node"]) = (node.cluster, member.name)
+                for (key, value) in member.tags.sorted(by: { $0.key < $1.key }) {
+                    let name = key.unicodeScalars.map { self.isAlphanumeric($0) ? String($0) : "_" }.joined()
+                    labels["__meta_gofer_tag_" + name] = value
+                }
+                groups.append(Group(targets: [target.description], labels: labels))
             }
-            guard listed.insert(target.description).inserted else { continue }
-            var labels = ["cluster": node.cluster, "node": member.name]
-            if node.fact(self.schemeKey, of: member.name) == "https" { labels["__scheme__"] = "https" }
-            for (key, value) in member.tags.sorted(by: { $0.key < $1.key }) {
-                let name = key.unicodeScalars.map { self.isAlphanumeric($0) ? String($0) : "_" }.joined()
-                labels["__meta_gofer_tag_" + name] = value
-            }
-            groups.append(Group(targets: [target.description], labels: labels))
         }
         do {
-            return HTTPResponse(
-                json: try ClientJSON.encode(groups.sorted { $0.labels["node", default: ""] < $1.labels["node", default: ""] })
-            )
+            return HTTPResponse(json: try ClientJSON.encode(groups.sorted { $0.order < $1.order }))
         } catch {
             return HTTPResponse(error)
         }

@@ -46,17 +46,26 @@ enum VerbFields {
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D }
 
-    private static func object(query: [UInt8]) throws(ClientFailure) -> [UInt8] {
-        var json = Array("{".utf8)
+    /// The decoded parameters of a query string, in their order. A repeated name is refused.
+    static func parameters(in query: [UInt8]) throws(ClientFailure) -> [(name: String, value: [UInt8])] {
+        var parameters: [(name: String, value: [UInt8])] = []
         var names: Set<String> = []
         for pair in query.split(separator: UInt8(ascii: "&")) {
             let encodedName = pair.prefix { $0 != UInt8(ascii: "=") }
             let name = String(decoding: try self.unescaped(encodedName), as: UTF8.self)
             guard names.insert(name).inserted else { throw ClientFailure(.badRequest, "a query parameter is given twice") }
-            if names.count > 1 { json.append(UInt8(ascii: ",")) }
+            parameters.append((name, try self.unescaped(pair.dropFirst(encodedName.count + 1))))
+        }
+        return parameters
+    }
+
+    private static func object(query: [UInt8]) throws(ClientFailure) -> [UInt8] {
+        var json = Array("{".utf8)
+        for (name, value) in try self.parameters(in: query) {
+            if json.count > 1 { json.append(UInt8(ascii: ",")) }
             json += try ClientJSON.encode(name)
             json.append(UInt8(ascii: ":"))
-            json += try self.value(try self.unescaped(pair.dropFirst(encodedName.count + 1)), of: name)
+            json += try self.value(value, of: name)
         }
         return json + Array("}".utf8)
     }

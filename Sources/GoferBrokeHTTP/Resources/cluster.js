@@ -14,6 +14,9 @@ export const cluster = {
   security: new Map(),
   // For each member, [time, highest phi among its observers] from each survey.
   observedPhi: new Map(),
+  // Each service's instances, and whether a member event has arrived since they were read.
+  services: new Map(),
+  areServicesStale: false,
   phiThreshold: null,
   selected: null,
   explanation: null,
@@ -86,10 +89,34 @@ export function applyEvent(e) {
     record(e.time, describe(e));
     return;
   }
+  cluster.areServicesStale = true;
   // The page opens on a failed member, so that its cause is shown without a click.
   if (cluster.selected === null) select(e.members?.find(toneOf)?.name ?? cluster.self);
   if (!cluster.members.has(cluster.selected)) select(cluster.self);
   cluster.revision++;
+}
+
+export const hasServiceTags = () =>
+  [...cluster.members.values()].some((member) => Object.keys(member.tags ?? {}).some((key) => /^(service|offline)\./i.test(key)));
+
+export function applyServices(instances) {
+  cluster.services = new Map();
+  for (const instance of instances) {
+    if (!cluster.services.has(instance.service)) cluster.services.set(instance.service, []);
+    cluster.services.get(instance.service).push(instance);
+  }
+}
+
+/** The problem of a service without a healthy instance, by the rules of gofer doctor. Null if there is none. */
+export function problemOfService(service, instances) {
+  const healths = new Set(instances.map((instance) => instance.health));
+  healths.delete("starting");
+  if (healths.has("healthy") || !healths.size) return null;
+  const [severity, code, advice] = healths.size === 1 && healths.has("draining")
+    ? ["warning", "service_drained", "Run gofer services resume on a node whose instance is ready."]
+    : ["error", "service_down", "See Services below for the cause. Repair or restart an instance."];
+  const names = new Set(instances.map((instance) => instance.node));
+  return { key: `${code} ${service}`, severity, code, summary: `The service ${service} has no healthy instance`, advice, names, service };
 }
 
 export function applyInfo(info) {
@@ -151,6 +178,10 @@ export function problems() {
     if (status === "alive" && answer?.code && answer.code !== "member_died" && !cannotReport(answer)) {
       add(name, "warning", answer.code, `No answer to the survey: ${answer.message}`, "The member may be frozen or overloaded. Its problems are unknown.");
     }
+  }
+  for (const [service, instances] of cluster.services) {
+    const problem = problemOfService(service, instances);
+    if (problem) found.set(problem.key, problem);
   }
   if (cluster.info?.joined === false && !found.has("warning no_seed_answers")) {
     add(cluster.self, "warning", "not_joined", "This node has not joined a cluster", "Check its seeds.");

@@ -3,7 +3,7 @@
 
 import { get, hasToken, setToken, sleep, stream, within } from "./api.js";
 import { byId, clock } from "./dom.js";
-import { append, applyEvent, applyInfo, applySurvey, cluster, select } from "./cluster.js";
+import { append, applyEvent, applyInfo, applyServices, applySurvey, cluster, hasServiceTags, select } from "./cluster.js";
 import { memberAt } from "./charts.js";
 import { refreshValues } from "./values.js";
 import { render } from "./views.js";
@@ -29,10 +29,17 @@ async function explain(signal) {
   if (answer.member.phi != null) append(cluster.phi, [Date.now(), Number(answer.member.phi)], 150);
 }
 
+async function refreshServices(signal) {
+  if (!cluster.areServicesStale) return;
+  cluster.areServicesStale = false;
+  applyServices(hasServiceTags() ? (await get("services", {}, signal)).services : []);
+}
+
 async function poll(signal) {
   for (let turn = 0; !signal.aborted; turn++) {
     pause = new AbortController();
     if (turn % 2 === 0) applyInfo(await get("info", {}, signal));
+    await refreshServices(signal);
     await explain(signal);
     lastContact = Date.now();
     update();

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The problems, the member table, the selected member and the events.
+// The problems, the tables of services and members, the selected member and the events.
 
 import { badge, byId, clock, count, html, memberButton, pager, roundTrip, shorten, show, visible } from "./dom.js";
-import { byName, cannotReport, cluster, infoOf, isLive, linksOf, problems } from "./cluster.js";
+import { byName, cannotReport, cluster, infoOf, isLive, linksOf, problemOfService, problems } from "./cluster.js";
 import { chart, renderGraph, renderTraffic } from "./charts.js";
 
 const isStatus = ({ code }) => code === "dead" || code === "suspect";
@@ -31,13 +31,34 @@ function renderHealth(found) {
   if (others) failing.push(`${count(others, failing.length ? "other problem" : "problem")} on ${count(affected.size, "member")}`);
   if (found.length) renderVerdict(found[0].severity, failing.join(", "), explanation);
   else renderVerdict(cluster.surveyed ? "good" : "", cluster.surveyed ? "Healthy" : "Checking…", explanation);
-  show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, names }) => {
-    const example = names.size > 1 && !isStatus({ code }) ? ` (as reported for ${[...names][0]})` : "";
+  show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, names, service }) => {
+    const example = names.size > 1 && !service && !isStatus({ code }) ? ` (as reported for ${[...names][0]})` : "";
     return html("li", { "data-key": key }, badge(severity), html("div", {},
       html("p", {}, [...names].slice(0, 8).map(memberButton), names.size > 8 && `and ${names.size - 8} more: `,
         html("b", {}, shorten(summary ?? "", 600)), example),
       html("p", { class: "muted" }, sentence(advice), " ", !isStatus({ code }) && html("code", {}, code))));
   }));
+}
+
+const pageOfInstances = pager("instance", 10, () => renderServices());
+
+function renderServices() {
+  byId("services-card").hidden = !cluster.services.size;
+  const services = [...cluster.services].map(([name, instances]) => {
+    const healthy = instances.filter(({ health }) => health === "healthy").length;
+    return { name, instances, healthy, tone: healthy ? "good" : problemOfService(name, instances)?.severity ?? "" };
+  }).sort((a, b) => (a.healthy > 0) - (b.healthy > 0) || byName(a.name, b.name));
+  show(byId("service-counts"), services.slice(0, 24).map(({ name, instances, healthy, tone }) =>
+    html("span", { class: "tag", "data-key": name }, `${name}: `, html("span", { class: `toned ${tone}` }, `${healthy} of ${instances.length} healthy`))),
+  services.length > 24 && `+${services.length - 24}`);
+  const rank = ({ health }) => (health === "failing" || health === "dead" ? 0 : health === "healthy" ? 2 : 1);
+  const sorted = services.flatMap(({ instances }) => instances)
+    .sort((a, b) => rank(a) - rank(b) || byName(a.service, b.service) || byName(a.node, b.node));
+  const addressOf = ({ address, port }) => `${address?.includes(":") ? `[${address}]` : address ?? "unknown"}:${port}`;
+  const textOf = (i) => [i.service, i.node, addressOf(i), i.health, i.output].join(" ");
+  show(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": `${i.service} ${i.node}` },
+    html("td", {}, i.service), html("td", {}, memberButton(i.node)), html("td", { class: "brief" }, addressOf(i)),
+    html("td", {}, badge(i.health)), html("td", {}, i.output && html("code", {}, i.output)))));
 }
 
 const versionOf = (name) => infoOf(name)?.version ?? cluster.versions.get(name) ?? "–";
@@ -128,6 +149,7 @@ export function render(outage) {
   show(byId("origin"), `GoferBroke cluster, as seen by ${cluster.self}`);
   const found = problems();
   renderHealth(found);
+  renderServices();
   renderMembers(found);
   renderTraffic();
   renderGraph();

@@ -31,7 +31,7 @@ struct Diagnosis {
 
     /// One finding for each code and severity, the critical ones first.
     var findings: [Finding] {
-        var cases = self.problems() + self.tls.findings
+        var cases = self.problems() + self.tls.findings + ServiceDiagnosis.findings(members: Array(self.members.values))
         for more in [self.statuses(), self.disagreements(), self.mixedVersions(), self.skews(), self.failedDials()] { cases += more }
         let groups = Dictionary(grouping: cases) { "\($0.severity.rawValue) \($0.code)" }
         return groups.keys.sorted().compactMap { key in

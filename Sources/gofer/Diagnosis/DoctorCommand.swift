@@ -10,9 +10,9 @@ struct DoctorCommand: ParsableCommand {
         commandName: "doctor",
         abstract: "Checks the whole cluster, and says what is wrong and what to do.",
         discussion: """
-            It reports the problems of every node, members that are dead or do not answer, nodes that disagree on members or lack \
-            state, mixed versions, clock skew, TLS settings, keys, CAs and revocation lists that differ, and connections \
-            that fail in one or both directions. Each node opens a test connection to at most 20 others. \
+            It reports the problems of every node, members that are dead or do not answer, services without a healthy instance, \
+            nodes that disagree on members or lack state, mixed versions, clock skew, TLS settings, keys, CAs and revocation lists \
+            that differ, and connections that fail in one or both directions. Each node opens a test connection to at most 20 others. \
             Nothing is changed, so a read-only client may run it.
 
             Members whose release is too old to report are listed as not checked.

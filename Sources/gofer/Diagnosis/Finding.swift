@@ -57,6 +57,19 @@ struct Finding: Encodable, Equatable {
         summary: "a node has not joined its cluster",
         advice: "check that a seed runs and can be reached, or add one with `gofer join ADDRESS`"
     )
+    static let serviceDown = Finding(
+        code: "service_down",
+        severity: .critical,
+        summary: "a service has no healthy instance",
+        advice: "see all instances with `gofer services NAME`; repair the program behind a failing check, restart a dead member, or run "
+            + "`gofer services resume NAME` on a draining one; if a dead member is gone for good, run `gofer forget NODE`"
+    )
+    static let serviceDrained = Finding(
+        code: "service_drained",
+        severity: .warning,
+        summary: "a service has no healthy instance, because its instances were drained",
+        advice: "run `gofer services resume NAME` on a node whose instance is ready; if the service is no longer needed, remove it"
+    )
     static let membersDiffer = Finding(
         code: "members_differ",
         severity: .warning,
