@@ -11,6 +11,13 @@ let hasPlantedBugs = Context.environment["GOFERBROKE_PLANTED_BUGS"] != nil
 let treatsWarningsAsErrors = Context.environment["GOFERBROKE_WARNINGS_AS_ERRORS"] == "1"
 let cWarningSettings: [CSetting] = treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : []
 
+/// On Linux, `gofer` loads ldns on demand (Sources/CLdns/shim.h), and pkg-config's flags would link it.
+#if os(Linux)
+    let ldnsPackage: String? = nil
+#else
+    let ldnsPackage: String? = "ldns"
+#endif
+
 let swiftSettings: [SwiftSetting] =
     [
         .enableUpcomingFeature("InternalImportsByDefault"),
@@ -44,7 +51,7 @@ let package = Package(
     ],
     targets: [
         .systemLibrary(name: "CCares", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"]), .brew(["c-ares"])]),
-        .systemLibrary(name: "CLdns", pkgConfig: "ldns", providers: [.apt(["libldns-dev"]), .brew(["ldns"])]),
+        .systemLibrary(name: "CLdns", pkgConfig: ldnsPackage, providers: [.apt(["libldns-dev"]), .brew(["ldns"])]),
         .systemLibrary(name: "CLibuv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"]), .brew(["libuv"])]),
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(

@@ -80,7 +80,7 @@ class SpeedTests(Case):
             self.assertRegex(text, r"Queries lost: +\d+ \(0.0\d%\)")
             rate, latency = (float(re.search(rf"{label}: +([\d.]+)", text)[1]) for label in ("per second", r"Latency \(s\)"))
             results[port].append((rate, latency * 1e6))
-        return [tuple(statistics.median(column) for column in zip(*results[port])) for port in ports]
+        return [tuple(statistics.median(column) for column in zip(*results[port], strict=True)) for port in ports]
 
     def assert_nobody_was_suspected(self):
         for process in self.place.processes:

@@ -262,6 +262,14 @@ class LifeTests(Case):
                 self.assertEqual(node.end(), 1)
                 self.assertIn(f"listen for DNS on 127.0.0.1:{port}: the address is in use; choose another address with --dns", node.text)
 
+    def test_a_broken_ldns_stops_only_a_node_that_needs_it(self):
+        self.place.file("libldns.so.3", "")
+        within = ("env", f"LD_LIBRARY_PATH={self.place.folder}")
+        first = self.place.found("a", within=within)
+        node = self.place.launch("b", "--node-port", "0", "--seed", first.address, "--dns", "0", within=within)
+        self.assertEqual(node.end(), 1)
+        self.assertRegex(node.text, r"cannot load ldns \(.*libldns.so.3.*\); install the package libldns3$")
+
     def test_only_the_option_opens_a_udp_socket(self):
         def datagram_sockets(node):
             inodes = {line.split()[9] for line in pathlib.Path("/proc/net/udp").read_text().splitlines()[1:]}

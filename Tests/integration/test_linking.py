@@ -13,4 +13,6 @@ class LinkingTests(unittest.TestCase):
         """One plain `import Foundation`, here or in a dependency, would add ICU's 40 MB to the packaged executable."""
         needed = re.findall(r"\(NEEDED\).*\[(.+)\]", subprocess.check_output(["readelf", "--dynamic", GOFER], text=True))
         self.assertIn("libuv.so.1", needed)
+        # A node without --dns would pay 0.2 MB of resident memory for it.
+        self.assertEqual([name for name in needed if "ldns" in name], [])
         self.assertEqual([name for name in needed if re.search("Foundation(?!Essentials)|icu", name)], [])

@@ -67,6 +67,9 @@ class ContentTests(Case):
         glibc = re.search(r"libc6 \(>= 2\.(\d+)", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
         self.assertGreaterEqual(int(glibc[1]), 36, "an older glibc cannot load packed relocations")
 
+    def test_gofer_depends_on_the_library_that_it_loads_on_demand(self):
+        self.assertIn("libldns3", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
+
     def test_man_pages_render_without_warnings(self):
         pages = sorted(self.unpack("gofer").glob("share/man/*/*"))
         texts = {}
@@ -168,7 +171,7 @@ class InstallTests(Case):
         self.debian.run("ln", "-s", "/opt/bin/gofer", "/usr/local/bin/gofer")
         gofer = "/usr/local/bin/gofer"
         self.start_seed(gofer)
-        self.start(gofer, "node", "--name", "unpacked", "--seed", "127.0.0.1:8082", user="nobody:nogroup")
+        self.start(gofer, "node", "--name", "unpacked", "--seed", "127.0.0.1:8082", "--dns", "0", user="nobody:nogroup")
         self.wait_for_members(gofer, {"seed", "unpacked"}, "--node", "/tmp/seed.sock")
 
     def test_c_program_builds_against_the_development_package(self):

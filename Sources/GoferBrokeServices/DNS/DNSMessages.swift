@@ -3,6 +3,18 @@
 
 internal import CLdns
 
+/// The functions of ldns, or why it cannot be loaded. The first use loads it.
+private let library: (functions: gb_ldns, failure: String?) = {
+    var functions = gb_ldns()
+    let failure = gb_ldns_load(&functions).map { String(cString: $0) }
+    return (functions, failure)
+}()
+
+private var ldns: gb_ldns { library.functions }
+
+/// Why ldns cannot be loaded. Unless this is nil, no record, query or writer may be made.
+var ldnsFailure: String? { library.failure }
+
 enum DNSType {
     static let a: UInt16 = 1
     static let ns: UInt16 = 2
@@ -37,21 +49,21 @@ struct DNSRecord: Sendable, Hashable {
 
     /// Nil, like the other initializers, only if memory has run out.
     private init?(_ type: UInt16, recordClass: UInt16 = 1, timeToLive: UInt32, _ fields: [Field]) {
-        guard let record = ldns_rr_new() else { return nil }
-        defer { ldns_rr_free(record) }
-        ldns_rr_set_type(record, ldns_rr_type(UInt32(type)))
-        ldns_rr_set_class(record, ldns_rr_class(UInt32(recordClass)))
-        ldns_rr_set_ttl(record, timeToLive)
+        guard let record = ldns.rr_new() else { return nil }
+        defer { ldns.rr_free(record) }
+        ldns.rr_set_type(record, ldns_rr_type(UInt32(type)))
+        ldns.rr_set_class(record, ldns_rr_class(UInt32(recordClass)))
+        ldns.rr_set_ttl(record, timeToLive)
         for field in fields {
-            guard let data = ldns_rdf_new_frm_data(field.type, field.bytes.count, field.bytes) else { return nil }
-            guard ldns_rr_push_rdf(record, data) else {
-                ldns_rdf_deep_free(data)
+            guard let data = ldns.rdf_new_frm_data(field.type, field.bytes.count, field.bytes) else { return nil }
+            guard ldns.rr_push_rdf(record, data) else {
+                ldns.rdf_deep_free(data)
                 return nil
             }
         }
-        guard let buffer = ldns_buffer_new(512) else { return nil }
-        defer { ldns_buffer_free(buffer) }
-        guard ldns_rr2buffer_wire(buffer, record, Int32(LDNS_SECTION_ANSWER.rawValue)) == LDNS_STATUS_OK else { return nil }
+        guard let buffer = ldns.buffer_new(512) else { return nil }
+        defer { ldns.buffer_free(buffer) }
+        guard ldns.rr2buffer_wire(buffer, record, Int32(LDNS_SECTION_ANSWER.rawValue)) == LDNS_STATUS_OK else { return nil }
         self.bytes = Array(UnsafeBufferPointer(start: ldns_buffer_begin(buffer), count: ldns_buffer_position(buffer)))
     }
 
@@ -126,35 +138,35 @@ struct DNSQuery: ~Copyable {
     }
 
     deinit {
-        ldns_rr_free(self.record)
+        ldns.rr_free(self.record)
     }
 
     /// `ldns_wire2pkt` would accept a second OPT record, and any number of others.
     private mutating func readSections(_ wire: UnsafePointer<UInt8>, size: Int) -> Bool {
         var position = Self.headerSize
-        guard ldns_read_uint16(wire + 4) == 1, ldns_wire2rr(&self.record, wire, size, &position, LDNS_SECTION_QUESTION) == LDNS_STATUS_OK,
-            let owner = ldns_rr_owner(self.record)
+        guard ldns_read_uint16(wire + 4) == 1, ldns.wire2rr(&self.record, wire, size, &position, LDNS_SECTION_QUESTION) == LDNS_STATUS_OK,
+            let owner = ldns.rr_owner(self.record)
         else { return false }
         self.question = Question(
-            name: DNSName(wire: UnsafeRawBufferPointer(start: ldns_rdf_data(owner), count: ldns_rdf_size(owner))),
-            type: UInt16(truncatingIfNeeded: ldns_rr_get_type(self.record).rawValue),
-            isInternetClass: ldns_rr_get_class(self.record) == LDNS_RR_CLASS_IN
+            name: DNSName(wire: UnsafeRawBufferPointer(start: ldns.rdf_data(owner), count: ldns.rdf_size(owner))),
+            type: UInt16(truncatingIfNeeded: ldns.rr_get_type(self.record).rawValue),
+            isInternetClass: ldns.rr_get_class(self.record) == LDNS_RR_CLASS_IN
         )
         let firstAdditional = Int(ldns_read_uint16(wire + 6)) + Int(ldns_read_uint16(wire + 8))
         let count = firstAdditional + Int(ldns_read_uint16(wire + 10))
         guard count <= Self.recordCountMax else { return false }
         for number in 0..<count {
             var record: UnsafeMutablePointer<ldns_rr>?
-            guard ldns_wire2rr(&record, wire, size, &position, LDNS_SECTION_ADDITIONAL) == LDNS_STATUS_OK else { return false }
-            defer { ldns_rr_free(record) }
-            guard ldns_rr_get_type(record) == LDNS_RR_TYPE_OPT else { continue }
-            let (isFirst, bits) = (self.options == nil, ldns_rr_ttl(record))
+            guard ldns.wire2rr(&record, wire, size, &position, LDNS_SECTION_ADDITIONAL) == LDNS_STATUS_OK else { return false }
+            defer { ldns.rr_free(record) }
+            guard ldns.rr_get_type(record) == LDNS_RR_TYPE_OPT else { continue }
+            let (isFirst, bits) = (self.options == nil, ldns.rr_ttl(record))
             self.options = Options(
-                size: Int(ldns_rr_get_class(record).rawValue),
+                size: Int(ldns.rr_get_class(record).rawValue),
                 version: UInt8(truncatingIfNeeded: bits >> 16),
                 wantsDNSSEC: bits & 0x8000 != 0
             )
-            guard isFirst, number >= firstAdditional, ldns_rdf_size(ldns_rr_owner(record)) == 1 else { return false }
+            guard isFirst, number >= firstAdditional, ldns.rdf_size(ldns.rr_owner(record)) == 1 else { return false }
         }
         return true
     }
@@ -184,17 +196,17 @@ final class DNSWriter {
         let records = [DNSCode.noError, .badVersion].flatMap { code in
             [false, true].compactMap { DNSRecord(optionsWith: code, wantsDNSSEC: $0) }
         }
-        guard records.count == 4, let packet = ldns_pkt_new() else { return nil }
-        guard let buffer = ldns_buffer_new(Self.sizeMax) else {
-            ldns_pkt_free(packet)
+        guard records.count == 4, let packet = ldns.pkt_new() else { return nil }
+        guard let buffer = ldns.buffer_new(Self.sizeMax) else {
+            ldns.pkt_free(packet)
             return nil
         }
         (self.buffer, self.packet, self.optionRecords) = (buffer, packet, records)
     }
 
     deinit {
-        ldns_buffer_free(self.buffer)
-        ldns_pkt_free(self.packet)
+        ldns.buffer_free(self.buffer)
+        ldns.pkt_free(self.packet)
     }
 
     var position: Int { ldns_buffer_position(self.buffer) }
@@ -203,7 +215,7 @@ final class DNSWriter {
     func begin(_ query: borrowing DNSQuery, limit: Int) {
         ldns_buffer_clear(self.buffer)
         ldns_buffer_set_position(self.buffer, DNSQuery.headerSize)
-        if let question = query.record { ldns_rr2buffer_wire(self.buffer, question, Int32(LDNS_SECTION_QUESTION.rawValue)) }
+        if let question = query.record { _ = ldns.rr2buffer_wire(self.buffer, question, Int32(LDNS_SECTION_QUESTION.rawValue)) }
         self.limit = min(limit, Self.sizeMax) - (query.options == nil ? 0 : Self.optionsSize)
         self.counts = (0, 0, 0)
     }
@@ -235,20 +247,20 @@ final class DNSWriter {
             self.counts.additional += 1
         }
         let (packet, size) = (self.packet, self.position)
-        ldns_pkt_set_id(packet, query.id)
-        ldns_pkt_set_qr(packet, true)
-        ldns_pkt_set_opcode(packet, ldns_pkt_opcode(UInt32(query.opcode)))
-        ldns_pkt_set_aa(packet, code == .noError || code == .noSuchName)
-        ldns_pkt_set_tc(packet, isTruncated)
-        ldns_pkt_set_rd(packet, query.flags & 0x100 != 0)
-        ldns_pkt_set_cd(packet, query.flags & 0x10 != 0)
-        ldns_pkt_set_rcode(packet, code.rawValue & 15)
-        ldns_pkt_set_qdcount(packet, query.record == nil ? 0 : 1)
-        ldns_pkt_set_ancount(packet, self.counts.answer)
-        ldns_pkt_set_nscount(packet, self.counts.authority)
-        ldns_pkt_set_arcount(packet, self.counts.additional)
+        ldns.pkt_set_id(packet, query.id)
+        ldns.pkt_set_qr(packet, true)
+        ldns.pkt_set_opcode(packet, ldns_pkt_opcode(UInt32(query.opcode)))
+        ldns.pkt_set_aa(packet, code == .noError || code == .noSuchName)
+        ldns.pkt_set_tc(packet, isTruncated)
+        ldns.pkt_set_rd(packet, query.flags & 0x100 != 0)
+        ldns.pkt_set_cd(packet, query.flags & 0x10 != 0)
+        ldns.pkt_set_rcode(packet, code.rawValue & 15)
+        ldns.pkt_set_qdcount(packet, query.record == nil ? 0 : 1)
+        ldns.pkt_set_ancount(packet, self.counts.answer)
+        ldns.pkt_set_nscount(packet, self.counts.authority)
+        ldns.pkt_set_arcount(packet, self.counts.additional)
         ldns_buffer_set_position(self.buffer, 0)
-        ldns_pkt2buffer_wire_compress(self.buffer, packet, nil)
+        _ = ldns.pkt2buffer_wire_compress(self.buffer, packet, nil)
         return UnsafeRawBufferPointer(start: ldns_buffer_begin(self.buffer), count: size)
     }
 }

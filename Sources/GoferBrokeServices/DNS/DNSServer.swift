@@ -28,8 +28,8 @@ package final class DNSServer: Sendable {
 
     /// Starts listening. The server answers SERVFAIL until ``run()`` has seen the node sync. Port 0 picks a free port.
     ///
-    /// - Throws: `addressInUse`, `permissionDenied`, `invalidArgument` for a host that is not an address of this machine, or
-    ///   `inputOutput`.
+    /// - Throws: `addressInUse`, `permissionDenied`, `invalidArgument` for a host that is not an address of this machine,
+    ///   `notSupported` if ldns is not installed, or `inputOutput`.
     package init(
         node: GossipNode,
         listeningOn endpoint: Endpoint,
@@ -40,6 +40,7 @@ package final class DNSServer: Sendable {
         func failure(_ code: GoferBrokeError.Code, _ reason: String) -> GoferBrokeError {
             GoferBrokeError(code: code, operation: "listen for DNS on \(endpoint)", reason: reason)
         }
+        if let reason = ldnsFailure { throw failure(.notSupported, "cannot load ldns (\(reason)); install the package libldns3") }
         var host = endpoint.host
         if DNSAddress(host) == nil { host = await resolver(host) ?? host }
         guard let address = DNSAddress(host) else { throw failure(.invalidArgument, "the host name does not resolve") }

@@ -23,7 +23,7 @@ struct NodeDNS: Service {
             return NodeDNS(server: server)
         } catch {
             var explained = error
-            explained.reason += "; choose another address with --dns"
+            if error.code != .notSupported { explained.reason += "; choose another address with --dns" }
             await node.shutdown()
             throw CommandFailure(explained)
         }
