@@ -266,6 +266,7 @@ class Services(HTTPCase):
             {"service": "web", "node": "n2", "address": host, "port": 8002, "health": "healthy"},
         ]
         self.assertEqual(fetch(node, "/v1/services").json, {"services": expected})
+        self.assertEqual(node.ask("services", "--json").json, {"services": expected})
         self.assertEqual(fetch(node, "/v1/services?name=WEB").json, {"services": expected[1:]})
         self.assertEqual(fetch(node, "/v1/services?name=none").json, {"services": []})
 

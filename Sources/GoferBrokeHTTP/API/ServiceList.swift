@@ -5,21 +5,18 @@ internal import GoferBroke
 internal import GoferBrokeConfiguration
 
 enum ServiceList {
+    /// An instance as `gofer services --json` prints it.
     private struct Instance: Encodable {
-        let instance: ServiceInstance
+        let service: String
+        let node: String
+        let address: String?
+        let port: UInt16
+        let health: String
+        let output: String?
 
-        private enum CodingKeys: String, CodingKey {
-            case service, node, address, port, health, output
-        }
-
-        func encode(to encoder: any Encoder) throws {
-            var fields = encoder.container(keyedBy: CodingKeys.self)
-            try fields.encode(self.instance.service, forKey: .service)
-            try fields.encode(self.instance.node, forKey: .node)
-            try fields.encode(self.instance.host, forKey: .address)
-            try fields.encode(self.instance.port, forKey: .port)
-            try fields.encode(self.instance.health.rawValue, forKey: .health)
-            if !self.instance.output.isEmpty { try fields.encode(self.instance.output, forKey: .output) }
+        init(_ instance: ServiceInstance) {
+            (self.service, self.node, self.address, self.port) = (instance.service, instance.node, instance.host, instance.port)
+            (self.health, self.output) = (instance.health.rawValue, instance.output.isEmpty ? nil : instance.output)
         }
     }
 
