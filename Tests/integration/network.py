@@ -5,6 +5,8 @@ The bridge lives in a namespace of its own, the switch, so the machine's own net
 that runs beside each other don't meet; what a run that was killed has left behind is removed by the next one.
 """
 
+import contextlib
+import ctypes
 import functools
 import itertools
 import os
@@ -22,6 +24,11 @@ def _run(arguments, text=None):
     done = subprocess.run(arguments, input=text, capture_output=True, text=True, check=False, timeout=60)
     if done.returncode != 0:
         raise OSError(f"{' '.join(arguments)}: {done.stderr.strip() or f'exit code {done.returncode}'}")
+
+
+def _enter(namespace):
+    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
+        raise OSError(ctypes.get_errno(), f"cannot enter {namespace.name}")
 
 
 def _namespaces():
@@ -105,6 +112,16 @@ class Network:
     def inside(self, host):
         """Words before a command that run it in a host; it has the pid that was started, and ends when we do."""
         return ["setpriv", "--pdeathsig", "KILL", "nsenter", f"--net=/run/netns/{self.namespace(host)}", "--"]
+
+    @contextlib.contextmanager
+    def entered(self, host):
+        """Moves the calling thread into a host, with the sockets, threads and processes that it creates meanwhile."""
+        with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{self.namespace(host)}") as target:
+            _enter(target)
+            try:
+                yield
+            finally:
+                _enter(home)
 
     def close(self):
         """Processes in the hosts are ended before; a namespace lives as long as one runs in it."""

@@ -82,6 +82,17 @@ stage_backend-folder() { integration_tests test_backend_folder; }
 # The DNS server with 200 instances, and beside dnsmasq under dnsperf. It measures time, so it runs alone, and only in a long run.
 stage_dns-load() { integration_tests test_dns_load; }
 
+# The recipes of docs/SERVICES.md with real proxies and resolvers. Only in a long run.
+stage_service-recipes() {
+    local unpacked=$c_scratch/systemd-resolved package
+    # Installing systemd-resolved would replace this machine's resolver, so it is only unpacked.
+    if [ ! -x "$unpacked/lib/systemd/systemd-resolved" ] && command -v apt-get >/dev/null; then
+        mkdir -p "$unpacked" && (cd "$unpacked" && apt-get download -q libsystemd-shared systemd-resolved) || return 1
+        for package in "$unpacked"/*.deb; do dpkg-deb --extract "$package" "$unpacked" || return 1; done
+    fi
+    SYSTEMD_RESOLVED_ROOT=$unpacked integration_tests test_service_recipes
+}
+
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
     local mode=debug
