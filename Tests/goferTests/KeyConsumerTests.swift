@@ -212,7 +212,7 @@ struct KeyConsumerTests {
     private static func otherValue(of key: ConfigurationKey) -> String {
         switch key.type {
         case .boolean, .booleanFixedOff: return key.defaultText == "true" ? "false" : "true"
-        case .integer(let range), .size(let range): return "\(range.lowerBound + 1)"
+        case .integer(let range), .size(let range): return "\(range.lowerBound + (key.defaultText == "\(range.lowerBound + 1)" ? 2 : 1))"
         case .float(let range): return "\(range.upperBound)"
         case .duration(let range, _): return "\(Quantity.microseconds(range.upperBound))us"
         case .name:

@@ -76,6 +76,10 @@ public struct GoferBrokeSnapshot: Sendable {
             values["tags"] = ConfigurationValue(.scalar(.init(text: TagText.list(of: list.tags), origin: .quoted)), at: value.position)
         }
         for key in ConfigurationKeys.keys(of: kind) {
+            // Likewise the services and the checks.
+            if key.takesServiceEntries, let value = given[key.path], case .text(let text)? = try? key.serviceEntries(in: value) {
+                values[key.readerPath] = ConfigurationValue(.scalar(.init(text: text, origin: .quoted)), at: value.position)
+            }
             let plain = ConfigurationKey.readerPath(key.path)
             if let original = key.aliasOf, let value = values[plain] {
                 values[ConfigurationKey.readerPath(original)] = value

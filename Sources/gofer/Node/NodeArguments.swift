@@ -10,10 +10,11 @@ enum NodeArguments {
         "name", "id", "cluster", "cluster-network", "node-ip", "node-port", "advertise", "config", "cluster-config", "seed", "client-port",
         "client-socket", "data-directory", "log-level", "mode", "node-addr", "cluster-ip", "cluster-port", "tls-mode", "cluster-key-file",
         "tls-ca", "tls-cert", "tls-key", "tls-key-password-file", "tls-crl", "tls-identity", "client-token-file", "handler", "tag",
-        "http", "minimum-members",
+        "http", "minimum-members", "service", "check", "check-interval", "check-timeout", "check-failures", "check-successes",
+        "check-tls-ca", "dns", "dns-domain", "dns-ttl",
     ]
     /// The options of `gofer node` that take no value.
-    static let switches = ["no-relay", "http-tls", "show-config", "json", "help"]
+    static let switches = ["no-relay", "http-tls", "no-check-tls-verify", "show-config", "json", "help"]
     /// The flags of the Go program and of Serf that have another name here.
     private static let renamed = ["routes": "seed", "nodeconfig": "config", "eventhandler": "handler"]
 
