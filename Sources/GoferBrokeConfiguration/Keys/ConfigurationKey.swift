@@ -77,6 +77,8 @@ public struct ConfigurationKey: Sendable, Hashable {
     private static let abbreviated: [Substring: String] = [
         "TLS": "tls", "CAFile": "caFile", "CRLFile": "crlFile", "NATTraversal": "natTraversal",
         "HTTPPort": "httpPort", "HTTPHost": "httpHost", "HTTPAllowedHosts": "httpAllowedHosts", "HTTPUseTLS": "httpUseTLS",
+        "CheckCAFile": "checkCaFile", "DNSPort": "dnsPort", "DNSHost": "dnsHost", "DNSDomain": "dnsDomain",
+        "DNSTimeToLive": "dnsTimeToLive",
     ]
 
     /// A path with the first letter of each part in lower case and nothing else changed.

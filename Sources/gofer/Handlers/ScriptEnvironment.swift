@@ -13,7 +13,8 @@ internal import GoferBrokeConfiguration
 /// Builds the environment of each run from the node's own environment and the event.
 struct ScriptEnvironment: Sendable {
     private let node: GossipNode
-    private let base: [String: String]
+    /// What every script and every `exec:` check gets.
+    let base: [String: String]
 
     init(node: GossipNode, inherited: [String: String]) {
         // The node's settings name its credential files, and an inherited variable could be mistaken for a detail of the event.

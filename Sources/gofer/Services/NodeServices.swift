@@ -39,7 +39,8 @@ final class NodeServices: Sendable {
 
     init(_ start: Start, on node: GossipNode, environment: [String: String]) throws(GoferBrokeError) {
         (self.node, self.runtime, self.file) = (node, try node.requireRuntime(for: "manage services"), start.file)
-        self.monitor = try ServiceMonitor(node: node, table: start.table, environment: environment)
+        let variables = ScriptEnvironment(node: node, inherited: environment).base
+        self.monitor = try ServiceMonitor(node: node, table: start.table, environment: variables)
         if node.nodeConfiguration.dns.port != nil { try node.setFact(Self.dnsFact, to: "true") }
         try node.serve(ServiceRequest.key) { payload, sender in
             // A failure travels as an answer, because an error of a handler would lose its code.
