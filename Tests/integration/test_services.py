@@ -83,12 +83,25 @@ class CommandTests(ServiceCase):
         a = self.place.found("a")
         a.ask("tags", "set", "service.web=8000")
         a.ask("services", "drain")
+        a.ask("tags", "set", "service.web=8000")
         self.assertEqual(health(a), {("web", "a"): (8000, "draining")})
         a.ask("services", "resume")
         self.assertEqual(health(a), {("web", "a"): (8000, "healthy")})
         a.ask("tags", "delete", "service.web")
         self.assert_exit(a.ask("services", "resume"), 0, "no services")
         self.assertEqual(health(a), {})
+
+    def test_configured_tags_keep_their_spelling_and_can_be_deleted(self):
+        a = self.place.found("a", "--tag", "service.Up=1", "--tag", "service.old=2", "--service", "web=8000", "--check", CHECK, *QUICK)
+        self.assert_exit(a.ask("tags", "delete", "service.old"), 0)
+        self.await_runs(3)
+        self.assertEqual(a.members()["a"]["tags"], {"service.Up": "1", "service.web": "8000"})
+
+    def test_flags_add_to_the_services_and_checks_of_the_file(self):
+        path = self.place.file("node.conf", "Services { web = 80, db = 1 }\nChecks { web = 'exec:a', db = 'exec:b' }\n")
+        shown = self.place.gofer("node", "--show-config", "--config", path, "--service", "db=2", "--check", "db=exec:c").output
+        self.assertIn("db=2,web=80", shown)
+        self.assertIn('["db=exec:c", "web=exec:a"]', shown)
 
 
 class HealthTests(ServiceCase):
@@ -116,7 +129,7 @@ class HealthTests(ServiceCase):
         self.assertEqual(b.ask("services", "drain", "web").error, "")
         self.assertEqual(health(a), {("web", "b"): (8000, "draining")})
         self.place.file("broken", "restarting")
-        self.assertEqual(b.ask("services", "resume", "--json").json["services"][0]["health"], "failing")
+        self.assert_exit(b.ask("services", "resume"), 75, "still failing")
         self.assertEqual(b.text.count("service is healthy"), 1)
         a.send(signal.SIGSTOP)
         self.assert_exit(b.ask("services", "drain"), 0, "have not confirmed")

@@ -6,7 +6,8 @@ internal import GoferBrokeConfiguration
 /// A program that listens on a port of a member's host, such as a web server.
 ///
 /// A member offers a service with the tag `service.NAME=PORT`. While it does not offer it, it has the tag
-/// `offline.NAME=PORT STATE OUTPUT` instead. `gofer node --service` maintains both; an application can set them itself.
+/// `offline.NAME=PORT STATE OUTPUT` instead, which wins if both exist. `gofer node --service` maintains both;
+/// an application can set them itself.
 public struct ServiceInstance: Sendable, Hashable {
     /// Whether an instance should get requests, and if not, why. Later releases may add values.
     public struct Health: RawRepresentable, Sendable, Hashable, CustomStringConvertible {
@@ -58,8 +59,8 @@ public struct ServiceInstance: Sendable, Hashable {
     package static func list(node: String, host: String?, status: Member.Status, tags: [String: String]) -> [ServiceInstance] {
         guard status != .left else { return [] }
         var instances: [String: ServiceInstance] = [:]
-        // Of several tags for one name, the last in this order counts: `service.` after `offline.`, lower case after upper case.
-        for (key, value) in tags.filter({ self.service(ofTag: $0.key) != nil }).sorted(by: { $0.key < $1.key }) {
+        // The last tag of a name counts. `offline.` comes last, so that a program that sets its tag again does not end a drain.
+        for (key, value) in tags.filter({ self.service(ofTag: $0.key) != nil }).sorted(by: { $0.key > $1.key }) {
             guard var instance = ServiceInstance(node: node, host: host, key: key, value: value) else { continue }
             if status == .dead { (instance.health, instance.output) = (.dead, "") }
             instances[instance.service] = instance

@@ -115,6 +115,20 @@ extension ConfigurationKey {
         }
     }
 
+    /// The entries of two layers together; for a name that both have, those of the higher one. Nil if a text is not valid.
+    ///
+    /// If a layer replaced the whole list, one `--check` would leave the file's other services unchecked.
+    func serviceEntries(_ higher: String, over lower: String) -> String? {
+        var services = NodeConfiguration.Services()
+        if path == "Services", let high = try? ServiceName.ports(in: higher), let low = try? ServiceName.ports(in: lower) {
+            services.ports = high.merging(low) { own, _ in own }
+            return services.portsText
+        }
+        guard path == "Checks", let high = try? ServiceCheck.list(higher), let low = try? ServiceCheck.list(lower) else { return nil }
+        services.checks = high + low.filter { check in !high.contains { $0.service == check.service } }
+        return services.checksText
+    }
+
     /// Reads a list or block of `Services` or `Checks`, so that an error points at its entry.
     func serviceEntries(in value: ConfigurationValue) throws(ValueProblem) -> SettingValue {
         var entries: [(name: String?, value: ConfigurationValue)] = []

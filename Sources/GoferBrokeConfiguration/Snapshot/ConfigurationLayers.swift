@@ -75,15 +75,19 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
 
     private func lookup(_ key: ConfigurationKey) -> (text: String, source: String)? {
         let absolute = AbsoluteConfigKey(ConfigKey(key.readerPath))
+        var merged: (text: String, source: String)?
         for (provider, source) in zip(providers, sources) {
             if let text = try? provider.value(forKey: absolute, type: .string).value?.content, case .string(let text) = text {
                 // As if it were not given: the next layer counts, not the default. In a file an empty list is a list.
                 let isList = key.type.isList || key.isTags || key.takesServiceEntries
                 if text.isEmpty, key.type.emptyMeansDefault || (isList && source(key) != file) { continue }
-                return (text, source(key))
+                guard key.takesServiceEntries, let both = key.serviceEntries(merged?.text ?? "", over: text) else {
+                    return (text, source(key))
+                }
+                merged = (both, merged?.source ?? source(key))
             }
         }
-        return nil
+        return merged
     }
 
     private static func flagProvider(_ flags: [String: String]) throws(ConfigurationError) -> InMemoryProvider {

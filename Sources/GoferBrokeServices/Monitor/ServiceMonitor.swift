@@ -11,11 +11,14 @@ package final class ServiceMonitor: Sendable {
     private struct Plan: Equatable {
         let settings: NodeConfiguration.Services
         let checks: [ServiceCheck]
+        /// A reload reads the CA file again.
+        let reloadCount: Int
     }
 
     private struct State {
         var table: ServiceTable
         var running: [String: (plan: Plan, task: Task<Void, Never>)] = [:]
+        var reloadCount = 0
         var isLeaving = false
     }
 
@@ -40,6 +43,7 @@ package final class ServiceMonitor: Sendable {
     /// Applies a configuration that was read again. After an error the previous one stays in force.
     package func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
         try self.validate(configuration.services)
+        self.state.withLock { $0.reloadCount += 1 }
         try self.change { $0.configure(configuration) }
     }
 
@@ -89,7 +93,12 @@ package final class ServiceMonitor: Sendable {
     private var ownTags: [String: String] { self.node.member(named: self.node.name)?.tags ?? [:] }
 
     private func publish(_ table: ServiceTable, replacing old: ServiceTable, present: [String: String]) throws(GoferBrokeError) {
-        let (wanted, names) = (table.tags, Set(table.entries.keys).union(old.entries.keys))
+        // A tag that someone else set stays as it is, unless this change concerns it.
+        let names = Set(table.entries.keys).union(old.entries.keys).filter { name in
+            let (new, old) = (table.entries[name], old.entries[name])
+            return new?.origin != .tag || new?.health != old?.health || new?.port != old?.port
+        }
+        let wanted = table.tags.filter { ServiceInstance.service(ofTag: $0.key).map(names.contains) == true }
         let own = present.filter {
             ServiceInstance(node: "", host: nil, key: $0.key, value: $0.value).map { names.contains($0.service) } == true
         }
@@ -120,7 +129,7 @@ package final class ServiceMonitor: Sendable {
             var settings = state.table.settings
             (settings.ports, settings.checks) = ([name: entry.port], [])
             let checks = state.table.checks(of: name)
-            if !checks.isEmpty { plans[name] = Plan(settings: settings, checks: checks) }
+            if !checks.isEmpty { plans[name] = Plan(settings: settings, checks: checks, reloadCount: state.reloadCount) }
         }
         for (name, running) in state.running where plans[name] != running.plan {
             running.task.cancel()

@@ -17,7 +17,7 @@ package struct ServiceTable: Sendable {
     package enum Origin: Sendable {
         case configuration
         case command
-        /// A client set the tag itself, so the service also ends when the client deletes it.
+        /// A client or the key `Tags` set the tag, so the service also ends when a client deletes it.
         case tag
     }
 
@@ -52,12 +52,15 @@ package struct ServiceTable: Sendable {
 
     /// The configured tags that do not offer a service. The table takes care of the others.
     package static func otherTags(_ configuration: NodeConfiguration) -> [String: String] {
-        configuration.tags.filter { ServiceInstance(node: "", host: nil, key: $0.key, value: $0.value)?.health != .healthy }
+        configuration.tags.filter { key, value in
+            key != key.lowercased() || ServiceInstance(node: "", host: nil, key: key, value: value)?.health != .healthy
+        }
     }
 
     /// The key `Services`, and the services among the configured tags.
     package static func ports(_ configuration: NodeConfiguration) -> [String: UInt16] {
-        let tagged = ServiceInstance.list(node: "", host: nil, status: .alive, tags: configuration.tags).filter { $0.health == .healthy }
+        let others = self.otherTags(configuration)
+        let tagged = ServiceInstance.list(node: "", host: nil, status: .alive, tags: configuration.tags.filter { others[$0.key] == nil })
         return configuration.services.ports.merging(tagged.map { ($0.service, $0.port) }) { own, _ in own }
     }
 
@@ -79,11 +82,12 @@ package struct ServiceTable: Sendable {
         let old = self.settings.ports
         self.settings = configuration.services
         self.settings.ports = Self.ports(configuration)
-        for name in old.keys where self.settings.ports[name] == nil && self.entries[name]?.origin == .configuration {
+        for name in old.keys where self.settings.ports[name] == nil && self.entries[name]?.origin != .command {
             self.entries[name] = nil
         }
-        for (name, port) in self.settings.ports where old[name] != port {
-            self.add(name, port: port, origin: .configuration)
+        for (name, port) in self.settings.ports {
+            let origin: Origin = configuration.services.ports[name] == nil && self.checks(of: name).isEmpty ? .tag : .configuration
+            if old[name] != port || self.entries[name]?.port == port { self.add(name, port: port, origin: origin) }
         }
         for name in self.entries.keys where self.checks(of: name).isEmpty {
             self.restartChecks(of: name)
@@ -93,7 +97,7 @@ package struct ServiceTable: Sendable {
     package mutating func add(_ name: String, port: UInt16, origin: Origin = .command) {
         let isNew = self.entries[name]?.port != port
         self.entries[name, default: Entry(port: port, origin: origin, checked: .starting)].port = port
-        self.entries[name]?.origin = self.settings.ports[name] == port ? .configuration : origin
+        self.entries[name]?.origin = origin == .command && self.settings.ports[name] == port ? .configuration : origin
         if isNew { self.restartChecks(of: name) }
     }
 

@@ -62,7 +62,7 @@ final class NodeServices: Sendable {
     static func validate(_ configuration: NodeConfiguration) throws(CommandFailure) {
         let ports = ServiceTable.ports(configuration)
         guard let name = configuration.services.checks.map(\.service).first(where: { ports[$0] == nil }) else { return }
-        let message = "there is a check for \(name.quoted), but no such service; add --service \(name)=PORT, or correct the name"
+        let message = "there is a check for \(name.quoted), but no such service; correct the name, or add the service"
         throw CommandFailure(.configuration, .configuration, message)
     }
 

@@ -158,7 +158,8 @@ struct ServicesCommand: ParsableCommand {
             commandName: "resume",
             abstract: "Offers drained services again, once their checks pass.",
             discussion: """
-                It waits up to 5 s for the checks, and prints the health that the services have then.
+                It waits up to 5 s for the checks. The exit status is 75 if a service is not healthy by then; it stays resumed, \
+                and the command can be repeated.
 
                 Examples:
 
@@ -181,7 +182,12 @@ struct ServicesCommand: ParsableCommand {
     }
 
     private static func change(_ request: ServiceRequest, through client: ClientOptions) throws {
-        try self.print(self.ask(request, through: client), for: client)
+        let answer = try self.ask(request, through: client)
+        try self.print(answer, for: client)
+        // A rolling restart must not go on to the next machine.
+        if request.op == .resume, let instance = answer.services.first(where: { $0.health != ServiceInstance.Health.healthy.rawValue }) {
+            throw CommandFailure(.temporary, .timedOut, "\(instance.service.quoted) is resumed, but is still \(instance.health.shown())")
+        }
     }
 
     private static func ask(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
