@@ -52,7 +52,7 @@
 
 /* The member NAME is the function ldns_NAME. Inline functions are called directly. */
 typedef struct gb_ldns {
-#define GB_LDNS_MEMBER(name) __typeof__(ldns_##name) *name;
+#define GB_LDNS_MEMBER(name) __typeof__(ldns_##name) *(name);
     GB_LDNS_FUNCTIONS(GB_LDNS_MEMBER)
 } gb_ldns;
 
