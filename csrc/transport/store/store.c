@@ -399,7 +399,7 @@ gb_err gb_store_finish(gb_store *store, gb_err_info *info)
     own->is_behind = own->is_behind || gb_store_journal_is_gone(own);
     shared->is_behind = shared->is_behind || gb_store_journal_is_gone(shared);
     int status = 0;
-    /* A second time where the first found that a journal must be written anew. */
+    /* A second pass runs if the first found that a journal must be rewritten. */
     for (int i = 0; i < 2 && gb_store_has_work(store); i++) {
         gb_store_job_prepare(store);
         gb_store_job_run(store);

@@ -348,7 +348,7 @@ void gb_store_job_run(void *user)
     }
 }
 
-/* Is the journal to be written anew? Before the loop has it there is no engine to write from. */
+/* Whether the journal must be rewritten. That needs the engine, so not before the loop runs. */
 static bool wants_rewrite(const gb_store *store, const store_journal *journal)
 {
     return store->engine != NULL &&
@@ -468,7 +468,7 @@ static void job_finish(gb_store *store, store_journal *journal)
         } else {
             store_take_back(store, journal);
         }
-        journal->compact_at = 0; /* written anew it may take less */
+        journal->compact_at = 0; /* a rewrite may make it smaller */
     } else if (gb_is_disk_full(job->addresses_status)) {
         journal->compact_at = 0; /* a smaller journal would make room for them */
     } else if (job->is_rewrite) {
