@@ -26,6 +26,7 @@
 #include "engine/overlay/dial.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/seeds.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/handover.h"
@@ -303,6 +304,7 @@ void gb_engine_close(gb_engine *e)
     gb_free(e->allocator, e->scratch);
     gb_free(e->allocator, e->tree.grafts);
     gb_free(e->allocator, e->rings.neighbours);
+    gb_free(e->allocator, e->rings.zones);
     gb_free(e->allocator, e->addresses);
     gb_free(e->allocator, e->cluster);
     gb_free(e->allocator, e);
@@ -504,6 +506,9 @@ static void flush_work(gb_engine *e)
     if (e->rings.is_ring_dirty) {
         ring_update(e);
         engine_look_at_nat(e);
+    }
+    if (e->rings.has_seen_zone) {
+        zones_work(e);
     }
     gossip_round(e); /* tau may change with it, and with the next */
     gb_time_us at = flow_judge(e);

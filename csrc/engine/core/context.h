@@ -79,10 +79,12 @@ typedef struct gb_verdict {
 
 typedef struct gb_pending_graft {
     uint32_t slot;
+    bool was_late; /* it was put off once, because this node's timer fired late */
     uint64_t generation;
     uint64_t link;
     gb_time_us at;
-    bool was_late; /* it was put off for that once */
+    uint64_t
+        awaited; /* with zones: the sum of the lanes' versions that `link` had announced; else 0 */
 } gb_pending_graft;
 
 /* Pacing of own changes: see flow.c. */
@@ -280,6 +282,9 @@ struct gb_engine {
         uint16_t *neighbours;  /* see ring_update_neighbours */
         uint32_t neighbour_slots;
         bool are_neighbours_valid;
+        bool has_seen_zone;     /* a member, or this node, has had the tag */
+        bool ignores_zones;     /* for tests: it behaves like release 0.2 */
+        struct gb_zones *zones; /* NULL unless the trees follow zones; see overlay/zones.h */
     } rings;
 
     /* traversal/ */

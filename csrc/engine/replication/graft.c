@@ -7,10 +7,15 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
+#include "engine/replication/ring_tree.h"
 #include "platform/alloc.h"
 #include "platform/planted.h"
 #include "state/map.h"
+
+/* An I-HAVE from another zone may overtake the tree, and a GRAFT there adds a crossing. */
+#define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
 
 /* Another round of pushes has been asked for: a duplicate is a reason again. */
 static void allow_prune(gb_link *link, uint32_t slot)
@@ -19,6 +24,35 @@ static void allow_prune(gb_link *link, uint32_t slot)
     if (know != NULL) {
         know->pruned_in = 0;
     }
+}
+
+/* The sum of this node's versions of a member's lanes, or of the greater ones that `link` has. */
+static uint64_t version_sum(const gb_participant *p, const gb_link *link)
+{
+    uint64_t sum = 0;
+    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
+        uint64_t own = gb_map_version(p, (gb_lane)lane);
+        uint64_t known;
+        bool is_ahead = link != NULL && know_version(link, p, (gb_lane)lane, &known) && known > own;
+        sum += is_ahead ? known : own;
+    }
+    return sum;
+}
+
+gb_pending_graft graft_make(const gb_engine *e, const gb_link *link, const gb_peer *peer)
+{
+    uint64_t delay = zones_separate(e, link->peer) ? CROSSING_GRAFT_DELAY : ENGINE_GRAFT_DELAY;
+    return (gb_pending_graft){
+        .slot = peer->slot,
+        .generation = peer->generation,
+        .link = link->id,
+        .at = e->now + delay,
+        .awaited = zones_are_current(e) ? version_sum(peer_participant(e, peer), link) : 0};
+}
+
+bool graft_is_met(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer)
+{
+    return graft->awaited != 0 && version_sum(peer_participant(e, peer), NULL) >= graft->awaited;
 }
 
 void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
@@ -38,10 +72,7 @@ void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
         e->tree.grafts = grafts;
         e->tree.graft_capacity = capacity;
     }
-    e->tree.grafts[e->tree.graft_count] = (gb_pending_graft){.slot = peer->slot,
-                                                             .generation = peer->generation,
-                                                             .link = link->id,
-                                                             .at = e->now + ENGINE_GRAFT_DELAY};
+    e->tree.grafts[e->tree.graft_count] = graft_make(e, link, peer);
     e->tree.graft_count++;
     peer->is_graft_pending = true;
 }
@@ -77,6 +108,9 @@ void push_send_graft(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_
 {
     if (GB_PLANTED(GB_PLANTED_PRUNE_WITHOUT_GRAFT)) {
         return;
+    }
+    if (e->rings.zones != NULL) {
+        ring_tree_note_fault(e); /* the end of the fault undoes this GRAFT */
     }
     gb_digest_entry entries[ENGINE_LIST_ENTRIES];
     if (!know_define(e, link, slots, count)) {

@@ -52,7 +52,8 @@ GB_TEST(records, what_later_versions_add_is_ignored)
     expect_ok(gb_node_record_decode(S("\xff\0\0\0\0\0\0\0\1\2\0more"), &record));
     expect_uint(record.flags, GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_LEFT |
                                   GB_NODE_RECORD_TAKES_CALLS | GB_NODE_RECORD_KEEPS_NO_CONFIG |
-                                  GB_NODE_RECORD_HOLDS_CONFIG | GB_NODE_RECORD_HOLDS_SHARED);
+                                  GB_NODE_RECORD_HOLDS_CONFIG | GB_NODE_RECORD_HOLDS_SHARED |
+                                  GB_NODE_RECORD_FOLLOWS_ZONES);
     expect_uint(record.instance, 1);
     expect_uint(record.incarnation, 2);
     gb_accusation accusation;

@@ -337,6 +337,10 @@ static void node_effect(world_node *node, gb_effect *effect)
         if (find_end(w, node, effect->link, &c, &side)) {
             uint8_t *copy = gb_alloc_copy(w->allocator, effect->buffer.base, effect->buffer.len);
             size_t len = effect->buffer.len;
+            if (w->options.on_send != NULL) {
+                w->options.on_send(node->index, w->connections[c].ends[1 - side].node,
+                                   gb_slice_make(copy, len), w->options.on_event_user);
+            }
             connection_send(w, c, 1 - side, PACKET_BYTES, 0, copy, len);
             const world_end *end = &w->connections[c].ends[side];
             gb_time_us left = end->busy_until > w->now ? end->busy_until : w->now;

@@ -77,6 +77,8 @@ typedef struct world_options {
     bool may_fail;                        /* engine_allocator fails: a flush need not be complete */
     /* Sees each event of each node, and may act on its engine. */
     void (*on_event)(world_node *node, const gb_event *event, void *user);
+    /* Sees the bytes that one node sends to another. It gets `on_event_user` too. */
+    void (*on_send)(uint32_t from, uint32_t to, gb_slice bytes, void *user);
     void *on_event_user;
 } world_options;
 

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zones.c: the members' zones, and the rings inside each zone.
+ *
+ * The global rings ignore zones, so they do not connect the members of one zone by themselves. The
+ * rings of a zone do. They are computed only when the members have settled, like the trees that
+ * need them, so a burst of joins costs no more with zones than without. */
+#include "engine/overlay/zones.h"
+
+#include <goferbroke/messaging.h>
+
+#include "engine/core/link.h"
+#include "engine/overlay/dial.h"
+#include "engine/overlay/rings.h"
+#include "platform/alloc.h"
+#include "platform/hash.h"
+#include "state/map.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ZONE_TAG "zone"
+#define NO_ZONE 0u
+
+typedef struct zone_entry {
+    uint64_t zone;
+    uint64_t place;
+    uint16_t slot;
+} zone_entry;
+
+void zones_note_tag(gb_engine *e, const gb_peer *peer, gb_slice key)
+{
+    if (!gb_slice_equal(key, gb_slice_from_str(ZONE_TAG)) || e->rings.ignores_zones) {
+        return;
+    }
+    e->rings.has_seen_zone = true;
+    if (ring_has(e, peer)) {
+        ring_note_change(e);
+    }
+}
+
+static gb_slice membership_value(const gb_participant *p, const char *group, const char *key)
+{
+    const gb_record *record =
+        gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(group), gb_slice_from_str(key));
+    return record == NULL || gb_record_is_tombstone(record) ? gb_slice_make(NULL, 0)
+                                                            : gb_record_value(record);
+}
+
+/* Two zones with the same hash would count as one, on all nodes alike. */
+static uint64_t zone_of(const gb_participant *p)
+{
+    gb_slice name = membership_value(p, GB_GROUP_TAGS, ZONE_TAG);
+    return name.len == 0 ? NO_ZONE : gb_fnv1a(GB_FNV1A_BASIS, name);
+}
+
+static bool follows_zones(const gb_participant *p)
+{
+    gb_node_record record;
+    return gb_node_record_decode(membership_value(p, "node", "self"), &record) == GB_OK &&
+           (record.flags & GB_NODE_RECORD_FOLLOWS_ZONES) != 0;
+}
+
+/* NULL: the slot is not on the rings. */
+static const gb_participant *member_at(const gb_engine *e, uint32_t slot)
+{
+    const gb_peer *peer = peer_at(e, slot);
+    return peer != NULL && ring_has(e, peer) ? peer_participant(e, peer) : NULL;
+}
+
+/* Whether there are at least two named zones, and every member computes its trees from them. */
+static bool members_use_zones(const gb_engine *e)
+{
+    uint64_t first = NO_ZONE;
+    bool has_second = false;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_participant *p = member_at(e, slot);
+        if (p == NULL) {
+            continue;
+        }
+        if (!follows_zones(p)) {
+            return false;
+        }
+        uint64_t zone = zone_of(p);
+        first = first == NO_ZONE ? zone : first;
+        has_second = has_second || (zone != NO_ZONE && zone != first);
+    }
+    return has_second;
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    const zone_entry *x = a;
+    const zone_entry *y = b;
+    if (x->zone != y->zone) {
+        return x->zone < y->zone ? -1 : 1;
+    }
+    if (x->place != y->place) {
+        return x->place < y->place ? -1 : 1;
+    }
+    return (int)x->slot - (int)y->slot;
+}
+
+/* Orders each zone like the global ring of that number, so that the two share links. Returns
+ * whether any zone has two members. */
+static bool link_ring(const gb_engine *e, gb_zones *zones, zone_entry *entries, uint32_t ring)
+{
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < zones->slot_count; slot++) {
+        const gb_participant *p = member_at(e, slot);
+        if (p != NULL) {
+            entries[count++] = (zone_entry){zone_of(p), gb_ring_place(gb_participant_name(p), ring),
+                                            (uint16_t)slot};
+        }
+    }
+    qsort(entries, count, sizeof *entries, compare_entries);
+    bool has_pair = false;
+    for (uint32_t i = 0, first = 0; i < count; i++) {
+        bool is_last = i + 1 == count || entries[i + 1].zone != entries[i].zone;
+        uint16_t slot = entries[i].slot;
+        uint16_t successor = entries[is_last ? first : i + 1].slot;
+        zones->members[slot].zone = (uint16_t)first;
+        zones->members[slot].neighbours[(size_t)2 * ring] = successor;
+        zones->members[successor].neighbours[(size_t)2 * ring + 1] = slot;
+        has_pair = has_pair || !is_last;
+        first = is_last ? i + 1 : first;
+    }
+    return has_pair;
+}
+
+/* NULL if every member is alone in its zone, because every link is a crossing then. */
+static gb_zones *make_zones(gb_engine *e)
+{
+    uint32_t slots = e->members.peer_count;
+    size_t size = sizeof(gb_zones) + slots * sizeof(gb_zone_member);
+    gb_zones *zones = gb_alloc(e->allocator, size);
+    zone_entry *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
+    bool is_useful = zones != NULL && entries != NULL;
+    if (is_useful) {
+        memset(zones, 0xff, size); /* RING_NONE */
+        zones->slot_count = slots;
+    } else {
+        ring_note_change(e); /* to try again */
+    }
+    for (uint32_t ring = 0; is_useful && ring < ZONE_RING_COUNT; ring++) {
+        is_useful = link_ring(e, zones, entries, ring);
+    }
+    gb_free(e->allocator, entries);
+    if (!is_useful) {
+        gb_free(e->allocator, zones);
+        return NULL;
+    }
+    return zones;
+}
+
+void zones_want_neighbours(gb_engine *e)
+{
+    gb_zones *zones = e->rings.zones;
+    for (size_t i = 0; i < ZONE_DEGREE; i++) {
+        gb_peer *peer = peer_at(e, zones->members[e->self->slot].neighbours[i]);
+        zones->added[i] = RING_NONE;
+        if (peer == NULL || peer_is_self(e, peer) || !ring_has(e, peer) || peer->is_passed_over ||
+            peer->is_wanted) {
+            continue;
+        }
+        zones->added[i] = peer->slot;
+        peer->is_wanted = true;
+        peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
+    }
+}
+
+static void drop_zones(gb_engine *e)
+{
+    for (size_t i = 0; e->rings.zones != NULL && i < ZONE_DEGREE; i++) {
+        gb_peer *peer = peer_at(e, e->rings.zones->added[i]);
+        if (peer != NULL) {
+            peer->is_wanted = false;
+            peer->is_successor = false;
+        }
+    }
+    gb_free(e->allocator, e->rings.zones);
+    e->rings.zones = NULL;
+}
+
+/* Both ends of a new link settle at about the same time, and would dial each other. */
+static void stagger_dials(gb_engine *e)
+{
+    for (size_t i = 0; i < ZONE_DEGREE; i++) {
+        gb_peer *peer = peer_at(e, e->rings.zones->added[i]);
+        if (peer != NULL && peer->link == NULL && !peer->is_successor &&
+            peer->dial_at < e->now + ENGINE_DIAL_PATIENCE) {
+            peer->dial_at = e->now + ENGINE_DIAL_PATIENCE;
+        }
+    }
+}
+
+void zones_work(gb_engine *e)
+{
+    if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME || e->is_leaving) {
+        return;
+    }
+    bool had_zones = e->rings.zones != NULL;
+    drop_zones(e);
+    e->rings.zones = members_use_zones(e) ? make_zones(e) : NULL;
+    if (e->rings.zones != NULL) {
+        zones_want_neighbours(e);
+        stagger_dials(e);
+    }
+    if (had_zones || e->rings.zones != NULL) {
+        e->rings.dial_check_at = e->now;
+        engine_look_at_nat(e);
+    }
+}
