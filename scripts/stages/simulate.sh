@@ -16,6 +16,10 @@ stage_simulate() {
     run_swarm swarm-operations "$operation_seeds" --operations || status=1
     run_swarm swarm-shards "$shard_seeds" --shards || status=1
     run_swarm swarm-shared "$shared_seeds" --shared || status=1
+    local zone_seeds=10
+    [ "$is_long" = no ] || zone_seeds=400
+    run_swarm swarm-zones "${ZONE_SEEDS:-$zone_seeds}" --zones || status=1
+    check zones timeout 600 "$gofer" simulate zones || status=1
     local detector_seeds=10
     [ "$is_long" = no ] || detector_seeds=300
     detector_seeds=${DETECTOR_SEEDS:-$detector_seeds}

@@ -84,7 +84,8 @@ struct PathTable {
 
     /// The longest that a packet is under way, where none is lost.
     var slowestDelay: UInt64 {
-        self.places.reduce(self.latency + self.jitter) { slowest, place in
+        let ofPaths = self.delays.values.reduce(self.latency + self.jitter) { max($0, $1.latency + $1.jitter) }
+        return self.places.reduce(ofPaths) { slowest, place in
             max(slowest, place.delay.map { $0.latency + $0.jitter } ?? 0)
         }
     }

@@ -50,6 +50,7 @@ extension FaultScenario {
             place.mayRelay = !self.nat.withoutRelay.contains(number)
             place.isBehindNAT = self.behindNAT.contains(number)
         }
+        self.zones.apply(to: simulation)
         let host = application.map { SwarmHost(simulation, scenario: self, application: $0) }
         defer { host?.close() }
         let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
@@ -110,6 +111,9 @@ extension FaultScenario {
                 clusterOperator?.application.checkCalm()
                 if self.isPushOn, !self.isPaperMode {
                     simulation.checkPushes()
+                }
+                if !self.zones.initial.isEmpty {
+                    simulation.checkZones(countsCrossings: self.hasEvenNetwork)
                 }
                 if self.seed % 4 == 1 {
                     simulation.checkDeath()

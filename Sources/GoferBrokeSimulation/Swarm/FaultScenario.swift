@@ -55,6 +55,7 @@ public struct FaultScenario: Sendable, Hashable {
     /// Nodes that run the C library's detector, unless they are in ``withoutDetector``. They keep no cluster configuration.
     var withBuiltInDetector: [Int] = []
     var nat = NATLayout()
+    var zones = ZoneLayout()
     var calls = CallProfile()
     var operations = OperationPlan()
     /// The settings of the shards that every node runs, if `gofer simulate` runs the scenario.
@@ -93,6 +94,7 @@ extension FaultScenario: CustomStringConvertible {
         if self.isUnnamed { lines.append("cluster unnamed") }
         if !self.isFastCrashDetectionOn { lines.append("fast-crash-detection off") }
         lines += self.nat.settingLines + self.calls.settingLines + self.operations.settingLines
+        lines += self.zones.settingLines
         if let shards = self.shards { lines.append(shards.settingLine) }
         if let shared = self.shared { lines.append(shared.settingLine) }
         var losses = self.nat.tableLosses[...]
@@ -135,6 +137,9 @@ extension FaultScenario: CustomStringConvertible {
         }
         guard self.shared == nil || (!self.operations.isEmpty && self.shards == nil) else {
             throw FaultScenarioError(line: 0, text: "a scenario with shared values needs `founders`, and cannot have `shards`")
+        }
+        guard self.zones == ZoneLayout() || self.operations.isEmpty else {
+            throw FaultScenarioError(line: 0, text: "a scenario cannot have both operations and zones")
         }
         guard self.nodesNamed.allSatisfy({ (0..<self.nodes).contains($0) }) else {
             throw FaultScenarioError(line: 0, text: "a node is named that is not among the \(self.nodes)")
@@ -195,6 +200,7 @@ extension FaultScenario: CustomStringConvertible {
         case "shared":
             self.shared = SharedProfile(&words)
             return self.shared != nil
+        case "zones", "zone-distance", "zone-change": return self.zones.take(setting: setting, &words)
         case "router": return self.nat.takeRouter(&words)
         case "without-relay":
             guard let node = words.natural() else { return false }
@@ -220,8 +226,9 @@ extension FaultScenario: CustomStringConvertible {
 
     private var nodesNamed: [Int] {
         let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.withBuiltInDetector + self.nat.nodesNamed
-        let inShared: [Int] = self.shared.map { $0.released + $0.upgraded } ?? []
-        return inSettings + inShared + self.operations.nodesNamed + self.calls.oldNodes.map(\.node) + self.steps.flatMap { $0.fault.nodes }
+        let inProfiles: [Int] = (self.shared.map { $0.released + $0.upgraded } ?? []) + self.zones.nodesNamed
+        return inSettings + inProfiles + self.operations.nodesNamed + self.calls.oldNodes.map(\.node)
+            + self.steps.flatMap { $0.fault.nodes }
     }
 }
 

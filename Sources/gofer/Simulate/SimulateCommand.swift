@@ -183,6 +183,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --operations --seeds 1..300
               gofer simulate swarm --shards --seeds 1..300
               gofer simulate swarm --shared --seeds 1..300
+              gofer simulate swarm --zones --seeds 1..300
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
@@ -204,6 +205,7 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Also restart, replace and scale the cluster, and check what applications observe.") var operations = false
     @Flag(name: .long, help: "Run the Kit's shards in small clusters with operations, and check their owners.") var shards = false
     @Flag(name: .long, help: "Write and check shared values in clusters with operations, wrong clocks and purges.") var shared = false
+    @Flag(name: .long, help: "Put the nodes into zones, fail whole zones, and count crossings between zones.") var zones = false
 
     func run() throws {
         let detectors = self.detectors.flatMap(DetectorMix.init)
@@ -215,6 +217,9 @@ struct SimulateSwarm: ParsableCommand {
         }
         guard !(self.shared && (self.shards || self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shared cannot be combined with --shards, --nat, --calls or --detectors")
+        }
+        guard !(self.zones && (self.shared || self.shards || self.operations || self.nat || self.calls)) else {
+            throw CommandFailure.usage("--zones cannot be combined with --shared, --shards, --operations, --nat or --calls")
         }
         guard !(self.operations && (self.nat || self.calls)) else {
             throw CommandFailure.usage("--operations cannot be combined with --nat or --calls")
@@ -234,6 +239,7 @@ struct SimulateSwarm: ParsableCommand {
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
             let flags = [
                 ("shards", self.shards), ("shared", self.shared), ("operations", self.operations), ("calls", self.calls), ("nat", self.nat),
+                ("zones", self.zones),
             ]
             let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
             LastWords.prepare("seed \(seed) of the swarm\(kind)\(mix)")
@@ -253,6 +259,7 @@ struct SimulateSwarm: ParsableCommand {
     }
 
     private func scenario(seed: UInt64) -> FaultScenario {
+        if self.zones { return .randomWithZones(seed: seed) }
         if self.shards { return .randomWithShards(seed: seed) }
         if self.shared { return .randomWithSharedValues(seed: seed) }
         if self.operations { return .randomWithOperations(seed: seed) }
