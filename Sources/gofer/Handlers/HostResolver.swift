@@ -14,32 +14,39 @@ internal import GoferBroke
 
 /// Bounds the time and the threads that a slow name server can take.
 final class HostResolver: Sendable {
-    private static let lookupCountMax = 4
-    private static let timeoutSeconds = 2.0
+    private let lookupCountMax: Int
+    private let timeoutSeconds: Double
+    private let lookUp: @Sendable (String) -> String?
+    /// Nothing can interrupt a lookup, so a host has an entry until its call returns, also after the timeout.
+    private let running = Mutex<[String: NodePromise<String?>]>([:])
 
-    private let lookupCount = Mutex(0)
+    /// Each lookup takes a thread. While `lookupCountMax` hosts are being looked up, other hosts do not resolve.
+    init(lookupCountMax: Int = 4, timeoutSeconds: Double = 2, lookUp: @escaping @Sendable (String) -> String? = HostResolver.lookUp) {
+        (self.lookupCountMax, self.timeoutSeconds, self.lookUp) = (lookupCountMax, timeoutSeconds, lookUp)
+    }
 
     /// The host's address, preferably IPv4. Nil if the host is an address already, or does not resolve in time.
     func address(of host: String) async -> String? {
         var numeric = in_addr()
         guard !host.contains(":"), inet_pton(AF_INET, host, &numeric) != 1 else { return nil }
-        let isAdmitted = self.lookupCount.withLock { count in
-            guard count < Self.lookupCountMax else { return false }
-            count += 1
-            return true
+        let fresh = NodePromise<String?>()
+        let result = self.running.withLock { running in
+            if running[host] == nil, running.count < self.lookupCountMax { running[host] = fresh }
+            return running[host]
         }
-        guard isAdmitted else { return nil }
-        let result = NodePromise<String?>()
-        DispatchQueue.global().async {
-            let address = Self.lookUp(host)
-            self.lookupCount.withLock { $0 -= 1 }
-            result.fulfill(address)
+        if result === fresh {
+            // A serial queue gets a thread of its own. The global queues share theirs with Swift's tasks.
+            DispatchQueue(label: "goferbroke.lookup").async {
+                let address = self.lookUp(host)
+                self.running.withLock { $0[host] = nil }
+                fresh.fulfill(address)
+            }
+            DispatchQueue.global().asyncAfter(deadline: .now() + self.timeoutSeconds) { fresh.fulfill(nil) }
         }
-        DispatchQueue.global().asyncAfter(deadline: .now() + Self.timeoutSeconds) { result.fulfill(nil) }
-        return await result.value() ?? nil
+        return await result?.value() ?? nil
     }
 
-    private static func lookUp(_ host: String) -> String? {
+    @Sendable static func lookUp(_ host: String) -> String? {
         var list: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(host, nil, nil, &list) == 0, let list else { return nil }
         defer { freeaddrinfo(list) }

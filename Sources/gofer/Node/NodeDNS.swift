@@ -14,7 +14,8 @@ struct NodeDNS: Service {
     static func start(on node: GossipNode) async throws(CommandFailure) -> NodeDNS? {
         let dns = node.nodeConfiguration.dns
         guard let port = dns.port else { return nil }
-        let resolver = HostResolver()
+        // Names whose lookups hang must not keep the other members out of the answers.
+        let resolver = HostResolver(lookupCountMax: 64)
         do {
             let endpoint = Endpoint(host: dns.host, port: port)
             let server = try await DNSServer(node: node, listeningOn: endpoint, domain: dns.domain, timeToLive: dns.timeToLive) {
