@@ -94,6 +94,10 @@ enum Main {
     static func run(_ arguments: [String]) async -> ExitStatus {
         let isJSON = CommandLineFixes.wantsJSON(arguments)
         do {
+            if let node = NodeCommand(plainArguments: arguments) {
+                try await node.run()
+                return .done
+            }
             var command = try Gofer.parseAsRoot(arguments)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()

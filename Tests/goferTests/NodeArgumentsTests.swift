@@ -62,6 +62,22 @@ struct NodeArgumentsTests {
         #expect(NodeArguments.normalized(arguments) == arguments)
     }
 
+    @Test func plainArgumentsAreReadAsTheParserReadsThem() throws {
+        let single = NodeArguments.options.flatMap { [["--\($0)", "a b"], ["--\($0)=a=b"], ["--\($0)", "1", "--\($0)", "2"]] }
+        let switches = NodeArguments.switches.filter { $0 != "help" }.map { ["--\($0)"] }
+        let everything = NodeArguments.options.flatMap { ["--\($0)", "value of \($0)"] } + switches.joined()
+        for options in single + switches + [[], everything] {
+            let plain = try #require(NodeCommand(plainArguments: ["node"] + options))
+            // The description has every property, so it also shows one that was left unset.
+            #expect(String(reflecting: plain) == String(reflecting: try NodeCommand.parse(options)))
+        }
+    }
+
+    @Test(arguments: ["members", "node --help", "node --name", "node --name --json", "node --nme a", "node a", "node --json=1", "node -h"])
+    func otherArgumentsAreLeftToTheParser(line: String) {
+        #expect(NodeCommand(plainArguments: line.split(separator: " ").map(String.init)) == nil)
+    }
+
     @Test func everyOptionInTheHelpCanBeSpelledInGoSyntax() {
         let lines = Gofer.helpMessage(for: NodeCommand.self).split(separator: "\n").filter { $0.hasPrefix("  --") }
         let names = Set(lines.map { String($0.dropFirst(4).prefix { $0 != " " }) })

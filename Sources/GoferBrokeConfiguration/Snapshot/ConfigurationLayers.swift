@@ -6,11 +6,11 @@ internal import SystemPackage
 
 /// The sources of one document in the order of precedence: flags, environment, file, defaults.
 public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
-    /// The sources, the strongest first: hand them to a `ConfigReader`.
-    public let providers: [any ConfigProvider]
-    private let sources: [@Sendable (ConfigurationKey) -> String]
-    private let warnings: [String]
-    private let file: String?
+    /// The text of each flag, by the path of its key.
+    private let flags: [String: String]
+    private let environment: [String: String]
+    private let variables: [String: (name: String, text: String)]
+    private let file: (name: String, snapshot: GoferBrokeSnapshot)?
 
     /// Puts the layers together and reads the file.
     ///
@@ -25,22 +25,26 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         file: String? = nil,
         fileSystem: any ConfigurationFileSystem = LocalConfigurationFileSystem()
     ) throws(ConfigurationError) {
-        var providers: [any ConfigProvider] = [try Self.flagProvider(flags)]
-        var sources: [@Sendable (ConfigurationKey) -> String] = [{ _ in "flag" }]
-        providers.append(Root.provider(environment: environment))
-        let variables = ConfigurationEnvironment.settings(of: Root.settings.map(\.key), in: environment)
-        sources.append { "environment variable \(variables[$0.path]?.name ?? $0.environmentName)" }
-        var warnings: [String] = []
+        self.flags = try Self.byMainPath(flags)
+        self.environment = environment
+        self.variables = ConfigurationEnvironment.settings(of: Root.settings.map { $0.key }, in: environment)
         if let file {
-            let snapshot = try Self.snapshot(file, environment: environment, fileSystem: fileSystem)
-            warnings = snapshot.warnings
-            providers.append(SnapshotProvider(held: snapshot))
-            sources.append { _ in file }
+            self.file = (file, try Self.snapshot(file, environment: environment, fileSystem: fileSystem))
+        } else {
+            self.file = nil
         }
-        self.providers = providers
-        self.sources = sources
-        self.file = file
-        self.warnings = warnings
+    }
+
+    /// The sources, the strongest first: hand them to a `ConfigReader`.
+    public var providers: [any ConfigProvider] {
+        var values: [AbsoluteConfigKey: ConfigValue] = [:]
+        for key in Root.settings.map(\.key) {
+            guard let text = flags[key.path] else { continue }
+            values[AbsoluteConfigKey(ConfigKey(key.readerPath))] = ConfigValue(.string(text), isSecret: false)
+        }
+        var providers: [any ConfigProvider] = [InMemoryProvider(name: "flags", values: values), Root.provider(environment: environment)]
+        if let file { providers.append(SnapshotProvider(held: file.snapshot)) }
+        return providers
     }
 
     /// A reader over the layers.
@@ -57,7 +61,7 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
             found[setting.key.path] = source
             do {
                 // The lexer has checked the file, where an escape may produce any character on purpose.
-                if source != file { try text.checkForPastedCharacters() }
+                if source != file?.name { try text.checkForPastedCharacters() }
                 try assembly.set(setting, to: text)
             } catch {
                 throw error.from(source: source)
@@ -65,7 +69,7 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         }
         do {
             var parsed = try assembly.finished()
-            parsed.warnings = warnings
+            parsed.warnings = file?.snapshot.warnings ?? []
             parsed.sources = found
             return parsed
         } catch {
@@ -73,31 +77,30 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
         }
     }
 
+    /// Reads the layers directly. Going through the providers would spell out each key's reader path and variable name at every start.
     private func lookup(_ key: ConfigurationKey) -> (text: String, source: String)? {
-        let absolute = AbsoluteConfigKey(ConfigKey(key.readerPath))
+        var given: [(text: String, source: String)] = []
+        if let text = flags[key.path] { given.append((text, "flag")) }
+        if let variable = variables[key.path] { given.append((variable.text, "environment variable \(variable.name)")) }
+        if let file, let text = file.snapshot.text(of: key) { given.append((text, file.name)) }
         var merged: (text: String, source: String)?
-        for (provider, source) in zip(providers, sources) {
-            if let text = try? provider.value(forKey: absolute, type: .string).value?.content, case .string(let text) = text {
-                // As if it were not given: the next layer counts, not the default. In a file an empty list is a list.
-                let isList = key.type.isList || key.isTags || key.takesServiceEntries
-                if text.isEmpty, key.type.emptyMeansDefault || (isList && source(key) != file) { continue }
-                guard key.takesServiceEntries, let both = key.serviceEntries(merged?.text ?? "", over: text) else {
-                    return (text, source(key))
-                }
-                merged = (both, merged?.source ?? source(key))
-            }
+        for (text, source) in given {
+            // As if it were not given: the next layer counts, not the default. In a file an empty list is a list.
+            let isList = key.type.isList || key.isTags || key.takesServiceEntries
+            if text.isEmpty, key.type.emptyMeansDefault || (isList && source != file?.name) { continue }
+            guard key.takesServiceEntries, let both = key.serviceEntries(merged?.text ?? "", over: text) else { return (text, source) }
+            merged = (both, merged?.source ?? source)
         }
         return merged
     }
 
-    private static func flagProvider(_ flags: [String: String]) throws(ConfigurationError) -> InMemoryProvider {
-        var values: [AbsoluteConfigKey: ConfigValue] = [:]
-        for (path, text) in flags.sorted(by: { $0.key < $1.key }) {
-            let setting = try Root.meaningfulSetting(path)
-            let key = setting.key.aliasOf.flatMap { Root.setting(at: $0)?.key } ?? setting.key
-            values[AbsoluteConfigKey(ConfigKey(key.readerPath))] = ConfigValue(.string(text.withoutStrayPadding), isSecret: false)
+    private static func byMainPath(_ flags: [String: String]) throws(ConfigurationError) -> [String: String] {
+        var texts: [String: String] = [:]
+        for path in flags.keys.sorted() {
+            let key = try Root.meaningfulSetting(path).key
+            texts[key.aliasOf ?? key.path] = flags[path]?.withoutStrayPadding
         }
-        return InMemoryProvider(name: "flags", values: values)
+        return texts
     }
 
     private static func snapshot(

@@ -10,8 +10,9 @@ public enum ConfigurationEnvironment {
     ///
     /// The variables that Kubernetes adds for a Service cause no warning.
     public static func warnings(_ environment: [String: String]) -> [String] {
-        let keys = ConfigurationKeys.cluster + ConfigurationKeys.node
         let candidates = self.candidates(in: environment)
+        guard !candidates.isEmpty else { return [] }
+        let keys = ConfigurationKeys.cluster + ConfigurationKeys.node
         return candidates.compactMap { name -> String? in
             guard let key = keys.first(where: { $0.environmentName.foldedName == name.foldedName }) else {
                 let hint = nearest(to: name, among: keys).map { "; did you mean \($0)?" } ?? ""
@@ -31,6 +32,7 @@ public enum ConfigurationEnvironment {
     /// The variable that sets each key of one configuration, by the key's path. A key's own variable wins over that of its alias.
     static func settings(of keys: [ConfigurationKey], in environment: [String: String]) -> [String: (name: String, text: String)] {
         let candidates = self.candidates(in: environment)
+        guard !candidates.isEmpty else { return [:] }
         var settings: [String: (name: String, text: String)] = [:]
         for key in keys.filter({ $0.aliasOf != nil }) + keys.filter({ $0.aliasOf == nil }) {
             guard let name = variable(named: key.environmentName, among: candidates), let text = environment[name]?.withoutStrayPadding,

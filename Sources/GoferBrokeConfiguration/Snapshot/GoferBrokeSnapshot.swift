@@ -57,6 +57,8 @@ public struct GoferBrokeSnapshot: Sendable {
     /// The keys that were given and have a meaning, in the order of the document.
     public let givenKeys: [String]
     private var values: [String: ConfigurationValue] = [:]
+    /// The main paths of the keys that the file has, including those with an empty value.
+    private var givenPaths: Set<String> = []
 
     /// Parses bytes and checks them against the table of keys, so that every error names its place in the file.
     public init(bytes: [UInt8], providerName: String, parsingOptions options: ParsingOptions) throws(ConfigurationError) {
@@ -75,7 +77,8 @@ public struct GoferBrokeSnapshot: Sendable {
         if let value = given["Tags"], let list = try? TagList(reading: value) {
             values["tags"] = ConfigurationValue(.scalar(.init(text: TagText.list(of: list.tags), origin: .quoted)), at: value.position)
         }
-        for key in ConfigurationKeys.keys(of: kind) {
+        for key in ConfigurationKeys.keys(of: kind) where given[key.path] != nil {
+            givenPaths.insert(key.aliasOf ?? key.path)
             // Likewise the services and the checks.
             if key.takesServiceEntries, let value = given[key.path], case .text(let text)? = try? key.serviceEntries(in: value) {
                 values[key.readerPath] = ConfigurationValue(.scalar(.init(text: text, origin: .quoted)), at: value.position)
@@ -148,6 +151,14 @@ extension GoferBrokeSnapshot: FileConfigSnapshot {
     public init(data: RawSpan, providerName: String, parsingOptions: ParsingOptions) throws {
         let bytes = data.withUnsafeBytes { Array($0) }
         try self.init(bytes: bytes, providerName: providerName, parsingOptions: parsingOptions)
+    }
+
+    /// The value of a key as one text, or nil if the file does not give it.
+    func text(of key: ConfigurationKey) -> String? {
+        guard givenPaths.contains(key.path) else { return nil }
+        let found = try? value(forKey: AbsoluteConfigKey(ConfigKey(key.readerPath)), type: .string)
+        guard case .string(let text)? = found?.value?.content else { return nil }
+        return text
     }
 
     /// Looks a reader key up.

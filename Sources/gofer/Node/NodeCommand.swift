@@ -232,17 +232,18 @@ struct NodeCommand: AsyncParsableCommand {
         var quiet = logger
         quiet.logLevel = sink.level <= .trace ? .trace : .error
         // Without a bound of its own: a node leaves within its LeaveTimeout, which may change meanwhile.
+        // A service without a name is described by reflection, which takes milliseconds.
         var group = ServiceGroupConfiguration(
             services: [
-                .init(service: reload),
-                .init(service: node, successTerminationBehavior: .gracefullyShutdownGroup),
+                .init(service: reload, serviceName: "reload"),
+                .init(service: node, successTerminationBehavior: .gracefullyShutdownGroup, serviceName: "node"),
             ],
             gracefulShutdownSignals: [.sigterm, .sigint],
             logger: quiet
         )
         // Services stop in reverse order, so the servers answer while the node leaves.
-        if let dns { group.services.insert(.init(service: dns), at: 0) }
-        if let http { group.services.insert(.init(service: http), at: 0) }
+        if let dns { group.services.insert(.init(service: dns, serviceName: "dns"), at: 0) }
+        if let http { group.services.insert(.init(service: http, serviceName: "http"), at: 0) }
         do {
             try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
                 let reports = manager.map { manager in Task { await manager.run() } }
