@@ -24,6 +24,8 @@ struct SimpleJSONTests {
         #"{"verb":"set","group":"g","key":"k","type":"float64","value":900719925474099.25}"#,
         #"{"verb":"set","group":"g","key":"k","type":"float64","value":9007199254740991}"#,
         #"{"verb":"set","group":"g","key":"k","type":"bool","value":false}"#,
+        #"{"verb":"set","group":"g/","key":"","value":"plain"}"#,
+        #"{"type": "string", "value": "", "key": "key", "group": "g", "verb": "set"}"#,
         #"{"verb":"get","node":"n","group":"g","key":"k"}"#,
         #"{"verb":"delete","group":"g","key":"k"}"#,
         #"{"verb":"watch","group":"g"}"#,
@@ -32,6 +34,7 @@ struct SimpleJSONTests {
 
     /// Returns whether the simple reader accepts the request.
     private func compare(_ payload: [UInt8]) throws -> Bool {
+        try self.comparePlainSet(payload)
         guard var simple = SimpleRequest(payload: payload).map({ ClientRequestMessage($0) }) else { return false }
         let shown = Comment(rawValue: String(decoding: payload, as: UTF8.self))
         var general = try #require(try? ClientRequestMessage(anyPayload: payload), shown)
@@ -42,6 +45,34 @@ struct SimpleJSONTests {
         (simple.value, general.value) = (nil, nil)
         #expect(simple == general, shown)
         return true
+    }
+
+    /// Returns whether the request is a plain `set`.
+    @discardableResult private func comparePlainSet(_ payload: [UInt8]) throws -> Bool {
+        try payload.withUnsafeBufferPointer { bytes in
+            guard let set = PlainSet(payload: bytes) else { return false }
+            let (group, key) = (DeltaLabel(bytes: Array(set.group)), DeltaLabel(bytes: Array(set.key)))
+            var general = try ClientRequestMessage(anyPayload: payload)
+            #expect(try general.valueType() == .string)
+            general.type = nil
+            #expect(general == ClientRequestMessage(.set, group: group, key: key, value: .text(String(decoding: set.value, as: UTF8.self))))
+            let delta = Delta(
+                participant: "n\"",
+                generation: .max,
+                group: group,
+                key: key,
+                version: 10,
+                type: .string,
+                bytes: Array(set.value),
+                timeToLive: nil
+            )
+            #expect(set.answer(node: "n\"", generation: .max, version: 10) == DeltaAnswer(delta).json())
+            return true
+        }
+    }
+
+    @Test func onlyPlainStringsTakeTheShortestPath() throws {
+        #expect(try Self.requests.filter { try self.comparePlainSet(Array($0.utf8)) }.count == 2)
     }
 
     @Test(arguments: requests) func commonRequestsAreRead(request: String) throws {

@@ -96,8 +96,11 @@ package final class ClientConnection {
         let count = UInt32(clamping: payloads.count)
         let firstID = self.lastRequestID >= .max - count ? 1 : self.lastRequestID + 1
         self.lastRequestID = firstID - 1 + count
-        let bytes = payloads.reduce(into: [UInt8]()) { $0 += $1 }
-        let err = gb_bridge_send_requests(self.client, firstID, bytes, payloads.map(\.count), payloads.count, timeout.clampedMicroseconds)
+        var bytes: [UInt8] = []
+        let sizes = payloads.map { $0.count }
+        bytes.reserveCapacity(sizes.reduce(0, +))
+        for payload in payloads { bytes += payload }
+        let err = gb_bridge_send_requests(self.client, firstID, bytes, sizes, payloads.count, timeout.clampedMicroseconds)
         try GoferBrokeError.check(err, "send requests to \(self.door)")
         return firstID
     }

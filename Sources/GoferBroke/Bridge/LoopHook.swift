@@ -70,6 +70,14 @@ extension NodeHandle {
         return err == GB_OK ? change.version : nil
     }
 
+    /// The same for a string that stays.
+    func writeOnLoop(_ set: PlainSet) -> UInt64? {
+        var change = gb_delta()
+        change.type = DeltaValueType.string.rawValue
+        (change.group, change.key, change.value) = (gb_slice(set.group), gb_slice(set.key), gb_slice(set.value))
+        return self.withCore { gb_bridge_write($0, &change) } == GB_OK ? change.version : nil
+    }
+
     /// The size of a user value in bytes, without copying the value. It is 0 if there is none.
     func valueSize(group: DeltaLabel, key: DeltaLabel, from participant: String) -> Int {
         var participant = participant

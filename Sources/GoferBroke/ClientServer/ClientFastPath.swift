@@ -24,15 +24,27 @@ final class ClientFastPath: LoopServing {
     // MARK: Requests
 
     func serve(_ request: ClientRequest, queuedCount: UInt64) -> Bool {
-        guard self.door.isNext(request, queuedCount: queuedCount), let message = SimpleRequest(payload: request.payload),
-            let payload = self.answer(message, isReadOnly: request.isReadOnly)
-        else { return false }
+        guard self.door.isNext(request, queuedCount: queuedCount), let payload = self.answer(request) else { return false }
         do {
             try self.handle.sendToClient(link: request.link, requestID: request.requestID, payload: payload, isLast: true)
         } catch {
             if error.code == .queueFull { self.door.sendLater(payload, for: request) }
         }
         return true
+    }
+
+    private func answer(_ request: ClientRequest) -> [UInt8]? {
+        request.payload.withUnsafeBufferPointer { bytes in
+            if !request.isReadOnly, let set = PlainSet(payload: bytes) { return self.answer(set) }
+            return SimpleRequest(payload: request.payload).flatMap { self.answer($0, isReadOnly: request.isReadOnly) }
+        }
+    }
+
+    private func answer(_ set: PlainSet) -> [UInt8]? {
+        guard self.inForce.withLock({ $0.limits }).allowsSet(group: set.group, keySize: set.key.count, valueSize: set.value.count),
+            let version = self.handle.writeOnLoop(set)
+        else { return nil }
+        return set.answer(node: self.handle.name, generation: self.handle.generation, version: version)
     }
 
     private func answer(_ message: SimpleRequest, isReadOnly: Bool) -> [UInt8]? {

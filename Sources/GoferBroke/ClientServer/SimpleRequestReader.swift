@@ -9,6 +9,14 @@
     internal import Foundation
 #endif
 
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
 /// A valid request with no fields but these. It is much smaller than a ``ClientRequestMessage``.
 struct SimpleRequest {
     var verb = ClientVerb.members
@@ -29,6 +37,24 @@ extension SimpleRequest {
         }
         guard let request else { return nil }
         self = request
+    }
+}
+
+/// The most frequent request: `set` of a string without a time to live, all in ASCII that needs no escape.
+///
+/// Its parts point into the payload, so serving it allocates nothing for them.
+struct PlainSet {
+    var group = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
+    var key = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
+    var value = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
+}
+
+extension PlainSet {
+    /// Returns nil for any other request.
+    init?(payload: UnsafeBufferPointer<UInt8>) {
+        var reader = SimpleRequestReader(bytes: payload)
+        guard let set = reader.plainSet() else { return nil }
+        self = set
     }
 }
 
@@ -78,6 +104,33 @@ private struct SimpleRequestReader {
         guard self.skip("}") else { return nil }
         self.skipSpace()
         return self.index == self.bytes.count && Self.isValid(request, fields: fields) ? request : nil
+    }
+
+    mutating func plainSet() -> PlainSet? {
+        guard self.skip("{") else { return nil }
+        var set = PlainSet()
+        var fields: Fields = []
+        repeat {
+            guard let field = self.fieldName(), fields.insert(field).inserted, self.skip(":") else { return nil }
+            if field == .verb || field == .type {
+                guard self.skip(field == .verb ? "\"set\"" : "\"string\"") else { return nil }
+                continue
+            }
+            guard self.skip("\""), let text = self.restOfPlainString() else { return nil }
+            if field == .group { set.group = text } else if field == .key { set.key = text } else { set.value = text }
+        } while self.skip(",")
+        guard self.skip("}") else { return nil }
+        self.skipSpace()
+        return self.index == self.bytes.count && fields.subtracting(.type) == [.verb, .group, .key, .value] ? set : nil
+    }
+
+    private mutating func restOfPlainString() -> UnsafeBufferPointer<UInt8>? {
+        let start = self.index
+        while let byte = self.peek(), byte >= 0x20, byte < 0x80, byte != UInt8(ascii: "\\") {
+            self.index += 1
+            if byte == UInt8(ascii: "\"") { return UnsafeBufferPointer(rebasing: self.bytes[start..<self.index - 1]) }
+        }
+        return nil
     }
 
     private static func isValid(_ request: SimpleRequest, fields: Fields) -> Bool {
@@ -234,11 +287,12 @@ private struct SimpleRequestReader {
     private func peek() -> UInt8? { self.index < self.bytes.count ? self.bytes[self.index] : nil }
 
     /// Skips white space, and then `word` if that follows.
-    private mutating func skip(_ word: StaticString) -> Bool {
+    @inline(__always) private mutating func skip(_ word: StaticString) -> Bool {
         self.skipSpace()
         let count = word.utf8CodeUnitCount
-        guard self.index + count <= self.bytes.count else { return false }
-        for offset in 0..<count where self.bytes[self.index + offset] != word.utf8Start[offset] { return false }
+        guard self.index + count <= self.bytes.count, let base = self.bytes.baseAddress,
+            memcmp(base + self.index, word.utf8Start, count) == 0
+        else { return false }
         self.index += count
         return true
     }

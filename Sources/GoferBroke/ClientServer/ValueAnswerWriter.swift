@@ -24,6 +24,21 @@ extension DeltaAnswer {
     }
 }
 
+extension PlainSet {
+    /// The JSON of the ``DeltaAnswer`` to this request.
+    func answer(node: String, generation: UInt64, version: UInt64) -> [UInt8] {
+        var writer = ValueAnswerWriter(event: nil)
+        writer.add("generation", generation)
+        writer.add("group", plain: self.group)
+        writer.add("key", plain: self.key)
+        writer.add("node", .text(node))
+        writer.append(",\"type\":\"string\"")
+        writer.add("value", plain: self.value)
+        writer.add("version", version)
+        return writer.finish()
+    }
+}
+
 extension KeyAnswer {
     /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
     func json(event: String? = nil) -> [UInt8] {
@@ -76,7 +91,7 @@ private struct ValueAnswerWriter: ~Copyable {
     private var count = 0
 
     init(event: String?) {
-        self.add("event", event.map(ClientValue.text))
+        if let event { self.add("event", .text(event)) }
     }
 
     deinit {
@@ -92,12 +107,30 @@ private struct ValueAnswerWriter: ~Copyable {
         self.add(name, ClientValue(text: label.label.bytes))
     }
 
+    /// `text` needs no escape.
+    @inline(__always) mutating func add(_ name: StaticString, plain text: UnsafeBufferPointer<UInt8>) {
+        self.begin(name)
+        self.append("\"")
+        self.append(bytes: text)
+        self.append("\"")
+    }
+
+    @inline(__always) mutating func add(_ name: StaticString, _ number: UInt64) {
+        self.begin(name)
+        self.append(digitsOf: number)
+    }
+
+    @inline(__always) private mutating func begin(_ name: StaticString) {
+        self.append(byte: self.count == 0 ? UInt8(ascii: "{") : UInt8(ascii: ","))
+        self.append("\"")
+        self.append(name)
+        self.append("\":")
+    }
+
     /// Leaves the field out if `value` is nil.
     mutating func add(_ name: StaticString, _ value: ClientValue?) {
         guard let value else { return }
-        self.append(self.count == 0 ? "{\"" : ",\"")
-        self.append(name)
-        self.append("\":")
+        self.begin(name)
         switch value {
         case .text(var text): text.withUTF8 { self.append(quoting: $0) }
         case .signed(let number):
@@ -141,29 +174,40 @@ private struct ValueAnswerWriter: ~Copyable {
     }
 
     private mutating func append(digitsOf number: UInt64) {
-        if number >= 10 { self.append(digitsOf: number / 10) }
-        self.append(byte: UInt8(ascii: "0") + UInt8(number % 10))
+        var length = 1
+        var rest = number
+        while rest >= 10 { (length, rest) = (length + 1, rest / 10) }
+        self.reserve(length)
+        rest = number
+        for place in (self.count..<self.count + length).reversed() {
+            self.buffer[place] = UInt8(ascii: "0") + UInt8(rest % 10)
+            rest /= 10
+        }
+        self.count += length
     }
 
-    private mutating func append(_ text: StaticString) {
+    @inline(__always) mutating func append(_ text: StaticString) {
         self.append(bytes: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    private mutating func append(byte: UInt8) {
+    @inline(__always) private mutating func append(byte: UInt8) {
         self.reserve(1)
         self.buffer[self.count] = byte
         self.count += 1
     }
 
-    private mutating func append(bytes: UnsafeBufferPointer<UInt8>) {
+    @inline(__always) private mutating func append(bytes: UnsafeBufferPointer<UInt8>) {
         self.reserve(bytes.count)
         guard let source = bytes.baseAddress, let base = self.buffer.baseAddress else { return }
         (base + self.count).initialize(from: source, count: bytes.count)
         self.count += bytes.count
     }
 
-    private mutating func reserve(_ extra: Int) {
-        guard self.count + extra > self.buffer.count else { return }
+    @inline(__always) private mutating func reserve(_ extra: Int) {
+        if extra > self.buffer.count - self.count { self.grow(by: extra) }
+    }
+
+    @inline(never) private mutating func grow(by extra: Int) {
         let larger = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 2 * self.count + extra)
         _ = larger.initialize(fromContentsOf: self.buffer[..<self.count])
         self.buffer.deallocate()

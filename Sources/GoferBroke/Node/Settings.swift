@@ -97,6 +97,12 @@ package struct SizeLimits: Sendable {
         return max(1, time.clampedMilliseconds)
     }
 
+    /// Whether ``checkSet(group:key:valueSize:expiresAfter:)`` accepts a value without a time to live.
+    func allowsSet(group: UnsafeBufferPointer<UInt8>, keySize: Int, valueSize: Int) -> Bool {
+        (1...self.group).contains(group.count) && keySize <= self.key && valueSize <= self.value
+            && !group.elementsEqual(SystemFacts.group.bytes)
+    }
+
     /// Checks what the core does not: the time to live, and the sizes that only Swift nodes limit.
     package func check(_ write: SharedWrite) throws(GoferBrokeError) {
         // A key from before a limit was lowered can still be deleted. The core's error names its own bound on groups.
