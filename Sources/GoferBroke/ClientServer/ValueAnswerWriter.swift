@@ -11,15 +11,15 @@ extension DeltaAnswer {
     /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
     func json(event: String? = nil) -> [UInt8] {
         var writer = ValueAnswerWriter(event: event)
-        writer.add("generation", .unsigned(self.generation))
+        writer.add("generation", self.generation)
         writer.add("group", self.group)
         writer.add("key", self.key)
         writer.add("node", .text(self.node))
-        writer.add("owner_status", self.ownerStatus.map(ClientValue.text))
-        writer.add("ttl_ms", self.ttlMilliseconds.map(ClientValue.signed))
+        if let status = self.ownerStatus { writer.add("owner_status", .text(status)) }
+        if let time = self.ttlMilliseconds { writer.add("ttl_ms", .signed(time)) }
         writer.add("type", .text(self.type))
         writer.add("value", self.value)
-        writer.add("version", .unsigned(self.version))
+        writer.add("version", self.version)
         return writer.finish()
     }
 }
@@ -104,7 +104,13 @@ private struct ValueAnswerWriter: ~Copyable {
     }
 
     mutating func add(_ name: StaticString, _ label: ClientLabel) {
-        self.add(name, ClientValue(text: label.label.bytes))
+        label.label.bytes.withUnsafeBufferPointer { bytes in
+            if bytes.allSatisfy({ $0 >= 0x20 && $0 < 0x80 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }) {
+                self.add(name, plain: bytes)
+            } else {
+                self.add(name, ClientValue(text: label.label.bytes))
+            }
+        }
     }
 
     /// `text` needs no escape.

@@ -101,7 +101,8 @@ struct WatchTable: Sendable {
         }
         let key = self.keys.key(at: slot)
         var delta = self.recent[slot]
-        if delta == nil, self.keys[slot].state.hasValue {
+        // `== nil` would copy the value, because Delta is Equatable.
+        if case nil = delta, self.keys[slot].state.hasValue {
             delta = try read(key)
             if let delta, delta.version > 0, delta.generation > self.keys[slot].generation {
                 (self.keys[slot].generation, self.keys[slot].version, self.keys[slot].state) = (delta.generation, delta.version, .renewed)
@@ -115,7 +116,7 @@ struct WatchTable: Sendable {
         defer { self.releaseIfDone(slot) }
         // An own change that waits for its version produces an event when it gets one.
         guard delta?.version != 0 else { return .skipped }
-        if delta == nil {
+        if case nil = delta {
             self.cursors[index].delivered.remove(slot)
         } else {
             self.cursors[index].delivered.insert(slot)
