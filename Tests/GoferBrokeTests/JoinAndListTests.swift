@@ -59,6 +59,15 @@ struct JoinAndListTests {
             let expected = ["a z n1", "a z n2"] + keys.sorted().flatMap { ["b \($0) n1", "b \($0) n2"] }
             let isComplete = try await places(node.list()) == expected
             #expect(isComplete)
+            let paged = ListCursor(
+                handle: node.handle,
+                filter: ChangeFilter(group: nil, key: nil),
+                owner: nil,
+                allowance: ListAllowance(size: 0)
+            )
+            let isCompleteInPages = try await places(DeltaListing(cursor: paged)) == expected
+            #expect(isCompleteInPages)
+            #expect(try await places(node.list(group: "a", key: DeltaLabel(String(repeating: "k", count: 70_000)))) == [])
             #expect(try await places(node.list(group: "a", owner: "n2")) == ["a z n2"])
             #expect(try await places(node.list(group: "a", key: "z")) == ["a z n1", "a z n2"])
             #expect(try await places(node.list(key: "z")) == ["a z n1", "a z n2"])

@@ -7,8 +7,7 @@ struct SharedListCursor: Sendable {
     private let group: DeltaLabel?
     private let key: [UInt8]?
     private var page = ListPage()
-    private var index = 0
-    private var hasMorePages = true
+    private var hasStarted = false
     /// Whether the node was synced for every page so far.
     private(set) var isSynced = true
 
@@ -17,13 +16,13 @@ struct SharedListCursor: Sendable {
     }
 
     mutating func next() throws(GoferBrokeError) -> SharedEntry? {
-        while self.index < self.page.places.count || self.hasMorePages {
-            guard self.index < self.page.places.count else {
+        while true {
+            guard self.page.advance() else {
+                if self.page.isLast { return nil }
                 try self.readPage()
                 continue
             }
-            let place = self.page.places[self.index]
-            self.index += 1
+            let place = self.page.place
             do {
                 if let entry = try self.handle.readShared(SharedName(group: place.group, key: place.key)) { return entry }
             } catch {
@@ -31,18 +30,16 @@ struct SharedListCursor: Sendable {
                 self.isSynced = false
             }
         }
-        return nil
     }
 
     private mutating func readPage() throws(GoferBrokeError) {
-        let (last, wanted) = (self.page.places.last, self.key)
-        var page = ListPage()
+        let (last, wanted) = (self.hasStarted ? self.page.place : nil, self.key)
+        var builder = ListPage.Builder()
         let isSynced = try self.handle.forEachSharedKey(group: self.group) { key in
             if let wanted, !key.key.elementsEqual(wanted) { return }
-            if last?.compare(key) ?? -1 < 0 { page.offer(key, owner: 0) }
+            if last?.compare(key) ?? -1 < 0 { builder.offer(key, owner: 0) }
         }
-        page.trim()
-        (self.page, self.index, self.hasMorePages) = (page, 0, page.ceiling != nil)
+        (self.page, self.hasStarted) = (builder.finish(), true)
         if !isSynced { self.isSynced = false }
     }
 }

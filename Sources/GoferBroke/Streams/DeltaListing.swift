@@ -17,8 +17,9 @@ public struct ListedDelta: Sendable, Hashable {
 
 /// Current values, sorted by the bytes of group, key and owner.
 ///
-/// An iterator holds about 1 MB of key names and one value at a time. The listing is not a snapshot: a key that exists for the whole
-/// iteration appears exactly once, and a key that is added or deleted meanwhile may be missing.
+/// An iterator holds one value at a time, and a sorted index of key names: 512 KiB, and more out of 32 MiB that the listings of a
+/// process share. The listing is not a snapshot: a key that exists for the whole iteration appears exactly once, and a key that is added
+/// or deleted meanwhile may be missing.
 public struct DeltaListing: AsyncSequence, Sendable {
     /// A value and the status of its owner.
     public typealias Element = ListedDelta
@@ -58,54 +59,66 @@ extension GossipNode {
     }
 }
 
-/// The core keeps keys unordered, so each page is one pass over them that keeps the smallest keys after the previous page.
+/// Reads key names from a ``ListPage``, and each value when its turn comes.
 struct ListCursor: Sendable {
+    /// After so many values the owners' statuses are read again.
+    private static let statusInterval = 4_096
+
     private let handle: NodeHandle
     private let filter: ChangeFilter
     private let owner: String?
+    private let allowance: ListAllowance
     /// The owners at the time of the page, sorted by name.
     private var owners: [(name: String, status: Member.Status)] = []
     private var page = ListPage()
-    private var index = 0
-    private var hasMorePages = true
+    private var placeCount = 0
 
-    init(handle: NodeHandle, filter: ChangeFilter, owner: String?) {
+    init(handle: NodeHandle, filter: ChangeFilter, owner: String?, allowance: ListAllowance = .process) {
         self.handle = handle
         self.filter = filter
         self.owner = owner
+        self.allowance = allowance
     }
 
     mutating func next() throws(GoferBrokeError) -> ListedDelta? {
-        while self.index < self.page.places.count || self.hasMorePages {
-            guard self.index < self.page.places.count else {
+        while true {
+            guard self.page.advance() else {
+                if self.page.isLast { return nil }
                 try self.readPage()
                 continue
             }
-            let place = self.page.places[self.index]
-            self.index += 1
+            self.placeCount += 1
+            if self.placeCount % Self.statusInterval == 0 { self.refreshStatuses() }
+            let place = self.page.place
             let owner = self.owners[place.owner]
             if let delta = self.handle.delta(lane: self.filter.lane, group: place.group, key: place.key, from: owner.name) {
                 return ListedDelta(delta: delta, ownerStatus: owner.status)
             }
             guard self.handle.isOpen else { throw .closed("list values") }
         }
-        return nil
+    }
+
+    private mutating func refreshStatuses() {
+        let statuses = Dictionary(self.handle.members().map { (NodeName($0.name), $0.status) }) { first, _ in first }
+        self.owners = self.owners.map { ($0.name, statuses[NodeName($0.name)] ?? $0.status) }
     }
 
     private mutating func readPage() throws(GoferBrokeError) {
-        let last = self.page.places.last
+        let last = self.placeCount == 0 ? nil : self.page.place
         let lastOwner = last.map { self.owners[$0.owner].name } ?? ""
         let owners = try self.readOwners(isFirstPage: last == nil)
         let wantedKey = self.filter.key?.bytes
-        var page = ListPage()
+        var builder = ListPage.Builder(allowance: self.allowance)
         for (index, owner) in owners.enumerated() {
             let isLaterOwner = lastOwner.utf8.lexicographicallyPrecedes(owner.name.utf8)
             func visit(_ key: BorrowedKey) {
                 if let wantedKey, !key.key.elementsEqual(wantedKey) { return }
                 let order = last?.compare(key) ?? -1
-                if order < 0 || (order == 0 && isLaterOwner) { page.offer(key, owner: index) }
+                if order < 0 || (order == 0 && isLaterOwner) { builder.offer(key, owner: index) }
             }
             if let group = self.filter.group, let wantedKey {
+                // A filter can be longer than any key, and than a page can hold.
+                guard group.bytes.count + wantedKey.count <= UInt16.max else { continue }
                 group.bytes.withUnsafeBufferPointer { group in
                     wantedKey.withUnsafeBufferPointer { visit(BorrowedKey(group: group, key: $0)) }
                 }
@@ -113,8 +126,7 @@ struct ListCursor: Sendable {
                 try self.handle.forEachKey(of: owner.name, lane: self.filter.lane, group: self.filter.group, visit)
             }
         }
-        page.trim()
-        (self.owners, self.page, self.index, self.hasMorePages) = (owners, page, 0, page.ceiling != nil)
+        (self.owners, self.page) = (owners, builder.finish())
     }
 
     private func readOwners(isFirstPage: Bool) throws(GoferBrokeError) -> [(name: String, status: Member.Status)] {
@@ -127,65 +139,5 @@ struct ListCursor: Sendable {
             }
         }
         return members.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }.map { ($0.name, $0.status) }
-    }
-}
-
-/// A position in the sorted order.
-struct ListPlace: Sendable {
-    /// The group followed by the key, in one allocation.
-    let name: [UInt8]
-    let groupSize: Int
-    let owner: Int
-
-    var group: DeltaLabel { DeltaLabel(bytes: Array(self.name[..<self.groupSize])) }
-    var key: DeltaLabel { DeltaLabel(bytes: Array(self.name[self.groupSize...])) }
-    /// Its approximate memory in bytes.
-    var size: Int { self.name.count + 72 }
-
-    func compare(_ other: BorrowedKey) -> Int {
-        self.withKey { $0.compare(other) }
-    }
-
-    func precedes(_ other: ListPlace) -> Bool {
-        let order = other.withKey { self.compare($0) }
-        return order != 0 ? order < 0 : self.owner < other.owner
-    }
-
-    private func withKey(_ body: (BorrowedKey) -> Int) -> Int {
-        self.name.withUnsafeBufferPointer { name in
-            body(BorrowedKey(group: .init(rebasing: name[..<self.groupSize]), key: .init(rebasing: name[self.groupSize...])))
-        }
-    }
-}
-
-/// The smallest of the offered keys, up to a size in bytes.
-struct ListPage: Sendable {
-    private static let sizeMax = 512 << 10
-
-    private(set) var places: [ListPlace] = []
-    /// The first place that did not fit.
-    private(set) var ceiling: ListPlace?
-    private var size = 0
-
-    /// Owners must be offered in ascending order.
-    mutating func offer(_ key: BorrowedKey, owner: Int) {
-        if let ceiling, ceiling.compare(key) <= 0 { return }
-        var name: [UInt8] = []
-        name.reserveCapacity(key.group.count + key.key.count)
-        name += key.group
-        name += key.key
-        let place = ListPlace(name: name, groupSize: key.group.count, owner: owner)
-        self.places.append(place)
-        self.size += place.size
-        if self.size > 2 * Self.sizeMax { self.trim() }
-    }
-
-    /// Sorts the places and drops those that do not fit.
-    mutating func trim() {
-        self.places.sort { $0.precedes($1) }
-        while self.size > Self.sizeMax, let last = self.places.popLast() {
-            self.size -= last.size
-            self.ceiling = last
-        }
     }
 }
