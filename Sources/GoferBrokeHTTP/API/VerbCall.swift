@@ -33,6 +33,7 @@ struct VerbCall {
         if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
             try await self.connection.beginLasting(self.verb)
         }
+        if self.verb == .list || self.verb == .sharedList { return try await self.list(message, isReadOnly: request.isReadOnly) }
         let json = try await self.node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
             try await self.connection.sendEvent(try item.payload(), of: self.verb)
         }
@@ -40,5 +41,20 @@ struct VerbCall {
         await self.connection.respond(HTTPResponse(json: json), access: ClientVerb.readOnly.contains(self.verb) ? .read : .write)
         // In a task of its own, because the leave must go on if the client disconnects.
         if self.verb == .leave { Task { [node] in await node.leave() } }
+    }
+
+    private func list(_ message: ClientRequestMessage, isReadOnly: Bool) async throws(ClientFailure) {
+        var batch = EventBatch(connection: self.connection, verb: self.verb)
+        let end: [UInt8]
+        do {
+            end = try await self.node.answer(message, isReadOnly: isReadOnly) { item throws(ClientFailure) in
+                try await batch.add(try item.payload())
+            }
+        } catch {
+            await batch.flush()
+            throw error
+        }
+        await batch.flush()
+        await self.connection.endStream(.success(end))
     }
 }

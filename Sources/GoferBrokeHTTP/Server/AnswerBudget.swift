@@ -18,7 +18,7 @@ final class AnswerBudget: Sendable {
     }
 
     /// Smaller answers are bounded by the number of connections.
-    private static let smallSize = 32 << 10
+    static let smallSize = 32 << 10
     /// While an answer is sent, it exists about four times: as the value, its text, its JSON and the socket's buffer.
     private static let sizeMax = 3 << 20
 

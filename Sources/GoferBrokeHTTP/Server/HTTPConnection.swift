@@ -351,14 +351,26 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// Sends one server-sent event, and waits while the client is slow. Returns false if the connection has closed.
-    func sendEvent(_ json: [UInt8], of verb: ClientVerb) async throws(ClientFailure) -> Bool {
+    /// The bytes of `earlier` events go first.
+    func sendEvent(_ json: [UInt8], of verb: ClientVerb, after earlier: [UInt8] = []) async throws(ClientFailure) -> Bool {
         guard let ticket = self.pool.answers.reserve(json.count, for: self) else {
+            if !earlier.isEmpty {
+                self.channel.eventLoop.execute {
+                    self.writeStreamHead()
+                    self.write(earlier)
+                }
+            }
             throw ClientFailure(ClientVerb.readOnly.contains(verb) ? .busy : .answerLost, Self.noRoom)
         }
         defer { self.pool.answers.release(ticket) }
+        return await self.sendEvents { earlier + EventBatch.prefix + json + EventBatch.suffix }
+    }
+
+    /// As ``sendEvent(_:of:)``, for the bytes of whole events. It reserves no memory for them.
+    func sendEvents(_ bytes: @escaping @Sendable () -> [UInt8]) async -> Bool {
         let sent: Void? = try? await self.onLoop {
             self.writeStreamHead()
-            return self.write(Self.event(json))
+            return self.write(bytes())
         }
         return sent != nil
     }
@@ -375,5 +387,5 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    private static func event(_ json: [UInt8]) -> [UInt8] { Array("data: ".utf8) + json + Array("\n\n".utf8) }
+    private static func event(_ json: [UInt8]) -> [UInt8] { EventBatch.prefix + json + EventBatch.suffix }
 }
