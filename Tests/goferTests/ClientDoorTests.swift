@@ -225,6 +225,23 @@ struct ClientDoorTests {
         #expect(!self.node.hasLeft)
     }
 
+    @Test func binaryRequestsKeepTheirTurnAndNeedTheRightToWrite() async throws {
+        self.door.binaryServer.withLock { server in
+            server = ClientBinaryMessage.Server { message in
+                await Task.yield()
+                return message.json + message.bytes
+            }
+        }
+        let payload = try ClientBinaryMessage.payload(["verb": "file_read"], bytes: [0x21])
+        self.door.handle(.request(ClientRequest(link: 1, requestID: 1, payload: payload)))
+        self.ask(2, #"{"verb":"members"}"#)
+        self.door.handle(.request(ClientRequest(link: 1, requestID: 3, payload: payload, isReadOnly: true)))
+        let sent = await self.node.sent(3)
+        #expect(sent.map(\.requestID) == [1, 2, 3])
+        #expect(sent[0].text == #"{"verb":"file_read"}!"#)
+        #expect(sent[2].text.contains(#""code":"forbidden""#))
+    }
+
     @Test func requestsOfAClientKeepTheirOrder() async {
         for index in UInt32(0)..<20 {
             self.ask(index * 2 + 1, #"{"verb":"set","group":"g","key":"k","type":"int","value":\#(index)}"#)

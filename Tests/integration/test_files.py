@@ -111,7 +111,8 @@ class FileTests(Case):
     def test_an_interrupted_transfer_leaves_nothing_behind(self):
         a = self.place.found("a", *self.data("a"))
         large = self.folder / "large"
-        large.write_bytes(bytes(32_000_000))
+        large.touch()
+        os.truncate(large, 256_000_000)
 
         def during(is_running, act, *arguments):
             """Holds the command still, so that it cannot end before `act` has run."""

@@ -55,6 +55,7 @@ package final class ClientDoor: Sendable {
 
     private let state = Mutex(State())
     private let services = ClientServices()
+    let binaryServer = Mutex<ClientBinaryMessage.Server?>(nil)
     /// The door is made with its node.
     private let started = ClientTime.now()
     /// The same moment of a clock that nobody sets.
@@ -186,6 +187,11 @@ package final class ClientDoor: Sendable {
     private func answer(_ request: ClientRequest) async {
         guard let backend = self.state.withLock({ $0.backend }) else { return }
         do throws(ClientFailure) {
+            if ClientBinaryMessage.isBinary(request.payload) {
+                let payload = try await self.answerBinary(request)
+                self.free(Asker(request))
+                return await self.finish(Asker(request), payload: payload)
+            }
             let message = try ClientRequestMessage(payload: request.payload)
             try message.checkAccess(isReadOnly: request.isReadOnly)
             let asker = Asker(request)

@@ -279,7 +279,7 @@ struct FileFolder: Sendable {
         return try self.read(path, 0..<min(self.size(of: path), 4 << 20))
     }
 
-    static func write(_ bytes: [UInt8], to path: String, at offset: Int) throws {
+    static func write(_ bytes: some Sequence<UInt8>, to path: String, at offset: Int) throws {
         try self.withFile(path, .writeOnly) { _ = try $0.writeAll(toAbsoluteOffset: Int64(offset), bytes) }
     }
 

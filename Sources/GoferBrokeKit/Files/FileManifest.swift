@@ -15,8 +15,12 @@ struct FileDigest: Sendable, Hashable {
 
 extension FileDigest {
     init(of data: [UInt8]) throws {
+        try self.init(of: data[...])
+    }
+
+    init(of data: ArraySlice<UInt8>) throws {
         var bytes = [UInt8](repeating: 0, count: Self.size)
-        guard EVP_Digest(data, data.count, &bytes, nil, EVP_sha256(), nil) == 1 else {
+        guard data.withUnsafeBytes({ EVP_Digest($0.baseAddress, $0.count, &bytes, nil, EVP_sha256(), nil) }) == 1 else {
             throw GoferBrokeError(file: .broken, "OpenSSL cannot compute SHA-256; check its configuration")
         }
         self.bytes = bytes

@@ -40,12 +40,27 @@ public final class FileUpload: Sendable {
     ///
     /// - Throws: `invalidArgument` beyond the announced size, `diskFull`, `inputOutput`, `closed`.
     public func write(_ bytes: [UInt8]) async throws(GoferBrokeError) {
+        try await self.write(slice: bytes[...], at: nil)
+    }
+
+    /// As ``write(_:)``. With `offset`, it throws `invalidArgument` unless so many bytes have been written.
+    package func write(slice bytes: ArraySlice<UInt8>, at offset: Int?) async throws(GoferBrokeError) {
         try await self.store.perform("put file \(self.name)") {
-            let before = try self.takeProgress()
-            guard bytes.count <= self.size - before.writtenSize else {
+            // The lock hands over the only reference, so that appending a hash does not copy all earlier ones.
+            let taken = Lock(try self.takeProgress())
+            let writtenSize = taken.withLock { $0.writtenSize }
+            if let offset, offset != writtenSize {
+                throw GoferBrokeError(file: .invalidArgument, "the next bytes belong at offset \(writtenSize), not at \(offset)")
+            }
+            guard bytes.count <= self.size - writtenSize else {
                 throw GoferBrokeError(file: .invalidArgument, "the file is longer than the announced \(self.size) bytes")
             }
-            let after = try await self.store.disk.run { try self.append(bytes, to: before) }
+            let after = try await self.store.disk.run {
+                var progress = Progress()
+                taken.withLock { swap(&$0, &progress) }
+                try self.append(bytes, to: &progress)
+                return progress
+            }
             self.progress.withLock { $0 = after }
         }
     }
@@ -79,18 +94,19 @@ public final class FileUpload: Sendable {
         return progress
     }
 
-    private func append(_ bytes: [UInt8], to before: Progress) throws -> Progress {
-        var (progress, rest) = (before, bytes[...])
+    private func append(_ bytes: ArraySlice<UInt8>, to progress: inout Progress) throws {
+        var rest = bytes
         try FileFolder.write(bytes, to: self.path, at: progress.writtenSize)
         while !rest.isEmpty {
             let part = rest.prefix(self.store.options.pieceSize - progress.pending.count)
             rest = rest.dropFirst(part.count)
-            progress.pending += part
             progress.writtenSize += part.count
-            guard progress.pending.count == self.store.options.pieceSize || progress.writtenSize == self.size else { continue }
-            progress.hashes += try FileDigest(of: progress.pending).bytes
+            guard progress.pending.count + part.count == self.store.options.pieceSize || progress.writtenSize == self.size else {
+                progress.pending += part
+                continue
+            }
+            progress.hashes += try FileDigest(of: progress.pending.isEmpty ? part : progress.pending[...] + part).bytes
             progress.pending = []
         }
-        return progress
     }
 }

@@ -85,6 +85,25 @@ struct NodeSession {
         return answers.compactMap { $0 }
     }
 
+    /// Sends an encoded request without waiting for its answer, and returns its id.
+    func post(_ payload: [UInt8]) throws(CommandFailure) -> UInt32 {
+        do {
+            return try self.connection.send(payload, timeout: self.timeout)
+        } catch {
+            throw NodeSession.lost(error)
+        }
+    }
+
+    /// Waits for the answer to a posted request, and throws if it is a refusal. Answers that arrive before it are dropped.
+    func answer(to requestID: UInt32) throws(CommandFailure) -> [UInt8] {
+        while true {
+            let frame = try self.receiveInTime()
+            guard frame.requestID == requestID, frame.isLast else { continue }
+            if let failure = NodeSession.refusal(in: frame.payload) { throw CommandFailure(failure) }
+            return frame.payload
+        }
+    }
+
     /// The failure that an answer reports, if any. Other answers are not decoded.
     static func refusal(in answer: [UInt8]) -> ClientFailure? {
         guard answer.starts(with: #"{"error""#.utf8) else { return nil }
@@ -201,11 +220,7 @@ struct NodeSession {
         } catch {
             throw CommandFailure(error)
         }
-        do {
-            return try self.connection.send(payload, timeout: self.timeout)
-        } catch {
-            throw NodeSession.lost(error)
-        }
+        return try self.post(payload)
     }
 
     private func receive(within limit: Duration) throws(CommandFailure) -> ClientConnection.Answer? {

@@ -15,6 +15,8 @@ internal import SystemPackage
 /// A conversation with the file store of one node.
 struct FileClient {
     private static let chunkSize = 256 << 10
+    /// The most binary requests in flight, so that the node's disk does not wait for the connection.
+    private static let windowSize = 8
 
     /// The time that the node has to answer after a wait has timed out.
     private static let waitMargin = Duration.seconds(2)
@@ -59,6 +61,10 @@ struct FileClient {
         return (try NodeSession.decode(header), bytes)
     }
 
+    private func post(_ transfer: FileTransfer, _ bytes: ArraySlice<UInt8> = []) throws -> UInt32 {
+        try self.session.post(ClientBinaryMessage.payload(transfer, bytes: bytes))
+    }
+
     func list() throws -> [FileFacts] {
         var files: [FileFacts] = []
         while true {
@@ -97,6 +103,7 @@ struct FileClient {
         let answer = try self.ask(begin).answer
         let upload = try Self.present(answer.upload)
         var (buffer, offset) = ([UInt8](repeating: 0, count: Self.chunkSize), 0)
+        var unanswered: [UInt32] = []
         do {
             guard answer.wait == begin.wait else {
                 let advice = "nothing was published; upgrade the node or omit --wait"
@@ -110,9 +117,18 @@ struct FileClient {
                 guard count > 0, count <= size - offset else {
                     throw CommandFailure(.failed, .failed, "the size of \(path.quoted) changed while it was read; nothing was published")
                 }
-                try self.ask(FileRequest(op: .write, upload: upload), Array(buffer[..<count]))
+                if answer.binary == true {
+                    if unanswered.count == Self.windowSize { _ = try self.session.answer(to: unanswered.removeFirst()) }
+                    unanswered.append(try self.post(FileTransfer(verb: .write, upload: upload, offset: offset), buffer[..<count]))
+                } else {
+                    try self.ask(FileRequest(op: .write, upload: upload), Array(buffer[..<count]))
+                }
                 offset += count
                 bar.show(Double(offset) / Double(size))
+            }
+            for requestID in unanswered {
+                _ = try self.session.answer(to: requestID)
+                try Interruption.check()
             }
             var now = stat()
             guard fstat(file.rawValue, &now) == 0, Self.modificationTime(now) == Self.modificationTime(status) else {
@@ -135,12 +151,13 @@ struct FileClient {
         let folder = FilePath(path).removingLastComponent()
         // Before the download, which may take long.
         try Self.local("write", path) { if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) } }
-        let facts = try isPrevious ? self.previous(name) : self.fetch(name, bar: bar)
-        try Interruption.delayed { try self.save(facts, to: path, replacing: status, bar: bar) }
+        let answer = try isPrevious ? self.previous(name) : self.fetch(name, bar: bar)
+        let facts = try Self.present(answer.file)
+        try Interruption.delayed { try self.save(facts, isBinary: answer.binary == true, to: path, replacing: status, bar: bar) }
         return facts
     }
 
-    private func save(_ facts: FileFacts, to path: String, replacing status: stat, bar: ProgressBar) throws {
+    private func save(_ facts: FileFacts, isBinary: Bool, to path: String, replacing status: stat, bar: ProgressBar) throws {
         let folder = FilePath(path).removingLastComponent()
         let temporary = folder.appending(".gofer-\(String(UInt64.random(in: 0...UInt64.max), radix: 16)).tmp").string
         let file = try Self.local("write", path) {
@@ -159,19 +176,48 @@ struct FileClient {
         if status.st_mode & S_IFMT == S_IFREG { fchmod(file.rawValue, status.st_mode & 0o777) }
         var offset = 0
         bar.show(note: "saving")
-        while offset < facts.size {
-            try Interruption.check()
-            let bytes = try self.ask(FileRequest(op: .read, name: facts.name, id: facts.id, offset: offset)).bytes
-            offset += try Self.present(bytes.isEmpty ? nil : bytes.count)
+        try self.read(facts, isBinary: isBinary) { bytes in
             try Self.local("write", path) { _ = try file.writeAll(bytes) }
+            offset += bytes.count
             bar.show(Double(offset) / Double(facts.size))
         }
         try Self.local("write", path) { if fsync(file.rawValue) != 0 || rename(temporary, path) != 0 { throw Errno(rawValue: errno) } }
     }
 
-    private func previous(_ name: String) throws -> FileFacts {
+    /// Passes the file's pieces to `body` in order.
+    private func read(_ facts: FileFacts, isBinary: Bool, _ body: (ArraySlice<UInt8>) throws -> Void) throws {
+        var (offset, requestedSize, unanswered) = (0, 0, [UInt32]())
+        // The first answer shows the size of a piece, and thereby the offsets of all others.
+        var pieceSize: Int?
+        while offset < facts.size {
+            try Interruption.check()
+            let bytes: ArraySlice<UInt8>
+            if isBinary {
+                while requestedSize < facts.size, unanswered.count < (pieceSize == nil ? 1 : Self.windowSize) {
+                    unanswered.append(try self.post(FileTransfer(verb: .read, name: facts.name, id: facts.id, offset: requestedSize)))
+                    requestedSize += min(pieceSize ?? 0, facts.size - requestedSize)
+                }
+                let payload = try self.session.answer(to: unanswered.removeFirst())
+                bytes = try Self.present(try? ClientBinaryMessage(payload: payload)).bytes
+            } else {
+                bytes = try self.ask(FileRequest(op: .read, name: facts.name, id: facts.id, offset: offset)).bytes[...]
+            }
+            if pieceSize == nil { (pieceSize, requestedSize) = (bytes.count, bytes.count) }
+            guard !bytes.isEmpty, bytes.count == min(pieceSize ?? 0, facts.size - offset) else {
+                throw CommandFailure(
+                    .failed,
+                    .badAnswer,
+                    "the node sent a piece of the wrong size: \(bytes.count) bytes at offset \(offset)"
+                )
+            }
+            try body(bytes)
+            offset += bytes.count
+        }
+    }
+
+    private func previous(_ name: String) throws -> FileAnswer {
         do {
-            return try Self.present(self.ask(FileRequest(op: .previous, name: name)).answer.file)
+            return try self.ask(FileRequest(op: .previous, name: name)).answer
         } catch let error as CommandFailure where error.failure.code == .badRequest {
             throw NodeSession.oldRelease(
                 self.session.node,
@@ -182,11 +228,11 @@ struct FileClient {
         }
     }
 
-    private func fetch(_ name: String, bar: ProgressBar) throws -> FileFacts {
+    private func fetch(_ name: String, bar: ProgressBar) throws -> FileAnswer {
         while true {
             let answer = try self.ask(FileRequest(op: .fetch, name: name)).answer
             let facts = try Self.present(answer.file)
-            if answer.done != false { return facts }
+            if answer.done != false { return answer }
             bar.show(note: "fetching")
             bar.show(Double(facts.localSize) / Double(max(facts.size, 1)))
         }

@@ -42,6 +42,57 @@ struct FileRequest: Codable {
     }
 }
 
+/// The JSON of a binary request.
+struct FileTransfer: Encodable {
+    enum Verb: String, Encodable {
+        case write = "file_write"
+        case read = "file_read"
+
+        /// All of them are required.
+        var fields: [String] { self == .write ? ["upload", "offset"] : ["name", "id", "offset"] }
+    }
+
+    var verb: Verb
+    var upload: Int?
+    var name: String?
+    var id: String?
+    var offset: Int
+}
+
+extension FileTransfer: Decodable {
+    private struct Field: CodingKey {
+        let stringValue: String
+        var intValue: Int? { nil }
+
+        init(stringValue: String) {
+            self.stringValue = stringValue
+        }
+
+        init?(intValue: Int) {
+            return nil
+        }
+    }
+
+    /// Unknown verbs and fields are refused by name, as in any other request.
+    init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: Field.self)
+        func field<Value: Decodable>(_ name: String) throws -> Value { try container.decode(Value.self, forKey: Field(stringValue: name)) }
+        func shown(_ text: String) -> String { String(String.UnicodeScalarView(text.unicodeScalars.prefix(64))).quoted }
+        let word: String = try field("verb")
+        guard let verb = Verb(rawValue: word) else {
+            throw ClientFailure(.unknownVerb, "unknown verb \(shown(word)); the verbs of a binary message are file_write, file_read")
+        }
+        if let name = container.allKeys.map(\.stringValue).filter({ $0 != "verb" && !verb.fields.contains($0) }).min() {
+            throw ClientFailure(.badRequest, "unknown field \(shown(name)); \(word) takes \(verb.fields.joined(separator: ", "))")
+        }
+        self.init(verb: verb, offset: try field("offset"))
+        switch verb {
+        case .write: self.upload = try field("upload") as Int
+        case .read: (self.name, self.id) = (try field("name") as String, try field("id") as String)
+        }
+    }
+}
+
 struct FileAnswer: Codable {
     var upload: Int?
     var file: FileFacts?
@@ -50,6 +101,8 @@ struct FileAnswer: Codable {
     var removed: String?
     /// Repeats the `wait` of a `begin`. Release 0.2 ignores that field, so a client can tell before it publishes anything.
     var wait: ClientWait?
+    /// True in the answers that precede a transfer, if the node takes binary requests. Release 0.2 does not.
+    var binary: Bool?
 }
 
 /// The members that hold a file, in the form of the receipt of `set`.

@@ -51,6 +51,17 @@ final class FileService: Sendable {
                 return try FilePayload.join(failure)
             }
         }
+        // The handler above owns the service, and the node releases that one when it stops.
+        node.serveBinaryRequests { [weak service] message throws(ClientFailure) in
+            guard let service else { throw ClientFailure(.closed, "the node has stopped") }
+            do {
+                return try await service.transfer(ClientJSON.decode(from: message.json), bytes: message.bytes)
+            } catch let error as GoferBrokeError {
+                throw ClientFailure(error)
+            } catch {
+                throw error as? ClientFailure ?? ClientFailure(.failed, "\(error)")
+            }
+        }
     }
 
     /// The data directory restores the keys of an earlier store, and they would list this node as a holder.
@@ -95,7 +106,21 @@ final class FileService: Sendable {
             try await self.store.remove(Self.required(request.name, "name"))
             answer.removed = request.name
         }
+        if [.begin, .fetch, .previous].contains(request.op) { answer.binary = true }
         return try FilePayload.join(answer)
+    }
+
+    private func transfer(_ transfer: FileTransfer, bytes: ArraySlice<UInt8>) async throws -> [UInt8] {
+        switch transfer.verb {
+        case .write:
+            let request = FileRequest(op: .write, upload: transfer.upload)
+            try await self.use(request, isLast: false) { try await $0.write(slice: bytes, at: transfer.offset) }
+            return try ClientJSON.encode(FileAnswer())
+        case .read:
+            guard bytes.isEmpty else { throw ClientFailure(.badRequest, "file_read takes no bytes, but \(bytes.count) follow its JSON") }
+            let file = try self.version(FileRequest(op: .read, name: transfer.name, id: transfer.id))
+            return try ClientBinaryMessage.payload(FileAnswer(), bytes: await self.store.read(file, at: transfer.offset)[...])
+        }
     }
 
     private static func required<Value>(_ value: Value?, _ field: String) throws(ClientFailure) -> Value {
