@@ -80,11 +80,11 @@ typedef struct gb_verdict {
 typedef struct gb_pending_graft {
     uint32_t slot;
     bool was_late; /* it was put off once, because this node's timer fired late */
+    bool follows_zones;
     uint64_t generation;
     uint64_t link;
     gb_time_us at;
-    uint64_t
-        awaited; /* with zones: the sum of the lanes' versions that `link` had announced; else 0 */
+    uint64_t awaited[GB_LANE_COUNT]; /* with zones: the versions that `link` had announced */
 } gb_pending_graft;
 
 /* Pacing of own changes: see flow.c. */

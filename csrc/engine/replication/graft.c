@@ -26,33 +26,31 @@ static void allow_prune(gb_link *link, uint32_t slot)
     }
 }
 
-/* The sum of this node's versions of a member's lanes, or of the greater ones that `link` has. */
-static uint64_t version_sum(const gb_participant *p, const gb_link *link)
-{
-    uint64_t sum = 0;
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        uint64_t own = gb_map_version(p, (gb_lane)lane);
-        uint64_t known;
-        bool is_ahead = link != NULL && know_version(link, p, (gb_lane)lane, &known) && known > own;
-        sum += is_ahead ? known : own;
-    }
-    return sum;
-}
-
 gb_pending_graft graft_make(const gb_engine *e, const gb_link *link, const gb_peer *peer)
 {
     uint64_t delay = zones_separate(e, link->peer) ? CROSSING_GRAFT_DELAY : ENGINE_GRAFT_DELAY;
-    return (gb_pending_graft){
-        .slot = peer->slot,
-        .generation = peer->generation,
-        .link = link->id,
-        .at = e->now + delay,
-        .awaited = zones_are_current(e) ? version_sum(peer_participant(e, peer), link) : 0};
+    gb_pending_graft graft = {.slot = peer->slot,
+                              .generation = peer->generation,
+                              .link = link->id,
+                              .at = e->now + delay,
+                              .follows_zones = zones_are_current(e)};
+    for (uint8_t lane = 0; graft.follows_zones && lane < GB_LANE_COUNT; lane++) {
+        uint64_t known;
+        if (know_version(link, peer_participant(e, peer), (gb_lane)lane, &known)) {
+            graft.awaited[lane] = known;
+        }
+    }
+    return graft;
 }
 
 bool graft_is_met(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer)
 {
-    return graft->awaited != 0 && version_sum(peer_participant(e, peer), NULL) >= graft->awaited;
+    for (uint8_t lane = 0; graft->follows_zones && lane < GB_LANE_COUNT; lane++) {
+        if (gb_map_version(peer_participant(e, peer), (gb_lane)lane) < graft->awaited[lane]) {
+            return false;
+        }
+    }
+    return graft->follows_zones;
 }
 
 void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)

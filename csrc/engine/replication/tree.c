@@ -380,7 +380,7 @@ static gb_link *nearest_source(const gb_engine *e, const gb_pending_graft *graft
 /* The one who told of it, or where that link has gone, another one who knows. */
 static gb_link *graft_source(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer)
 {
-    if (graft->awaited != 0) {
+    if (graft->follows_zones) {
         return nearest_source(e, graft, peer);
     }
     gb_link *link = link_find(e, graft->link);

@@ -5,6 +5,8 @@
 #include "engine/core/context.h"
 #include "engine/membership/self.h"
 #include "engine/overlay/zones.h"
+#include "engine/replication/graft.h"
+#include "state/map.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -225,6 +227,26 @@ GB_TEST(zones, backups_repair_the_silent_failure_of_any_one_node)
         expect_uint(update(&c, 0, 10 * WORLD_MS), 2);
         expect_uint(c.copies, c.count - 1);
     }
+    cluster_close(&c);
+}
+
+GB_TEST(zones, updates_in_another_lane_do_not_postpone_a_graft)
+{
+    cluster c;
+    cluster_open(&c, t, (world_options){.node_count = 6}, 3);
+    const gb_engine *first = c.world->nodes[0].engine;
+    const gb_engine *e = c.world->nodes[1].engine;
+    const gb_peer *writer =
+        peer_find_live(e, gb_participant_name(first->self), first->self->generation);
+    gb_pending_graft graft = {.follows_zones = true};
+    graft.awaited[GB_LANE_MEMBERSHIP] =
+        gb_map_version(peer_participant(e, writer), GB_LANE_MEMBERSHIP) + 1;
+    (void)update(&c, 0, 10 * WORLD_MS);
+    (void)update(&c, 0, 10 * WORLD_MS);
+    expect_false(graft_is_met(e, &graft, writer));
+    set_zone(&c, 0, 2);
+    world_run(c.world, CALM);
+    expect_true(graft_is_met(e, &graft, writer));
     cluster_close(&c);
 }
 
