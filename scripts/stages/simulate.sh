@@ -27,6 +27,7 @@ stage_simulate() {
     run_swarm swarm-mixed "$detector_seeds" --detectors mixed || status=1
     [ "$is_long" = no ] || run_swarm swarm-mixed-nat "$detector_seeds" --detectors mixed --nat || status=1
     check query timeout 600 "$gofer" simulate query --nodes 64 || status=1
+    check rack-crash timeout 600 "$gofer" simulate rack-crash --nodes 48 || status=1
     replay_regressions || status=1
     # 64 nodes under load that lose a link each second: it fails where changes come late.
     [ "$is_long" = no ] || check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s || status=1

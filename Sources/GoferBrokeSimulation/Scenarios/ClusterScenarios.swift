@@ -2,6 +2,7 @@
 // Many at once: crashes, starts, splits, and a day of deaths.
 
 internal import GoferBroke
+internal import GoferBrokeMembership
 
 extension Scenario {
     static let massCrash = Scenario("mass-crash", "ten processes are killed at once", nodes: 1_000, atLeast: 50) { run in
@@ -9,6 +10,29 @@ extension Scenario {
         guard run.build(simulation) else { return }
         simulation.run(for: .seconds(60))
         let victims = simulation.roll { [places = simulation.places] in $0.sample(10, of: places) }
+        // Where ten are a great part of all, some die with all of their observers, which takes the suspicion time.
+        Scenario.crash(victims, in: simulation, run, bound: run.nodeCount < 200 ? 3 : 2)
+    }
+
+    static let rackCrash = Scenario(
+        "rack-crash",
+        "a sixth of the processes are killed at once, one of them with all but two of its observers",
+        nodes: 240,
+        atLeast: 48
+    ) { run in
+        let simulation = run.makeSimulation()
+        guard run.build(simulation) else { return }
+        simulation.run(for: .seconds(35))
+        let places = simulation.roll { [places = simulation.places] in $0.sample(places.count, of: places) }
+        guard let first = places.first else { return }
+        let observers = RingPlacement.neighbors(of: first.name, among: places.map(\.name))
+        let lost = places.filter { observers.dropLast(2).contains($0.name) }
+        let others = places.filter { !observers.contains($0.name) }
+        Scenario.crash(Array((lost + others).prefix(run.nodeCount / 6)), in: simulation, run, bound: 1)
+    }
+
+    /// Kills `victims` at once. Every other node must know of all these deaths within `bound` seconds.
+    private static func crash(_ victims: [NodePlace], in simulation: Simulation, _ run: ScenarioRun, bound: Double) {
         let dying = Set(victims.map(\.name))
         var known: [Int32: Set<String>] = [:]
         var complete: [Int32: Double] = [:]
@@ -35,8 +59,6 @@ extension Scenario {
         run.settle(simulation)
         let times = complete.keys.sorted().compactMap { complete[$0] }
         run.report("all_known_s_median", Sample.median(times))
-        // Where ten are a great part of all, some die with most of their judges, which takes the suspicion time.
-        let bound = run.nodeCount < 200 ? 3.0 : 2
         run.report("all_known_s_max", times.count == observers.count ? times.max() : nil, atMost: bound)
         run.report("payload_bytes_per_node_s_mean", Sample.mean(rates))
         run.report("payload_bytes_per_node_s_p99", Sample.quantile(0.99, of: rates))

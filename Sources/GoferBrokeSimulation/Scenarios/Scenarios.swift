@@ -37,7 +37,7 @@ public struct Scenario: Sendable {
 
     /// All of them, in the order in which they are listed.
     public static let all: [Scenario] = [
-        .idle, .killedProcess, .silentHost, .freezes, .loss, .lossyMinority, .flipFlop, .massCrash, .startStorm, .splitHeal,
+        .idle, .killedProcess, .silentHost, .freezes, .loss, .lossyMinority, .flipFlop, .massCrash, .rackCrash, .startStorm, .splitHeal,
         .sickAccuser, .ghosts, .linkChurn, .bigJoiner, .regions, .zones, .query, .paperReconciliation, .paperFlowControl,
     ]
 
