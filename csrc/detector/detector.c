@@ -119,7 +119,7 @@ static void restart_phi(const gb_detector *d, gb_fd_member *m)
 {
     gb_phi_init(&m->phi, d->heartbeat_us);
     m->heartbeat_at = 0;
-    m->heard_at = d->now;
+    m->heard_at = m->silent_from = d->now;
 }
 
 static uint64_t setting(uint64_t value, uint64_t fallback)
@@ -295,6 +295,15 @@ static void on_bytes(gb_detector *d, gb_fd_member *m)
     gb_fd_on_life(d, m);
 }
 
+/* Other traffic does not postpone the next heartbeat, so it earns half an interval of silence where
+ * a heartbeat earns a whole one. */
+static void on_activity(gb_detector *d, gb_fd_member *m)
+{
+    uint64_t silence = m->is_linked ? d->now - m->silent_from : 0;
+    on_bytes(d, m);
+    m->silent_from -= silence < d->heartbeat_us / 2 ? silence : d->heartbeat_us / 2;
+}
+
 static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us)
 {
     on_bytes(d, m);
@@ -348,7 +357,9 @@ static void on_fact(gb_detector *d, const gb_event *event)
         if (m->status != GB_STATUS_LEFT) {
             gb_fd_on_probe_result(d, m, event);
         }
-    } else if (event->kind != GB_EVENT_BURIED) {
+    } else if (event->kind == GB_EVENT_ACTIVITY) {
+        on_activity(d, m);
+    } else if (event->kind == GB_EVENT_LINK_OPENED) {
         on_bytes(d, m);
     } else if (gb_fd_is_live(m) && !m->is_linked && m->incarnation <= event->incarnation) {
         m->is_buried = true;

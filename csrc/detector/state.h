@@ -72,6 +72,7 @@ struct gb_fd_member {
     uint8_t patience; /* without a link, its allowed silence is doubled this many times */
     gb_phi phi;
     gb_time_us heard_at;
+    gb_time_us silent_from; /* phi counts from here; before heard_at if that was other traffic */
     gb_time_us heartbeat_at;
     gb_time_us reached_at;  /* by a probe */
     uint64_t round_trip_us; /* of the current link; 0: not measured */

@@ -26,6 +26,8 @@ struct MemberDetail: Sendable {
     var isLinked = false
     /// When the last heartbeat came on the present link; nil where the next one ends no interval.
     var lastHeartbeat: DetectorTime?
+    /// Microseconds of the heartbeat interval that count as passed at `lastLife`. It is 0 unless that was other traffic.
+    var silenceLead: Int64 = 0
     var window: HeartbeatWindow?
     var roundTrip: Duration?
     /// Microseconds that a dial of it took last, or would take by the round trip; 0: unknown. Outlives the link.

@@ -189,9 +189,7 @@ extension PhiAccrualDetector {
             self.declareDead(slot, reason: .superseded, accusing: 0, judges: 0, now: now)
         case .refused, .otherIdentity:
             self.noteFailedDial(slot)
-            let isEvidence = self.settings.isFastCrashDetectionOn && self.details[detail].hasHungUp
-            if isEvidence, self.records[Int(slot)].isDiallable, self.records[Int(slot)].isLive {
-                // Its host hung up and now says that nobody is there: no helper could add to that.
+            if self.refusalShowsCrash(slot) {
                 self.cancelCheck(slot)
                 self.settleCheck(slot, now: now)
                 self.accuse(slot, reason: .crashed, now: now)
@@ -202,6 +200,20 @@ extension PhiAccrualDetector {
             self.noteFailedDial(slot)
             self.concludeIfComplete(slot, now: now)
         }
+    }
+
+    /// Whether a refused dial is reported as a crash, to which no helper could add anything.
+    ///
+    /// An observer that replaces a dead one never had a link to lose, so it confirms another observer's crash report. Otherwise a member
+    /// that dies with half of its observers could never have a majority of crash reports.
+    private func refusalShowsCrash(_ slot: Int32) -> Bool {
+        let record = self.records[Int(slot)]
+        guard self.settings.isFastCrashDetectionOn, record.isLive, let detail = self.detail(slot) else { return false }
+        if self.details[detail].hasHungUp, record.isDiallable { return true }
+        guard !self.linked.contains(slot) else { return false }
+        let observers = self.liveRings.neighbors(of: slot, names: self.names)
+        let isReported = self.isAccused(slot) { $0.reason == .crashed && $0.accuser != self.selfSlot && observers.contains($0.accuser) }
+        return isReported && observers.contains(self.selfSlot)
     }
 
     private mutating func noteHelperResult(_ slot: Int32, helper: Int32, outcome: ProbeOutcome, now: DetectorTime) {

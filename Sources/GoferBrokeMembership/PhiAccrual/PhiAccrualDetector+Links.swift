@@ -73,10 +73,28 @@ extension PhiAccrualDetector {
         }
     }
 
+    /// Other traffic does not postpone the next heartbeat, so it earns half an interval of silence where a heartbeat earns a whole one.
     mutating func noteActivity(_ name: String, generation: UInt64, now: DetectorTime) {
         guard let slot = self.slot(of: name, generation: generation) else { return }
+        let lead = self.linked.contains(slot) ? min(self.countedSilence(slot, at: now), self.timing.heartbeatInterval / 2) : 0
         self.markLinked(slot, now: now)
         self.heard(slot, now: now)
+        self.details[self.ensureDetail(slot)].silenceLead = lead
+    }
+
+    /// The silence that phi is computed from, in microseconds.
+    private func countedSilence(_ slot: Int32, at now: DetectorTime) -> Int64 {
+        now.micros(since: self.records[Int(slot)].lastLife) + self.silenceLead(slot)
+    }
+
+    private func silenceLead(_ slot: Int32) -> Int64 {
+        self.detail(slot).map { self.details[$0].silenceLead } ?? 0
+    }
+
+    /// The member's allowed silence begins again in full.
+    mutating func restartSilence(_ slot: Int32, now: DetectorTime) {
+        self.records[Int(slot)].lastLife = now
+        if let detail = self.detail(slot) { self.details[detail].silenceLead = 0 }
     }
 
     /// Bytes came over a link: there is one, whatever we were told before. A newcomer's first link opens before we know the newcomer.
@@ -117,7 +135,7 @@ extension PhiAccrualDetector {
     /// Something proves that this life runs: no check, no accusation of ours, and death is judged anew.
     mutating func proveAlive(_ slot: Int32, now: DetectorTime) {
         let detail = self.ensureDetail(slot)
-        self.records[Int(slot)].lastLife = now
+        self.restartSilence(slot, now: now)
         self.setBuriedElsewhere(slot, false)
         if self.details[detail].isInPhiAlarm {
             self.details[detail].isInPhiAlarm = false
@@ -139,7 +157,7 @@ extension PhiAccrualDetector {
             return 0
         }
         return window.phi(
-            silence: now.micros(since: self.records[Int(slot)].lastLife),
+            silence: self.countedSilence(slot, at: now),
             minimumDeviation: self.timing.minimumDeviation,
             acceptablePause: self.stretched(self.timing.acceptablePause)
         )
@@ -161,7 +179,7 @@ extension PhiAccrualDetector {
                 quietUntil = min(quietUntil, self.details[detail].nextVerificationAt)
             }
             // Before that phi is below 0.31: nothing to compute.
-            if isToBeVerified || Double(now.micros(since: record.lastLife) - allowed) > mean {
+            if isToBeVerified || Double(self.countedSilence(slot, at: now) - allowed) > mean {
                 self.watchLink(slot, allowed: allowed, now: now)
             }
         }
@@ -183,7 +201,7 @@ extension PhiAccrualDetector {
     /// Until then a link that is heard no more gives no alarm: the mean interval and the allowed pause, which our health may only
     /// stretch, are not over.
     private func quietEnd(of slot: Int32, mean: Double) -> DetectorTime {
-        self.records[Int(slot)].lastLife.advanced(by: self.timing.acceptablePause + Int64(mean))
+        self.records[Int(slot)].lastLife.advanced(by: self.timing.acceptablePause + Int64(mean) - self.silenceLead(slot))
     }
 
     private mutating func noteAlarm(_ slot: Int32, phi: Double, silence: Int64, now: DetectorTime) {

@@ -130,7 +130,7 @@ extension PhiAccrualDetector {
         }
         self.records[Int(slot)].incarnation = incarnation
         // It spoke a moment ago, if not to us: it gets the time of one silence before it is checked again.
-        self.records[Int(slot)].lastLife = now
+        self.restartSilence(slot, now: now)
         self.dropStaleAccusations(of: slot)
         if before != .alive || self.detail(slot) != nil {
             self.tell(slot, .refuted(incarnation: incarnation), now: now)

@@ -327,7 +327,7 @@ public struct PhiAccrualDetector: FailureDetector {
             let detail = self.ensureDetail(slot)
             self.details[detail].window = self.makeWindow()
             self.details[detail].lastHeartbeat = nil
-            self.records[Int(slot)].lastLife = self.clock
+            self.restartSilence(slot, now: self.clock)
         }
     }
 

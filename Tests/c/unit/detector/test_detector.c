@@ -368,6 +368,58 @@ GB_TEST(detector, a_majority_of_crash_reports_needs_no_timeout)
     gb_detector_close(r.d);
 }
 
+GB_TEST(detector, an_observer_without_a_link_confirms_a_crash_report_only_on_a_refusal)
+{
+    static const struct {
+        uint8_t reported, outcome;
+        bool is_linked, is_confirmed;
+    } cases[] = {
+        {GB_ACCUSE_CRASHED, GB_PROBE_REFUSED, false, true},
+        {GB_ACCUSE_CRASHED, GB_PROBE_REFUSED, true, false},
+        {GB_ACCUSE_CRASHED, GB_PROBE_UNREACHABLE, false, false},
+        {GB_ACCUSE_SILENT, GB_PROBE_REFUSED, false, false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        rig r;
+        rig_open(&r, t, 5);
+        peer *p = silence(&r, 1);
+        p->outcome = cases[i].outcome;
+        if (!cases[i].is_linked) {
+            tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+        }
+        report(&r, 2, 1, cases[i].reported);
+        report(&r, 3, 1, cases[i].reported);
+        run(&r, S);
+        expect_uint(p->reason, cases[i].is_confirmed ? GB_ACCUSE_CRASHED : GB_ACCUSE_UNREACHABLE);
+        expect_uint(p->status, cases[i].is_confirmed ? GB_STATUS_DEAD : GB_STATUS_SUSPECT);
+        gb_detector_close(r.d);
+    }
+}
+
+GB_TEST(detector, other_traffic_earns_half_an_interval_of_silence)
+{
+    /* Milliseconds after the last heartbeat. Traffic never shortens what the heartbeat earned. */
+    static const struct {
+        uint64_t traffic_until, probed_at;
+    } cases[] = {{500, 3400}, {1900, 4300}, {20000, 22400}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        rig r;
+        rig_open(&r, t, 5);
+        run(&r, 56 * S);
+        peer *p = silence(&r, 1);
+        uint32_t dials = p->dials;
+        uint64_t passed = 0;
+        for (; p->dials == dials; passed += 100) {
+            if (passed <= cases[i].traffic_until) {
+                tell(&r, 1, (gb_event){.kind = GB_EVENT_ACTIVITY});
+            }
+            run(&r, 100 * MS);
+        }
+        expect_uint(passed, cases[i].probed_at);
+        gb_detector_close(r.d);
+    }
+}
+
 GB_TEST(detector, the_end_of_a_relayed_link_is_no_crash)
 {
     rig r;

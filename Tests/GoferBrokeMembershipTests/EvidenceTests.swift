@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// What other traffic and other observers' crash reports count for. The built-in detector's tests have the same cases.
+
+import GoferBrokeMembership
+import Testing
+
+@Suite struct EvidenceTests {
+    /// Milliseconds after the last heartbeat. Traffic never shortens what the heartbeat earned.
+    @Test(arguments: [(500, 3_400), (1_900, 4_300), (20_000, 22_400)])
+    func trafficEarnsHalfAnInterval(trafficUntil: Int, probedAt: Int) {
+        var d = Dialogue(others: ["b", "c"])
+        d.pass(.seconds(60), hearing: ["b", "c"])
+        let first = stride(from: 0, to: 30_000, by: 100).first { passed in
+            if passed <= trafficUntil { d.say(.activity(name: "b", generation: 1)) }
+            return !d.pass(.milliseconds(100), hearing: ["c"]).isEmpty
+        }
+        #expect(first == probedAt - 100)
+    }
+
+    @Test(arguments: [
+        (AccusationReason.crashed, ProbeOutcome.refused, false, true), (.crashed, .refused, true, false),
+        (.crashed, .unreachable, false, false), (.silent, .refused, false, false),
+    ])
+    func crashIsConfirmed(reported: AccusationReason, outcome: ProbeOutcome, isLinked: Bool, isConfirmed: Bool) {
+        var d = Dialogue(others: ["b", "c", "d", "e"])
+        d.pass(.seconds(1))
+        if !isLinked { d.say(.linkClosed(name: "b", generation: 1, cause: .closedByUs)) }
+        d.accuse("b", by: "c", reported)
+        d.accuse("b", by: "d", reported)
+        let actions = (0..<3).flatMap { _ in d.result("b", outcome) }
+        #expect(actions.first == .accuse(target: "b", generation: 1, incarnation: 0, reason: isConfirmed ? .crashed : .unreachable))
+        #expect(d.status("b") == (isConfirmed ? .dead : .suspect))
+    }
+}
