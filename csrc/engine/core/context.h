@@ -351,6 +351,7 @@ struct gb_engine {
         gb_time_us round_at;
         uint32_t exchange_tokens;
         gb_time_us random_at;
+        uint32_t visit_turn;
         gb_time_us alert_until; /* see pace_alert */
     } rounds;
 

@@ -318,6 +318,33 @@ static uint64_t visits_of_first(world *w)
     return visited;
 }
 
+/* Runs through node 0's next turn for a random visit. Returns whether it dialled. */
+static bool visits_in_next_turn(world *w)
+{
+    const gb_engine *e = w->nodes[0].engine;
+    world_run(w, e->rounds.random_at - w->now + 1);
+    return visits_of_first(w) != 0;
+}
+
+GB_TEST(detector, a_calm_node_visits_in_one_of_32_turns_and_an_alerted_node_in_each)
+{
+    world *w = open_rings(t);
+    (void)visits_in_next_turn(w);
+    uint32_t visits = 0;
+    for (int turn = 0; turn < 32; turn++) {
+        visits += visits_in_next_turn(w) ? 1 : 0;
+    }
+    expect_uint(visits, 1);
+    for (int turn = 0; turn < 2; turn++) {
+        world_run(w, w->nodes[0].engine->rounds.random_at - w->now - WORLD_S);
+        watcher_act(&w->nodes[0], GB_ACT_SUSPECT, w->nodes[1].name, 0);
+        watcher_act(&w->nodes[0], GB_ACT_ALIVE, w->nodes[1].name, 0);
+        world_flush(w, 0);
+        expect_true(visits_in_next_turn(w));
+    }
+    world_close(w);
+}
+
 /* Found by the simulator, seed 700048 of the swarm: after a split a node that nobody could dial
  * spent its visits on the other side, and was buried by its own. */
 GB_TEST(detector, visits_go_to_members_that_nobody_accuses)

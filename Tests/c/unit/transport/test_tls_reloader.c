@@ -6,6 +6,7 @@
 
 #include "kit.h"
 #include "transport/tls/reloader.h"
+#include "transport/tls/sources.h"
 
 #define OLD "old-0123456789abcdef"
 #define NEW "new-0123456789abcdef"
@@ -125,6 +126,29 @@ GB_TEST(tls_reloader, a_bad_file_is_reported_until_it_is_restored)
     await_change(f);
     expect_state(f, OLD, 0, 1, GB_OK);
     finish(f);
+}
+
+GB_TEST(tls_reloader, the_stamp_changes_when_a_file_is_rewritten_replaced_or_removed)
+{
+    fixture *f = begin(t);
+    put(f, "next", NEW);
+    char next[sizeof f->path];
+    (void)snprintf(next, sizeof next, "%s", f->path);
+    put(f, "tokens", OLD "\n");
+    gb_security_options options = token_file(f->path);
+    gb_sources *sources = NULL;
+    expect_ok(gb_sources_open_node(&f->k.memory.allocator, &options, "test", "a", &sources, NULL));
+    uint64_t first = gb_sources_stamp(sources);
+    expect_uint(gb_sources_stamp(sources), first);
+    put(f, "tokens", OLD);
+    uint64_t rewritten = gb_sources_stamp(sources);
+    expect_int(rename(next, f->path), 0);
+    uint64_t replaced = gb_sources_stamp(sources);
+    expect_int(unlink(f->path), 0);
+    expect_true(rewritten != first && replaced != rewritten);
+    expect_true(gb_sources_stamp(sources) != replaced);
+    gb_sources_close(sources);
+    kit_close(&f->k);
 }
 
 GB_TEST(tls_reloader, refused_options_leave_the_previous_ones_in_force)
