@@ -393,6 +393,14 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
     return link != NULL && probe_dial_refused(e, link, reason, text);
 }
 
+void gb_engine_dial_reached(gb_engine *e, uint64_t id)
+{
+    gb_link *link = link_find(e, id);
+    if (link != NULL) {
+        link->dial.is_reached = true;
+    }
+}
+
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)
 {
     engine_at(e, now);

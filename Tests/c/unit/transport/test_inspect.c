@@ -4,7 +4,10 @@
 
 #include "transport/node/node.h"
 
+#include <netinet/in.h>
 #include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #define S(text) gb_slice_from_str(text)
 #define ANSWER_SIZE_MAX 8192
@@ -130,6 +133,35 @@ GB_TEST(inspect, a_check_compares_views_and_dials)
                     "\"disputed\":{\"c\":\"unknown\",\"d\":\"unknown\"},\"unexpected\":[\"b\"],"
                     "\"dials\":[{\"peer\":\"a\",\"outcome\":\"answered\"}],\"revoked\":[]}");
     expect_host_saw_nothing(&p);
+    pair_close(&p);
+}
+
+GB_TEST(inspect, in_a_large_cluster_a_slow_dial_is_left_out_and_a_refused_one_is_reported)
+{
+    /* b advertises a port that accepts connections and never answers. */
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof address;
+    int mute = socket(AF_INET, SOCK_STREAM, 0);
+    expect_int(bind(mute, (struct sockaddr *)&address, size), 0);
+    expect_int(listen(mute, 16), 0);
+    expect_int(getsockname(mute, (struct sockaddr *)&address, &size), 0);
+    const gb_endpoint advertised = {"127.0.0.1", ntohs(address.sin_port)};
+    gb_node_options slow = kit_options("b");
+    slow.advertised = &advertised;
+    slow.advertised_count = 1;
+    pair p;
+    pair_open(&p, t, kit_options("a"), slow);
+    char question[1024] = "{\"expected\":[{\"name\":\"b\",\"version\":{\"generation\":1}}";
+    for (int i = 0; i < 16; i++) {
+        size_t used = strlen(question);
+        (void)snprintf(question + used, sizeof question - used, ",{\"name\":\"n%02d\"}%s", i,
+                       i == 15 ? "]}" : "");
+    }
+    expect_ok(ask(&p, "a", question));
+    expect_part(&p, "\"dials\":[]");
+    expect_int(close(mute), 0);
+    expect_ok(ask(&p, "a", question));
+    expect_part(&p, "\"dials\":[{\"peer\":\"b\",\"outcome\":\"refused\"}]");
     pair_close(&p);
 }
 
