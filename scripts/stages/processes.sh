@@ -82,6 +82,9 @@ stage_backend-folder() { integration_tests test_backend_folder; }
 # The DNS server with 200 instances, and beside dnsmasq under dnsperf. It measures time, so it runs alone, and only in a long run.
 stage_dns-load() { integration_tests test_dns_load; }
 
+# Hundreds of processes with TLS. It loads all cores, so it runs alone, and only in a long run.
+stage_large-cluster() { integration_tests test_large_cluster; }
+
 # The recipes of docs/SERVICES.md with real proxies and resolvers. Only in a long run.
 stage_service-recipes() {
     local unpacked=$c_scratch/systemd-resolved package
