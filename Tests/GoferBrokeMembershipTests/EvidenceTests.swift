@@ -17,6 +17,17 @@ import Testing
         #expect(first == probedAt - 100)
     }
 
+    @Test func afterALateHeartbeatTrafficEarnsAWholeInterval() {
+        var d = Dialogue(others: ["b", "c"])
+        d.pass(.seconds(58), hearing: ["b", "c"])
+        d.pass(.milliseconds(2_200), hearing: ["b"])
+        d.say(.heartbeat(name: "c", generation: 1, roundTrip: nil))
+        d.pass(.milliseconds(1_700))
+        d.say(.activity(name: "b", generation: 1))
+        #expect(d.pass(.milliseconds(3_300), hearing: ["c"]).isEmpty)
+        #expect(!d.pass(.milliseconds(100), hearing: ["c"]).isEmpty)
+    }
+
     @Test(arguments: [
         (AccusationReason.crashed, ProbeOutcome.refused, false, true), (.crashed, .refused, true, false),
         (.crashed, .unreachable, false, false), (.silent, .refused, false, false),

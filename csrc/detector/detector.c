@@ -12,6 +12,8 @@
 #define HOUR_US (3600 * GB_FD_S)
 /* No event for this many tick intervals means that the process was paused. */
 #define PAUSE_TICKS 5
+/* A late heartbeat counts as a sign of packet loss or overload for this many intervals. */
+#define LENIENT_INTERVALS 15
 /* A peer that dialled this node is dialled back after this time. */
 #define VERIFY_FIRST_US (200 * GB_FD_MS)
 
@@ -296,10 +298,11 @@ static void on_bytes(gb_detector *d, gb_fd_member *m)
 }
 
 /* Other traffic does not postpone the next heartbeat, so it earns half an interval of silence where
- * a heartbeat earns a whole one. */
+ * a heartbeat earns a whole one. Under packet loss or overload that would cause false suspicions,
+ * so it holds only while heartbeats are punctual. */
 static void on_activity(gb_detector *d, gb_fd_member *m)
 {
-    uint64_t silence = m->is_linked ? d->now - m->silent_from : 0;
+    uint64_t silence = m->is_linked && d->now >= d->lenient_until ? d->now - m->silent_from : 0;
     on_bytes(d, m);
     m->silent_from -= silence < d->heartbeat_us / 2 ? silence : d->heartbeat_us / 2;
 }
@@ -308,6 +311,9 @@ static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us
 {
     on_bytes(d, m);
     uint64_t gap = d->now - m->heartbeat_at;
+    if (m->heartbeat_at != 0 && gap > d->heartbeat_us + d->heartbeat_us / 16) {
+        d->lenient_until = d->now + LENIENT_INTERVALS * d->heartbeat_us;
+    }
     /* Neither a single stall nor the burst after it is the peer's rhythm. Two late heartbeats in a
      * row are: this node keeps no cluster configuration, so the peer's interval may be longer. */
     if (m->heartbeat_at != 0 && gap * 4 >= d->heartbeat_us &&

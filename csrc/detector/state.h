@@ -130,6 +130,7 @@ struct gb_detector {
 
     gb_time_us now; /* stands still while the process is paused */
     gb_time_us host_time;
+    gb_time_us lenient_until; /* a heartbeat came late, so all traffic earns a whole interval */
     bool needs_members;
     gb_detector_counts counts;
 

@@ -54,6 +54,9 @@ extension PhiAccrualDetector {
         if let last = self.details[detail].lastHeartbeat {
             let gap = now.micros(since: last)
             self.details[detail].tally.record(gap: gap, now: now)
+            if gap > self.timing.heartbeatInterval + self.timing.heartbeatInterval / 16 {
+                self.lenientUntil = now.advanced(by: Self.lenientIntervals * self.timing.heartbeatInterval)
+            }
             // Nor is a burst after a stall.
             if gap * 4 >= self.timing.heartbeatInterval {
                 self.details[detail].window?.record(gap)
@@ -73,10 +76,14 @@ extension PhiAccrualDetector {
         }
     }
 
+    private static var lenientIntervals: Int64 { 15 }
+
     /// Other traffic does not postpone the next heartbeat, so it earns half an interval of silence where a heartbeat earns a whole one.
+    /// Under packet loss or overload that would cause false suspicions, so it holds only while heartbeats are punctual.
     mutating func noteActivity(_ name: String, generation: UInt64, now: DetectorTime) {
         guard let slot = self.slot(of: name, generation: generation) else { return }
-        let lead = self.linked.contains(slot) ? min(self.countedSilence(slot, at: now), self.timing.heartbeatInterval / 2) : 0
+        let isStrict = self.linked.contains(slot) && now >= self.lenientUntil
+        let lead = isStrict ? min(self.countedSilence(slot, at: now), self.timing.heartbeatInterval / 2) : 0
         self.markLinked(slot, now: now)
         self.heard(slot, now: now)
         self.details[self.ensureDetail(slot)].silenceLead = lead

@@ -60,6 +60,8 @@ public struct PhiAccrualDetector: FailureDetector {
     var lastReprieve: DetectorTime?
     /// When our own loop ran again after it had not.
     var lastPauseEnd: DetectorTime?
+    /// A heartbeat came late on some link, so until this time all traffic earns a whole interval of silence.
+    var lenientUntil = DetectorTime.zero
     var tokens: Int64
     var tokensAt = DetectorTime.zero
 

@@ -420,6 +420,26 @@ GB_TEST(detector, other_traffic_earns_half_an_interval_of_silence)
     }
 }
 
+GB_TEST(detector, after_a_late_heartbeat_traffic_earns_a_whole_interval)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    run(&r, 54 * S);
+    r.peers[2].is_quiet = true;
+    run(&r, 2200 * MS);
+    r.peers[2].is_quiet = false;
+    tell(&r, 2, (gb_event){.kind = GB_EVENT_HEARTBEAT});
+    peer *p = silence(&r, 1);
+    uint32_t dials = p->dials;
+    run(&r, 1700 * MS);
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_ACTIVITY});
+    run(&r, 3300 * MS);
+    expect_uint(p->dials, dials);
+    run(&r, 100 * MS);
+    expect_true(p->dials > dials);
+    gb_detector_close(r.d);
+}
+
 GB_TEST(detector, the_end_of_a_relayed_link_is_no_crash)
 {
     rig r;
