@@ -16,7 +16,9 @@
  * many dials open, so that handshakes do not time out while they wait for each other. */
 #define CLUSTER_DIALS_MAX ((size_t)128)
 /* A dial that has not had its turn after this time is left out. The rest is for its two tries. */
-#define DIAL_START_MAX_US (GB_INSPECTION_PATIENCE_US / 2)
+#define DIAL_START_MAX_US (GB_INSPECTION_PATIENCE_US * 2 / 5)
+/* An answer within this time shows that neither end is short of CPU. */
+#define PROMPT_US (GB_INSPECTION_PATIENCE_US / 8)
 #define POLL_INTERVAL_US UINT64_C(50000)
 /* Two dials in a row, and a margin. Asking nodes add this time to their timeout. */
 #define CHECK_TIME_MAX_US (2 * GB_INSPECTION_PATIENCE_US + UINT64_C(1000000))
@@ -30,7 +32,8 @@ typedef struct gb_test_dial {
     uint8_t outcome;
     uint8_t reason;
     uint64_t generation;
-    size_t distance; /* in the order of names */
+    uint64_t duration_us; /* until the answer */
+    size_t distance;      /* in the order of names */
     size_t name_size;
     size_t text_size;
     uint8_t name[GB_NAME_SIZE_MAX];
@@ -193,6 +196,22 @@ static bool start_dial(const gb_inspector *inspector, const gb_test_dial *dial, 
                           GB_INSPECTION_PATIENCE_US, true) == GB_OK;
 }
 
+/* Whether some dials were answered, and all of those promptly. */
+static bool are_answers_prompt(const gb_inspection *check)
+{
+    bool has_answer = false;
+    for (size_t i = 0; i < check->dial_count; i++) {
+        const gb_test_dial *dial = &check->dials[i];
+        if (dial->has_outcome && dial->outcome == GB_PROBE_ANSWERED) {
+            if (dial->duration_us > PROMPT_US) {
+                return false;
+            }
+            has_answer = true;
+        }
+    }
+    return has_answer;
+}
+
 void gb_check_note_dial(gb_inspection *check, const gb_event *result)
 {
     gb_test_dial *dial = find_open(check, result->name, result->generation);
@@ -200,6 +219,7 @@ void gb_check_note_dial(gb_inspection *check, const gb_event *result)
         return;
     }
     dial->outcome = result->outcome;
+    dial->duration_us = result->duration_us;
     dial->is_tls_refusal = result->code == GB_ETLS;
     dial->reason = result->reason;
     dial->text_size = result->text.len < sizeof dial->text ? result->text.len : sizeof dial->text;
@@ -207,9 +227,9 @@ void gb_check_note_dial(gb_inspection *check, const gb_event *result)
         memcpy(dial->text, result->text.base, dial->text_size);
     }
     /* In a large cluster the check's own handshakes can make a member slow. A dial that connected
-     * and then ran out of time shows no fault of the network, and a second one would add load. */
+     * and then ran out of time shows a fault only if the other members answered promptly. */
     bool is_slow = result->cause == GB_CLOSE_TIMED_OUT && !dial->is_tls_refusal &&
-                   check->question.expected_count > LISTED_MAX;
+                   check->question.expected_count > LISTED_MAX && !are_answers_prompt(check);
     /* One lost packet or a short pause must not look like a firewall. */
     bool is_retried = !is_slow && dial->may_retry && dial->outcome == GB_PROBE_UNREACHABLE &&
                       !dial->is_tls_refusal;

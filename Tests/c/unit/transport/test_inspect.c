@@ -136,7 +136,7 @@ GB_TEST(inspect, a_check_compares_views_and_dials)
     pair_close(&p);
 }
 
-GB_TEST(inspect, in_a_large_cluster_a_slow_dial_is_left_out_and_a_refused_one_is_reported)
+GB_TEST(inspect, in_a_large_cluster_a_hanging_dial_is_reported_only_beside_prompt_ones)
 {
     /* b advertises a port that accepts connections and never answers. */
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -154,14 +154,25 @@ GB_TEST(inspect, in_a_large_cluster_a_slow_dial_is_left_out_and_a_refused_one_is
     char question[1024] = "{\"expected\":[{\"name\":\"b\",\"version\":{\"generation\":1}}";
     for (int i = 0; i < 16; i++) {
         size_t used = strlen(question);
-        (void)snprintf(question + used, sizeof question - used, ",{\"name\":\"n%02d\"}%s", i,
-                       i == 15 ? "]}" : "");
+        (void)snprintf(question + used, sizeof question - used, ",{\"name\":\"n%02d\"%s}%s", i,
+                       i == 0 ? ",\"version\":{\"generation\":1}" : "", i == 15 ? "]}" : "");
     }
     expect_ok(ask(&p, "a", question));
     expect_part(&p, "\"dials\":[]");
+    /* "n00" answers at once. */
+    gb_node_options prompt = kit_options("n00");
+    const gb_endpoint seed = {"127.0.0.1", gb_node_port(p.a)};
+    prompt.seeds = &seed;
+    prompt.seed_count = 1;
+    gb_node *third = kit_node(&p.k, &prompt);
+    expect_ok(gb_node_join(third));
+    kit_wait_members(&p.k, p.a, GB_STATUS_ALIVE, 3);
+    expect_ok(ask(&p, "a", question));
+    expect_part(&p, "{\"peer\":\"b\",\"outcome\":\"unreachable\"}");
     expect_int(close(mute), 0);
     expect_ok(ask(&p, "a", question));
-    expect_part(&p, "\"dials\":[{\"peer\":\"b\",\"outcome\":\"refused\"}]");
+    expect_part(&p, "{\"peer\":\"b\",\"outcome\":\"refused\"}");
+    expect_ok(gb_node_close(third));
     pair_close(&p);
 }
 
