@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Spans: joining, and exchanges.
 
+internal import Instrumentation
 internal import ServiceContextModule
 internal import Tracing
 
@@ -8,7 +9,9 @@ internal import Tracing
 struct JoinSpan: Sendable {
     private let span: any Span
 
-    init(node: String, cluster: String) {
+    /// Nil if the process has no instrument. Searching for a tracer would delay the join.
+    init?(node: String, cluster: String) {
+        guard !(InstrumentationSystem.instrument is NoOpInstrument) else { return nil }
         self.span = startSpan("goferbroke.join", ofKind: .client)
         self.span.attributes["goferbroke.node"] = node
         self.span.attributes["goferbroke.cluster"] = cluster

@@ -246,6 +246,8 @@ struct NodeCommand: AsyncParsableCommand {
         if let http { group.services.insert(.init(service: http, serviceName: "http"), at: 0) }
         do {
             try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
+                // The node joins while the group sets up its signal handlers.
+                try node.start()
                 let reports = manager.map { manager in Task { await manager.run() } }
                 defer {
                     manager?.reportStopping()
