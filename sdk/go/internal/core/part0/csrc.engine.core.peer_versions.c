@@ -143,27 +143,23 @@ void know_set_lazy(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy)
     }
 }
 
-void know_plan(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy, bool is_quiet)
+void know_plan(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy, gb_plan plan)
 {
     gb_know_page *page = page_at(e, link, slot);
     if (page == NULL) {
         return;
     }
     uint32_t bit = UINT32_C(1) << slot % ENGINE_KNOW_PAGE;
-    page->planned |= bit;
-    page->quiet = is_quiet ? page->quiet | bit : page->quiet & ~bit;
+    page->plan[0] = (plan & 1u) != 0 ? page->plan[0] | bit : page->plan[0] & ~bit;
+    page->plan[1] = (plan & 2u) != 0 ? page->plan[1] | bit : page->plan[1] & ~bit;
     know_set_lazy(e, link, slot, is_lazy);
 }
 
-void know_forget_plans(gb_engine *e)
+void know_forget_plans(gb_link *link)
 {
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        for (uint32_t i = 0; i < link->versions.page_count; i++) {
-            link->versions.pages[i].planned = 0;
-            link->versions.pages[i].quiet = 0;
-        }
+    for (uint32_t i = 0; i < link->versions.page_count; i++) {
+        link->versions.pages[i].plan[0] = 0;
+        link->versions.pages[i].plan[1] = 0;
     }
 }
 
@@ -289,8 +285,8 @@ void know_forget_slot(gb_engine *e, uint32_t slot)
             gb_know_page *page = &link->versions.pages[slot / ENGINE_KNOW_PAGE];
             page->defined &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
             page->turned &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
-            page->planned &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
-            page->quiet &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
+            page->plan[0] &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
+            page->plan[1] &= ~(UINT32_C(1) << slot % ENGINE_KNOW_PAGE);
         }
     }
 }

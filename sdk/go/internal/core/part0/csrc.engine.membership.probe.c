@@ -131,6 +131,20 @@ static void tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, g
     effect_notify(e, &event);
 }
 
+/* Whether a dial of the probe has connected and still waits for its answer. */
+static bool op_awaits_answer(const gb_engine *e, const gb_probe_op *op)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no &&
+            link->dial.is_reached && link->state != LINK_CLOSING) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void tell_detector(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
     bool is_for_host = op->kind == PROBE_FOR_HOST;
@@ -145,6 +159,9 @@ static void tell_detector(gb_engine *e, const gb_probe_op *op, uint8_t outcome, 
     event.flags = op->is_reserved ? GB_EVENT_IS_RESERVED : 0;
     if (outcome == GB_PROBE_ANSWERED && op->has_dialled) {
         event.duration_us = e->now - op->begun_at;
+    }
+    if (outcome == GB_PROBE_UNREACHABLE && op->is_reserved && op_awaits_answer(e, op)) {
+        event.cause = GB_CLOSE_TIMED_OUT;
     }
     if (outcome == GB_PROBE_UNREACHABLE && op->refusal != NULL) {
         event.code = GB_ETLS;

@@ -14,12 +14,19 @@
 #define LISTED_MAX ((size_t)16)
 /* Dials to members that did not report. */
 #define ABSENT_MAX ((size_t)4)
+/* All members check at the same time, and they may share a few cores. Together they have about this
+ * many dials open, so that handshakes do not time out while they wait for each other. */
+#define CLUSTER_DIALS_MAX ((size_t)128)
+/* A dial that has not had its turn after this time is left out. The rest is for its two tries. */
+#define DIAL_START_MAX_US (GB_INSPECTION_PATIENCE_US * 2 / 5)
+/* An answer within this time shows that neither end is short of CPU. */
+#define PROMPT_US (GB_INSPECTION_PATIENCE_US / 8)
 #define POLL_INTERVAL_US UINT64_C(50000)
 /* Two dials in a row, and a margin. Asking nodes add this time to their timeout. */
 #define CHECK_TIME_MAX_US (2 * GB_INSPECTION_PATIENCE_US + UINT64_C(1000000))
 
 typedef struct gb_test_dial {
-    enum { DIAL_DUE, DIAL_OPEN, DIAL_ENDED } state;
+    enum { DIAL_WAITING, DIAL_DUE, DIAL_OPEN, DIAL_ENDED } state;
     bool is_absent; /* the member did not report, so only a TLS refusal is of interest */
     bool may_retry;
     bool has_outcome;
@@ -27,6 +34,8 @@ typedef struct gb_test_dial {
     uint8_t outcome;
     uint8_t reason;
     uint64_t generation;
+    uint64_t duration_us; /* until the answer */
+    size_t distance;      /* in the order of names */
     size_t name_size;
     size_t text_size;
     uint8_t name[GB_NAME_SIZE_MAX];
@@ -95,10 +104,13 @@ static bool can_dial(const gb_member *member)
     return (member->flags & (GB_MEMBER_IS_SELF | GB_MEMBER_IS_BEHIND_NAT)) == 0;
 }
 
-static void plan_dial(gb_inspection *check, const gb_member *member, bool is_absent)
+static void plan_dial(gb_inspection *check, const gb_member *member, bool is_absent,
+                      size_t distance)
 {
     gb_test_dial *dial = &check->dials[check->dial_count++];
-    *dial = (gb_test_dial){.is_absent = is_absent,
+    *dial = (gb_test_dial){.state = is_absent ? DIAL_DUE : DIAL_WAITING,
+                           .is_absent = is_absent,
+                           .distance = distance,
                            .may_retry = !is_absent,
                            .generation = member->generation,
                            .name_size = member->name.len};
@@ -121,10 +133,10 @@ static void plan_neighbours(gb_inspection *check, const gb_members *all)
             continue;
         }
         size_t distance = place > own ? place - own : own - place;
+        distance = distance < count - distance ? distance : count - distance;
         place++;
-        if (can_dial(member) &&
-            (distance <= LISTED_MAX / 2 || count - distance <= LISTED_MAX / 2)) {
-            plan_dial(check, member, false);
+        if (can_dial(member) && distance <= LISTED_MAX / 2) {
+            plan_dial(check, member, false, distance);
         }
     }
 }
@@ -138,7 +150,7 @@ static void plan_absent(gb_inspection *check, const gb_members *all)
     for (uint32_t i = 0; i < all->count && check->dial_count < end; i++) {
         const gb_member *member = &all->members[(first + i) % all->count];
         if (can_dial(member) && member->status != GB_STATUS_LEFT && !has_reported(check, member)) {
-            plan_dial(check, member, true);
+            plan_dial(check, member, true, 0);
         }
     }
 }
@@ -186,6 +198,22 @@ static bool start_dial(const gb_inspector *inspector, const gb_test_dial *dial, 
                           GB_INSPECTION_PATIENCE_US, true) == GB_OK;
 }
 
+/* Whether some dials were answered, and all of those promptly. */
+static bool are_answers_prompt(const gb_inspection *check)
+{
+    bool has_answer = false;
+    for (size_t i = 0; i < check->dial_count; i++) {
+        const gb_test_dial *dial = &check->dials[i];
+        if (dial->has_outcome && dial->outcome == GB_PROBE_ANSWERED) {
+            if (dial->duration_us > PROMPT_US) {
+                return false;
+            }
+            has_answer = true;
+        }
+    }
+    return has_answer;
+}
+
 void gb_check_note_dial(gb_inspection *check, const gb_event *result)
 {
     gb_test_dial *dial = find_open(check, result->name, result->generation);
@@ -193,23 +221,52 @@ void gb_check_note_dial(gb_inspection *check, const gb_event *result)
         return;
     }
     dial->outcome = result->outcome;
+    dial->duration_us = result->duration_us;
     dial->is_tls_refusal = result->code == GB_ETLS;
     dial->reason = result->reason;
     dial->text_size = result->text.len < sizeof dial->text ? result->text.len : sizeof dial->text;
     if (dial->text_size > 0) {
         memcpy(dial->text, result->text.base, dial->text_size);
     }
+    /* In a large cluster the check's own handshakes can make a member slow. A dial that connected
+     * and then ran out of time shows a fault only if the other members answered promptly. */
+    bool is_slow = result->cause == GB_CLOSE_TIMED_OUT && !dial->is_tls_refusal &&
+                   check->question.expected_count > LISTED_MAX && !are_answers_prompt(check);
     /* One lost packet or a short pause must not look like a firewall. */
-    bool is_retried =
-        dial->may_retry && dial->outcome == GB_PROBE_UNREACHABLE && !dial->is_tls_refusal;
+    bool is_retried = !is_slow && dial->may_retry && dial->outcome == GB_PROBE_UNREACHABLE &&
+                      !dial->is_tls_refusal;
     dial->may_retry = false;
-    dial->has_outcome = !is_retried;
+    dial->has_outcome = !is_retried && !is_slow;
     dial->state = is_retried ? DIAL_DUE : DIAL_ENDED;
     check->due_at = 0;
 }
 
+/* Gives free turns to waiting dials. The nearest go first, so that pairs are tested both ways. */
+static void admit_dials(gb_inspection *check)
+{
+    size_t turns = CLUSTER_DIALS_MAX / (check->question.expected_count + 1);
+    turns = turns > 0 ? turns : 1;
+    size_t taken = 0;
+    for (size_t i = 0; i < check->dial_count; i++) {
+        const gb_test_dial *dial = &check->dials[i];
+        taken += !dial->is_absent && (dial->state == DIAL_DUE || dial->state == DIAL_OPEN) ? 1 : 0;
+    }
+    for (size_t distance = 1; distance <= LISTED_MAX / 2; distance++) {
+        for (size_t i = 0; i < check->dial_count && taken < turns; i++) {
+            gb_test_dial *dial = &check->dials[i];
+            if (dial->state == DIAL_WAITING && dial->distance == distance) {
+                dial->state = DIAL_DUE;
+                taken++;
+            }
+        }
+    }
+}
+
 bool gb_check_advance(const gb_inspector *inspector, gb_inspection *check, gb_time_us now)
 {
+    if (now < check->begun_at + DIAL_START_MAX_US) {
+        admit_dials(check);
+    }
     bool is_dialling = false;
     for (size_t i = 0; i < check->dial_count; i++) {
         gb_test_dial *dial = &check->dials[i];

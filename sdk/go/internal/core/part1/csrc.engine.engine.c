@@ -28,6 +28,7 @@
 #include "engine/overlay/dial.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/seeds.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/handover.h"
@@ -305,6 +306,7 @@ void gb_engine_close(gb_engine *e)
     gb_free(e->allocator, e->scratch);
     gb_free(e->allocator, e->tree.grafts);
     gb_free(e->allocator, e->rings.neighbours);
+    gb_free(e->allocator, e->rings.zones);
     gb_free(e->allocator, e->addresses);
     gb_free(e->allocator, e->cluster);
     gb_free(e->allocator, e);
@@ -391,6 +393,14 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 {
     const gb_link *link = link_find(e, id);
     return link != NULL && probe_dial_refused(e, link, reason, text);
+}
+
+void gb_engine_dial_reached(gb_engine *e, uint64_t id)
+{
+    gb_link *link = link_find(e, id);
+    if (link != NULL) {
+        link->dial.is_reached = true;
+    }
 }
 
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)
@@ -506,6 +516,9 @@ static void flush_work(gb_engine *e)
     if (e->rings.is_ring_dirty) {
         ring_update(e);
         engine_look_at_nat(e);
+    }
+    if (e->rings.has_seen_zone) {
+        zones_work(e);
     }
     gossip_round(e); /* tau may change with it, and with the next */
     gb_time_us at = flow_judge(e);

@@ -15,6 +15,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "platform/hash.h"
 #include "transport/tls/policy.h"
 #include "transport/tls/secrets.h"
 #include "transport/tls/text.h"
@@ -375,6 +376,28 @@ bool gb_sources_have_files(const gb_sources *sources)
         }
     }
     return false;
+}
+
+uint64_t gb_sources_stamp(const gb_sources *sources)
+{
+    uint64_t stamp = 0;
+    for (size_t id = 0; id < GB_SOURCE_COUNT; id++) {
+        const gb_source_content *item = &sources->items[id];
+        struct stat status;
+        if (item->path == NULL || item->is_stream || stat(item->path, &status) != 0) {
+            continue;
+        }
+        const uint64_t facts[] = {id,
+                                  (uint64_t)status.st_dev,
+                                  (uint64_t)status.st_ino,
+                                  (uint64_t)status.st_size,
+                                  (uint64_t)status.st_mtime,
+                                  (uint64_t)status.st_ctime};
+        for (size_t i = 0; i < sizeof facts / sizeof *facts; i++) {
+            stamp = gb_hash_mix(stamp + facts[i] + 1);
+        }
+    }
+    return stamp;
 }
 
 static bool have_same_content(const gb_sources *a, const gb_sources *b, gb_source_id id)

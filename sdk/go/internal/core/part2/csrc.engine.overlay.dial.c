@@ -22,8 +22,6 @@
 /* Links to seeds, once there are ENGINE_SETTLED_LINKS of the rings: others want their places. */
 #define ENGINE_SEED_GRACE (2 * ENGINE_S)
 #define ENGINE_SETTLED_LINKS 2
-/* The side that is expected to be dialled waits this long before it dials itself. */
-#define ENGINE_DIAL_PATIENCE (500 * ENGINE_MS)
 /* The head start of each address over the next, as in RFC 8305. */
 #define ENGINE_DIAL_STAGGER (250 * ENGINE_MS)
 

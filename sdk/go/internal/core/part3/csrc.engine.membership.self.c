@@ -30,6 +30,7 @@
 
 gb_err engine_publish_self(gb_engine *e)
 {
+    bool takes_calls = (e->features & GB_FEATURE_CALLS) != 0;
     gb_node_record record = {
         .flags =
             (uint8_t)((e->has_detector ? GB_NODE_RECORD_HAS_DETECTOR : 0) |
@@ -37,7 +38,8 @@ gb_err engine_publish_self(gb_engine *e)
                       (e->config != NULL ? GB_NODE_RECORD_HOLDS_CONFIG : 0) |
                       (e->shared.is_kept ? GB_NODE_RECORD_HOLDS_SHARED : 0) |
                       (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
-                      ((e->features & GB_FEATURE_CALLS) != 0 ? GB_NODE_RECORD_TAKES_CALLS : 0)),
+                      (takes_calls ? GB_NODE_RECORD_TAKES_CALLS : 0) |
+                      (takes_calls && !e->rings.ignores_zones ? GB_NODE_RECORD_FOLLOWS_ZONES : 0)),
         .instance = e->instance,
         .incarnation = e->own.incarnation,
         .address_count = e->address_count,

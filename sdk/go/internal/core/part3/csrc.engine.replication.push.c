@@ -46,7 +46,7 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
         return;
     }
     if (e->tree.is_calm && lane_is_data(lane) && is_known && !link->tree.wants_all &&
-        know_is_quiet(link, p->slot) && know_is_lazy(link, p->slot)) {
+        know_plan_of(link, p->slot) == PLAN_QUIET && know_is_lazy(link, p->slot)) {
         link->delta_at = e->now; /* the hashes may differ for a moment, which needs no exchange */
         return;
     }
@@ -68,7 +68,7 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
     if (!lane_is_pushed(e, lane)) {
         return;
     }
-    if (e->tree.is_computed && lane_is_data(lane)) {
+    if (e->tree.is_computed && (lane_is_data(lane) || e->rings.zones != NULL)) {
         ring_tree_plan(e, p->slot);
     }
     GB_LIST_EACH(node, &e->table.links)

@@ -7,13 +7,19 @@
  * Nodes that know the same members compute the same breadth-first tree for an origin. Each leaf
  * also has a backup: a neighbour in another branch, which sends it I-HAVE. Every subtree contains a
  * leaf, and tree links carry updates in both directions, so these links reach every node after any
- * single link or relay has failed. All other links between neighbours are quiet. */
+ * single link or relay has failed. All other links between neighbours are quiet.
+ *
+ * With zones, overlay/zone_tree.c computes the tree instead. The first copy of an update often
+ * comes over a needless crossing, so PRUNE leaves that tree's links alone, and a GRAFT lasts only
+ * as long as the fault of the node that sent it. */
 #include "engine/replication/ring_tree.h"
 
 #include "codec/hello.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/rings.h"
+#include "engine/overlay/zone_tree.h"
+#include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 #include "platform/list.h"
 
@@ -82,7 +88,7 @@ static bool is_on_table(const gb_engine *e, uint32_t slot)
 
 static bool needs_plan(const gb_link *link, uint32_t slot)
 {
-    return link_is_member(link) && !know_is_planned(link, slot) && link->peer->is_wanted;
+    return link_is_member(link) && know_plan_of(link, slot) == PLAN_NONE && link->peer->is_wanted;
 }
 
 /* NULL if the members have just changed, if the origin is not a live member, or without memory. The
@@ -99,8 +105,49 @@ static tree_place *compute_tree(gb_engine *e, uint32_t origin)
     return places;
 }
 
+static gb_plan lazy_plan(const gb_link *link, bool is_backup)
+{
+    return is_backup || (link->features & GB_FEATURE_QUIET_LINKS) == 0 ? PLAN_PLAIN : PLAN_QUIET;
+}
+
+/* Links outside the rings are planned too, because the origin would push on them. */
+static void plan_with_zones(gb_engine *e, uint32_t slot)
+{
+    gb_zone_tree tree = {0};
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (!link_is_member(link) || know_plan_of(link, slot) != PLAN_NONE) {
+            continue;
+        }
+        if (!link->peer->is_wanted) {
+            know_plan(e, link, slot, true, PLAN_PLAIN);
+            continue;
+        }
+        if (tree.places == NULL) {
+            if (!zone_tree_search(e, slot, &tree)) {
+                return;
+            }
+            zone_tree_choose_backups(e, &tree);
+        }
+        const gb_zone_place *peer = &tree.places[link->peer->slot];
+        uint32_t self = e->self->slot;
+        if (peer->parent == self || tree.places[self].parent == link->peer->slot) {
+            know_plan(e, link, slot, false, PLAN_FIXED);
+        } else {
+            bool is_backup = !peer->is_relay && (peer->backup == self || peer->backup == RING_NONE);
+            know_plan(e, link, slot, true, lazy_plan(link, is_backup));
+        }
+    }
+    zone_tree_free(e, &tree);
+}
+
 void ring_tree_plan(gb_engine *e, uint32_t slot)
 {
+    if (e->rings.zones != NULL) {
+        plan_with_zones(e, slot);
+        return;
+    }
     uint32_t self = e->self->slot;
     tree_place *places = NULL;
     GB_LIST_EACH(node, &e->table.links)
@@ -110,7 +157,7 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
             continue;
         }
         if (slot == self) {
-            know_plan(e, link, slot, false, false);
+            know_plan(e, link, slot, false, PLAN_PLAIN);
             continue;
         }
         places = places != NULL ? places : compute_tree(e, slot);
@@ -123,8 +170,7 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
         }
         bool is_eager = places[peer].parent == self || places[self].parent == peer;
         bool is_backup = !places[peer].is_relay && is_backup_of(e, places, peer);
-        bool may_be_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0;
-        know_plan(e, link, slot, !is_eager, may_be_quiet && !is_eager && !is_backup);
+        know_plan(e, link, slot, !is_eager, is_eager ? PLAN_PLAIN : lazy_plan(link, is_backup));
     }
     gb_free(e->allocator, places);
 }
@@ -134,6 +180,13 @@ void ring_tree_note_fault(gb_engine *e)
     e->tree.faulty_until = e->now + ANNOUNCE_TIME;
     e->tree.is_calm = false;
     engine_look_at_tree(e, e->now + ENGINE_MS);
+}
+
+void ring_tree_end_repairs(const gb_engine *e, gb_link *link)
+{
+    if (e->rings.zones != NULL) {
+        know_forget_plans(link);
+    }
 }
 
 /* Whether all members can be expected to compute the same trees as this node. */
@@ -177,6 +230,9 @@ static void ask_for_announcements(gb_engine *e, bool wants_all)
             continue;
         }
         link->tree.asked_for_all = wants_all;
+        if (!wants_all) {
+            ring_tree_end_repairs(e, link);
+        }
         (void)link_encoded(e, link,
                            wants_all ? gb_graft_encode(&link->out, NULL, 0)
                                      : gb_prune_encode(&link->out, NULL, 0));
@@ -194,11 +250,16 @@ void ring_tree_work(gb_engine *e)
         e->tree.look_at = settled_at;
         return;
     }
-    bool is_large = e->rings.alive_count + 1 >= MEMBERS_MIN;
+    /* A tree that follows zones uses only the links of the rings, which a mesh has too. */
+    bool has_zones = e->rings.zones != NULL;
+    bool is_large = has_zones || e->rings.alive_count + 1 >= MEMBERS_MIN;
     if (!e->tree.is_settled) {
-        know_forget_plans(e);
+        GB_LIST_EACH(node, &e->table.links)
+        {
+            know_forget_plans(link_of(node));
+        }
         e->tree.is_settled = true;
-        e->tree.is_computed = is_large && members_agree_on_trees(e);
+        e->tree.is_computed = has_zones || (is_large && members_agree_on_trees(e));
     }
     bool is_faulty = is_large && (e->now < e->tree.faulty_until || lacks_a_neighbour(e));
     ask_for_announcements(e, is_faulty);

@@ -20,6 +20,8 @@
 #include "engine/session/bulk.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/lifecycle.h"
+#include "engine/session/pace.h"
+#include "platform/hash.h"
 #include "platform/hints.h"
 #include "platform/limits.h"
 #include "platform/list.h"
@@ -27,6 +29,8 @@
 
 /* A link dialled for one exchange is closed after this at the latest. */
 #define ENGINE_VISIT_MAX (5 * ENGINE_S)
+/* A calm node makes one of this many random visits. */
+#define ENGINE_CALM_VISIT_TURNS 32u
 /* Slots that are drawn for a random visit before all are looked at. */
 #define ENGINE_LOTS_MAX 32u
 
@@ -106,6 +110,35 @@ static void visit_random(gb_engine *e)
     gb_peer *peer = drawn != NULL ? drawn : search_visited(e);
     if (peer != NULL) {
         (void)ring_dial(e, peer, PURPOSE_VISIT);
+    }
+}
+
+/* Whether there is no sign of trouble, and the node has all its ring links. Heartbeats then compare
+ * everything that a visit would. */
+static bool is_calm(const gb_engine *e)
+{
+    if (e->now < e->rounds.alert_until || e->now < e->rings.changed_at + ENGINE_PACE_ALERT) {
+        return false;
+    }
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer_is_live(peer) &&
+            (peer->accuser_count > 0 || (peer->is_wanted && peer->link == NULL))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A visit costs a new connection, which with TLS is most of an idle node's work. The turns keep
+ * their pace, so a visit during trouble is not late. The name spreads the calm visits of a cluster.
+ */
+static void take_visit_turn(gb_engine *e)
+{
+    e->rounds.visit_turn++;
+    uint64_t turn = gb_hash_mix(e->self->name_hash) + e->rounds.visit_turn;
+    if (turn % ENGINE_CALM_VISIT_TURNS == 0 || !is_calm(e)) {
+        visit_random(e);
     }
 }
 
@@ -214,7 +247,7 @@ gb_time_us gossip_due(gb_engine *e)
         e->rounds.random_at =
             e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
         if (!engine_is_paper(e) || e->rings.alive_count == 0) {
-            visit_random(e);
+            take_visit_turn(e);
         }
     }
     if (e->now >= e->links_look_at) {

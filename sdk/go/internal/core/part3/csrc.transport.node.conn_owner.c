@@ -93,6 +93,7 @@ static void find_own(void *user, const struct sockaddr_storage *addresses, uint3
 static void on_reached(void *user, uint64_t link, const struct sockaddr_storage *address)
 {
     gb_node *node = user;
+    gb_engine_dial_reached(node->engine, link);
     if (gb_engine_dials_seed(node->engine, link) && gb_node_has_address(node, address)) {
         gb_engine_seed_is_own(node->engine, link);
     }

@@ -3,8 +3,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* reloader.c: polls the credential files, and swaps in what passes the checks.
  *
- * It compares content, not times or inodes, so it sees every way of replacing a file, including a
- * swapped symbolic link in the middle of the path. */
+ * It follows the whole path each time, so it sees every way of replacing a file, including a
+ * swapped symbolic link in the middle of the path. Metadata says when to read, and content decides.
+ */
 #include "transport/tls/reloader.h"
 
 #include <errno.h>
@@ -17,6 +18,11 @@
 #include "transport/tls/loaded.h"
 
 #define POLL_INTERVAL_MS 2000
+/* File times can be as coarse as the interval. A stamp is therefore trusted only after the content
+ * was unchanged in this many polls with that stamp. */
+#define STAMP_PROOF_POLLS 3
+/* Every so many polls read the content anyway, because a network file system may cache metadata. */
+#define READ_POLLS 15
 /* A change counts only if the files are the same after this time. */
 #define SETTLE_MS 100
 /* The next poll after files were seen to be changing. */
@@ -31,10 +37,12 @@ struct gb_reloader {
     void (*changed)(void *user);
     void *user;
 
-    /* Held for a whole load, and taken before `lock`. It guards the next five fields. */
+    /* Held for a whole load, and taken before `lock`. It guards the next seven fields. */
     uv_mutex_t load_lock;
     gb_sources *current;
-    gb_sources *refused; /* the files behind the recorded error, or NULL */
+    uint64_t stamp;
+    uint64_t quiet_polls; /* in a row, with this stamp and the current content */
+    gb_sources *refused;  /* the files behind the recorded error, or NULL */
     unsigned polls_since_refusal;
     unsigned early_polls; /* in a row, with a certificate that is not yet valid */
     /* The error is about options that are not in force, so unchanged files do not clear it. */
@@ -182,12 +190,22 @@ typedef enum poll_result { POLL_UNCHANGED, POLL_CHANGED, POLL_UNSETTLED } poll_r
 
 static poll_result poll_files(gb_reloader *reloader)
 {
+    uint64_t stamp = gb_sources_stamp(reloader->current);
+    uint64_t quiet_polls = stamp == reloader->stamp ? reloader->quiet_polls : 0;
+    if (quiet_polls >= STAMP_PROOF_POLLS && quiet_polls % READ_POLLS != 0 &&
+        reloader->refused == NULL) {
+        reloader->quiet_polls++;
+        return POLL_UNCHANGED;
+    }
+    reloader->stamp = stamp;
+    reloader->quiet_polls = 0;
     gb_sources *seen = NULL;
     if (gb_sources_read_again(reloader->current, &seen, NULL) != GB_OK) {
         return POLL_UNCHANGED; /* Out of memory; the next poll tries again. */
     }
     if (gb_sources_equal(seen, reloader->current)) {
         gb_sources_close(seen);
+        reloader->quiet_polls = quiet_polls + 1;
         return !reloader->has_refused_options && clear_error(reloader) ? POLL_CHANGED
                                                                        : POLL_UNCHANGED;
     }
@@ -213,13 +231,19 @@ static poll_result poll_files(gb_reloader *reloader)
     return POLL_CHANGED;
 }
 
+/* In milliseconds. Polls fall on multiples of the interval, as the detector's ticks fall on a grid,
+ * because waking an idle CPU costs more than the poll. */
+static uint64_t until_poll(void)
+{
+    return POLL_INTERVAL_MS - uv_hrtime() / 1000000 % POLL_INTERVAL_MS;
+}
+
 static void *run(void *argument)
 {
     gb_reloader *reloader = argument;
     poll_result result = POLL_UNCHANGED;
     uv_mutex_lock(&reloader->lock);
-    while (
-        wait_for(reloader, result == POLL_UNSETTLED ? UNSETTLED_INTERVAL_MS : POLL_INTERVAL_MS)) {
+    while (wait_for(reloader, result == POLL_UNSETTLED ? UNSETTLED_INTERVAL_MS : until_poll())) {
         uv_mutex_unlock(&reloader->lock);
         uv_mutex_lock(&reloader->load_lock);
         result = poll_files(reloader);

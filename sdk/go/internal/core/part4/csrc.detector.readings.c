@@ -18,7 +18,7 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
     if (m == NULL || !m->is_linked) {
         return false;
     }
-    *phi = gb_phi_value(&m->phi, d->now - m->heard_at, d->options.acceptable_pause_us,
+    *phi = gb_phi_value(&m->phi, d->now - m->silent_from, d->options.acceptable_pause_us,
                         d->options.deviation_min_us);
     *round_trip_us = m->round_trip_us;
     return true;

@@ -18,6 +18,7 @@
 #include "engine/membership/accusations.h"
 #include "engine/membership/members.h"
 #include "engine/membership/status.h"
+#include "engine/overlay/zones.h"
 #include "engine/shared/config.h"
 #include "engine/shared/values.h"
 #include "platform/limits.h"
@@ -189,6 +190,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
                gb_slice_equal(gb_record_key(named), gb_slice_from_str(ENGINE_NAT_KEY))) {
         on_nat_fact(e, peer, after);
     } else if (gb_slice_equal(group, gb_slice_from_str(GB_GROUP_TAGS))) {
+        zones_note_tag(e, peer, gb_record_key(named));
         on_tag(e, peer);
     }
 }

@@ -14,6 +14,8 @@
 #define HOUR_US (3600 * GB_FD_S)
 /* No event for this many tick intervals means that the process was paused. */
 #define PAUSE_TICKS 5
+/* A late heartbeat counts as a sign of packet loss or overload for this many intervals. */
+#define LENIENT_INTERVALS 15
 /* A peer that dialled this node is dialled back after this time. */
 #define VERIFY_FIRST_US (200 * GB_FD_MS)
 
@@ -121,7 +123,7 @@ static void restart_phi(const gb_detector *d, gb_fd_member *m)
 {
     gb_phi_init(&m->phi, d->heartbeat_us);
     m->heartbeat_at = 0;
-    m->heard_at = d->now;
+    m->heard_at = m->silent_from = d->now;
 }
 
 static uint64_t setting(uint64_t value, uint64_t fallback)
@@ -297,10 +299,23 @@ static void on_bytes(gb_detector *d, gb_fd_member *m)
     gb_fd_on_life(d, m);
 }
 
+/* Other traffic does not postpone the next heartbeat, so it earns half an interval of silence where
+ * a heartbeat earns a whole one. Under packet loss or overload that would cause false suspicions,
+ * so it holds only while heartbeats are punctual. */
+static void on_activity(gb_detector *d, gb_fd_member *m)
+{
+    uint64_t silence = m->is_linked && d->now >= d->lenient_until ? d->now - m->silent_from : 0;
+    on_bytes(d, m);
+    m->silent_from -= silence < d->heartbeat_us / 2 ? silence : d->heartbeat_us / 2;
+}
+
 static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us)
 {
     on_bytes(d, m);
     uint64_t gap = d->now - m->heartbeat_at;
+    if (m->heartbeat_at != 0 && gap > d->heartbeat_us + d->heartbeat_us / 16) {
+        d->lenient_until = d->now + LENIENT_INTERVALS * d->heartbeat_us;
+    }
     /* Neither a single stall nor the burst after it is the peer's rhythm. Two late heartbeats in a
      * row are: this node keeps no cluster configuration, so the peer's interval may be longer. */
     if (m->heartbeat_at != 0 && gap * 4 >= d->heartbeat_us &&
@@ -350,7 +365,9 @@ static void on_fact(gb_detector *d, const gb_event *event)
         if (m->status != GB_STATUS_LEFT) {
             gb_fd_on_probe_result(d, m, event);
         }
-    } else if (event->kind != GB_EVENT_BURIED) {
+    } else if (event->kind == GB_EVENT_ACTIVITY) {
+        on_activity(d, m);
+    } else if (event->kind == GB_EVENT_LINK_OPENED) {
         on_bytes(d, m);
     } else if (gb_fd_is_live(m) && !m->is_linked && m->incarnation <= event->incarnation) {
         m->is_buried = true;

@@ -190,7 +190,7 @@ static void grow_patience(gb_fd_member *m)
 
 void gb_fd_on_life(gb_detector *d, gb_fd_member *m)
 {
-    m->heard_at = d->now;
+    m->heard_at = m->silent_from = d->now;
     m->has_hung_up = false;
     m->is_silent = false;
     m->is_assumed = false;
@@ -229,6 +229,21 @@ void gb_fd_on_link_lost(gb_detector *d, gb_fd_member *m, bool has_hung_up)
     gb_fd_review(d, m);
 }
 
+/* Whether a refused dial is reported as a crash. An observer that replaces a dead one never had a
+ * link to lose, so it confirms another observer's crash report. Otherwise a member that dies with
+ * half of its observers could never have a majority of crash reports. */
+static bool refusal_shows_crash(gb_detector *d, const gb_fd_member *m)
+{
+    if (!trusts_crashes(d) || !gb_fd_is_live(m) || m->own_reason == GB_ACCUSE_CRASHED) {
+        return false;
+    }
+    if (m->has_hung_up && m->is_diallable) {
+        return true;
+    }
+    gb_fd_group all = gb_fd_neighbours(d, m);
+    return !m->is_linked && m->is_watched && votes(d, m, &all, GB_ACCUSE_CRASHED) > 0;
+}
+
 void gb_fd_on_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *event)
 {
     bool is_own = event->accuser.len == 0;
@@ -255,8 +270,7 @@ void gb_fd_on_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *even
         /* Not on a helper's answer: one faulty helper could then end any member. */
         end_check(d, m);
         gb_fd_declare(d, m, GB_STATUS_DEAD);
-    } else if (is_own && is_refused && m->has_hung_up && m->is_diallable && trusts_crashes(d) &&
-               gb_fd_is_live(m) && m->own_reason != GB_ACCUSE_CRASHED) {
+    } else if (is_own && is_refused && refusal_shows_crash(d, m)) {
         end_check(d, m);
         accuse(d, m, GB_ACCUSE_CRASHED);
     } else if (m->check != GB_FD_CHECK_NONE && m->dials_out == 0 && m->helpers_out == 0) {
@@ -321,7 +335,7 @@ static void judge_dead(gb_detector *d, gb_fd_member *m)
 
 static void watch_link(gb_detector *d, gb_fd_member *m)
 {
-    m->is_silent = gb_phi_is_over(&m->phi, d->phi_limit, d->now - m->heard_at,
+    m->is_silent = gb_phi_is_over(&m->phi, d->phi_limit, d->now - m->silent_from,
                                   d->options.acceptable_pause_us, d->options.deviation_min_us);
     m->was_late = m->was_late || m->is_silent;
     /* A refusal proves a crash only at an address that has answered before. */

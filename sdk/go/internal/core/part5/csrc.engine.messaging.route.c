@@ -4,6 +4,8 @@
 #include "engine/messaging/route.h"
 
 #include "engine/overlay/rings.h"
+#include "engine/overlay/zone_tree.h"
+#include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 
 typedef struct search {
@@ -30,6 +32,27 @@ static void reach(search *s, uint16_t from, uint16_t to)
     s->route->places[to].parent = from;
     s->route->places[to].first = from == e->self->slot ? to : s->route->places[from].first;
     s->route->order[s->route->count++] = to;
+}
+
+/* Follows the tree of this node's updates as far as its links and relays can be used. */
+static void follow_zones(search *s)
+{
+    gb_engine *e = s->engine;
+    gb_zone_tree tree;
+    if (!zone_tree_search(e, e->self->slot, &tree)) {
+        return;
+    }
+    for (uint32_t i = 1; i < tree.count; i++) {
+        uint16_t to = tree.order[i];
+        uint16_t from = tree.places[to].parent;
+        bool is_usable = from == e->self->slot ? link_takes_calls(peer_at(e, to)->link)
+                                               : s->route->places[from].parent != ROUTE_NONE &&
+                                                     peer_at(e, from)->status == GB_STATUS_ALIVE;
+        if (is_usable) {
+            reach(s, from, to);
+        }
+    }
+    zone_tree_free(e, &tree);
 }
 
 /* Breadth first, from the members that this node is linked to. */
@@ -70,6 +93,9 @@ bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_c
         out->places[slot] = (gb_route_place){.parent = ROUTE_NONE, .target = GB_ROUTE_NO_TARGET};
     }
     search s = {e, out, avoided, avoided_count, 0};
+    if (zones_are_current(e)) {
+        follow_zones(&s);
+    }
     /* Links outside the rings may close at any moment, so they come last. */
     spread(&s, false);
     spread(&s, true);

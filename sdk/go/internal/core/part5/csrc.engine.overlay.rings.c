@@ -9,6 +9,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
@@ -201,7 +202,7 @@ bool ring_update_neighbours(gb_engine *e)
 }
 
 /* Nothing is computed here, so that a burst of joins costs the same for each join. */
-static void note_change(gb_engine *e)
+void ring_note_change(gb_engine *e)
 {
     e->rings.changed_at = e->now;
     e->rings.are_neighbours_valid = false;
@@ -308,7 +309,7 @@ static void want_judged_by_all(gb_engine *e)
 
 void ring_update(gb_engine *e)
 {
-    note_change(e);
+    ring_note_change(e);
     e->rings.is_ring_dirty = false;
     e->rings.alive_count = 0;
     e->rings.blind_count = 0;
@@ -343,6 +344,9 @@ void ring_update(gb_engine *e)
         if (e->has_detector && e->rings.blind_count > 0) {
             want_judged_by_all(e);
         }
+    }
+    if (e->rings.zones != NULL) {
+        zones_want_neighbours(e);
     }
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -383,7 +387,7 @@ static bool are_plain_rings(const gb_engine *e, const gb_peer *peer)
 
 void ring_joined(gb_engine *e, const gb_peer *peer)
 {
-    note_change(e);
+    ring_note_change(e);
     if (!are_plain_rings(e, peer) || is_next_to_us(e, peer)) {
         e->rings.is_ring_dirty = true;
         return;
@@ -394,8 +398,8 @@ void ring_joined(gb_engine *e, const gb_peer *peer)
 
 void ring_left(gb_engine *e, const gb_peer *peer)
 {
-    note_change(e);
-    if (!are_plain_rings(e, peer) || is_next_to_us(e, peer) ||
+    ring_note_change(e);
+    if (!are_plain_rings(e, peer) || peer->is_wanted || is_next_to_us(e, peer) ||
         e->rings.alive_count <= e->settings.full_mesh_max) {
         e->rings.is_ring_dirty = true;
         return;
@@ -419,7 +423,8 @@ void ring_check(const gb_engine *e)
         }
         bool is_plain = !e->rings.is_mesh && !(e->has_detector && e->rings.blind_count > 0);
         if (peer != NULL && is_plain && e->rings.alive_count > 1 && !peer_is_self(e, peer)) {
-            GB_ASSERT(peer->is_wanted == (is_other_live(e, peer) && is_next_to_us(e, peer)));
+            bool is_neighbour = is_next_to_us(e, peer) || zones_add_neighbour(e, peer);
+            GB_ASSERT(peer->is_wanted == (is_other_live(e, peer) && is_neighbour));
         }
     }
     GB_ASSERT(e->rings.alive_count == alive && e->rings.blind_count == blind);

@@ -10,6 +10,7 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
@@ -43,6 +44,11 @@ static bool is_near_owner(const gb_engine *e, const gb_link *link, const gb_peer
     return link->peer == peer && (uint16_t)(short_ms(e) - peer->news_ms) <= ENGINE_OWNER_LATE_MS;
 }
 
+static bool is_fixed(const gb_engine *e, const gb_link *link, uint32_t slot)
+{
+    return zones_are_current(e) && know_plan_of(link, slot) == PLAN_FIXED;
+}
+
 void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb_deltas *deltas)
 {
     e->stats.deltas_duplicate++;
@@ -66,6 +72,9 @@ void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb
             }
             link = parent;
         }
+        if (is_fixed(e, link, slot)) {
+            return;
+        }
         know_set_lazy(e, link, slot, true);
     }
     /* That we are lazy already says nothing of the other end: each begins as it sees the rings.
@@ -83,11 +92,12 @@ void push_prune(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 {
     if (cursor->left == 0) {
         link->tree.wants_all = false;
+        ring_tree_end_repairs(e, link);
     }
     uint32_t index;
     while (gb_prune_next(cursor, &index)) {
         gb_participant *p = know_participant(e, link, index);
-        if (p != NULL) {
+        if (p != NULL && !is_fixed(e, link, p->slot)) {
             know_set_lazy(e, link, p->slot, true);
         }
     }
@@ -347,9 +357,34 @@ static bool is_behind(const gb_engine *e, const gb_link *link, const gb_peer *pe
     return false;
 }
 
+/* A link whose peer knows more. It prefers this node's zone, and then the link that announced. */
+static gb_link *nearest_source(const gb_engine *e, const gb_pending_graft *graft,
+                               const gb_peer *peer)
+{
+    gb_link *best = NULL;
+    uint32_t best_rank = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (!link_is_member(link) || !is_behind(e, link, peer)) {
+            continue;
+        }
+        uint32_t rank =
+            (zones_separate(e, link->peer) ? 1u : 3u) + (link->id == graft->link ? 1u : 0u);
+        if (rank > best_rank) {
+            best = link;
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
 /* The one who told of it, or where that link has gone, another one who knows. */
 static gb_link *graft_source(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer)
 {
+    if (graft->follows_zones) {
+        return nearest_source(e, graft, peer);
+    }
     gb_link *link = link_find(e, graft->link);
     if (link != NULL && link_is_member(link)) {
         return is_behind(e, link, peer) ? link : NULL;
@@ -400,6 +435,14 @@ static gb_time_us grafts_due(gb_engine *e)
         peer->is_graft_pending = false;
         gb_link *link = peer->generation == graft.generation ? graft_source(e, &graft, peer) : NULL;
         if (link == NULL) {
+            continue;
+        }
+        if (graft_is_met(e, &graft, peer)) {
+            /* The later updates get their own time to come along the tree. */
+            peer->is_graft_pending = true;
+            e->tree.grafts[kept] = graft_make(e, link, peer);
+            next = earlier(next, e->tree.grafts[kept].at);
+            kept++;
             continue;
         }
         if (count > 0 && (link != asked || count == ENGINE_LIST_ENTRIES)) {

@@ -9,10 +9,15 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
+#include "engine/replication/ring_tree.h"
 #include "platform/alloc.h"
 #include "platform/planted.h"
 #include "state/map.h"
+
+/* An I-HAVE from another zone may overtake the tree, and a GRAFT there adds a crossing. */
+#define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
 
 /* Another round of pushes has been asked for: a duplicate is a reason again. */
 static void allow_prune(gb_link *link, uint32_t slot)
@@ -21,6 +26,33 @@ static void allow_prune(gb_link *link, uint32_t slot)
     if (know != NULL) {
         know->pruned_in = 0;
     }
+}
+
+gb_pending_graft graft_make(const gb_engine *e, const gb_link *link, const gb_peer *peer)
+{
+    uint64_t delay = zones_separate(e, link->peer) ? CROSSING_GRAFT_DELAY : ENGINE_GRAFT_DELAY;
+    gb_pending_graft graft = {.slot = peer->slot,
+                              .generation = peer->generation,
+                              .link = link->id,
+                              .at = e->now + delay,
+                              .follows_zones = zones_are_current(e)};
+    for (uint8_t lane = 0; graft.follows_zones && lane < GB_LANE_COUNT; lane++) {
+        uint64_t known;
+        if (know_version(link, peer_participant(e, peer), (gb_lane)lane, &known)) {
+            graft.awaited[lane] = known;
+        }
+    }
+    return graft;
+}
+
+bool graft_is_met(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer)
+{
+    for (uint8_t lane = 0; graft->follows_zones && lane < GB_LANE_COUNT; lane++) {
+        if (gb_map_version(peer_participant(e, peer), (gb_lane)lane) < graft->awaited[lane]) {
+            return false;
+        }
+    }
+    return graft->follows_zones;
 }
 
 void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
@@ -40,10 +72,7 @@ void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
         e->tree.grafts = grafts;
         e->tree.graft_capacity = capacity;
     }
-    e->tree.grafts[e->tree.graft_count] = (gb_pending_graft){.slot = peer->slot,
-                                                             .generation = peer->generation,
-                                                             .link = link->id,
-                                                             .at = e->now + ENGINE_GRAFT_DELAY};
+    e->tree.grafts[e->tree.graft_count] = graft_make(e, link, peer);
     e->tree.graft_count++;
     peer->is_graft_pending = true;
 }
@@ -79,6 +108,9 @@ void push_send_graft(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_
 {
     if (GB_PLANTED(GB_PLANTED_PRUNE_WITHOUT_GRAFT)) {
         return;
+    }
+    if (e->rings.zones != NULL) {
+        ring_tree_note_fault(e); /* the end of the fault undoes this GRAFT */
     }
     gb_digest_entry entries[ENGINE_LIST_ENTRIES];
     if (!know_define(e, link, slots, count)) {

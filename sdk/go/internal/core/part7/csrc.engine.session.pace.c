@@ -10,6 +10,7 @@
 #include "engine/core/base.h"
 #include "engine/core/peer.h"
 #include "engine/core/settings.h"
+#include "engine/overlay/zones.h"
 #include "platform/list.h"
 
 /* About this many of a node's links carry a heartbeat in each interval, or fewer. */
@@ -51,6 +52,7 @@ static bool is_covered(const gb_engine *e, const gb_link *link)
         gb_time_us at = other->heartbeat.expected_at;
         if (at > e->now && at <= e->now + e->settings.heartbeat_interval_us && other != link &&
             link_is_member(other) && other->peer->is_wanted &&
+            !zones_add_neighbour(e, other->peer) &&
             (other->peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0) {
             return true;
         }

@@ -74,6 +74,7 @@ struct gb_fd_member {
     uint8_t patience; /* without a link, its allowed silence is doubled this many times */
     gb_phi phi;
     gb_time_us heard_at;
+    gb_time_us silent_from; /* phi counts from here; before heard_at if that was other traffic */
     gb_time_us heartbeat_at;
     gb_time_us reached_at;  /* by a probe */
     uint64_t round_trip_us; /* of the current link; 0: not measured */
@@ -131,6 +132,7 @@ struct gb_detector {
 
     gb_time_us now; /* stands still while the process is paused */
     gb_time_us host_time;
+    gb_time_us lenient_until; /* a heartbeat came late, so all traffic earns a whole interval */
     bool needs_members;
     gb_detector_counts counts;
 

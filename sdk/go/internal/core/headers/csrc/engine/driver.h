@@ -106,6 +106,9 @@ gb_err gb_engine_dial(gb_engine *engine, gb_time_us now, gb_slice name, uint64_t
  * It only takes a note for GB_EVENT_DIAL_RESULT, so the authorizer may call it. Returns true
  * if the link belongs to a reserved dial. */
 bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice text);
+/* The peer's host has accepted a dialled connection, and TLS is still to come. If a reserved dial
+ * runs out of time after this, its GB_EVENT_DIAL_RESULT has the cause GB_CLOSE_TIMED_OUT. */
+void gb_engine_dial_reached(gb_engine *e, uint64_t id);
 /* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 

@@ -117,6 +117,8 @@
 #define gossip_round gb_internal_gossip_round
 #define gossip_send gb_internal_gossip_send
 #define gossip_want_elsewhere gb_internal_gossip_want_elsewhere
+#define graft_is_met gb_internal_graft_is_met
+#define graft_make gb_internal_graft_make
 #define handover_is_ending gb_internal_handover_is_ending
 #define handover_progress gb_internal_handover_progress
 #define handover_publish gb_internal_handover_publish
@@ -321,8 +323,10 @@
 #define ring_due gb_internal_ring_due
 #define ring_joined gb_internal_ring_joined
 #define ring_left gb_internal_ring_left
+#define ring_note_change gb_internal_ring_note_change
 #define ring_race_end gb_internal_ring_race_end
 #define ring_race_goes_on gb_internal_ring_race_goes_on
+#define ring_tree_end_repairs gb_internal_ring_tree_end_repairs
 #define ring_tree_note_fault gb_internal_ring_tree_note_fault
 #define ring_tree_plan gb_internal_ring_tree_plan
 #define ring_tree_work gb_internal_ring_tree_work
@@ -371,6 +375,12 @@
 #define tunnels_consume gb_internal_tunnels_consume
 #define tunnels_flush gb_internal_tunnels_flush
 #define verdict_is_current gb_internal_verdict_is_current
+#define zone_tree_choose_backups gb_internal_zone_tree_choose_backups
+#define zone_tree_free gb_internal_zone_tree_free
+#define zone_tree_search gb_internal_zone_tree_search
+#define zones_note_tag gb_internal_zones_note_tag
+#define zones_want_neighbours gb_internal_zones_want_neighbours
+#define zones_work gb_internal_zones_work
 /* End of the generated list. */
 
 #endif

@@ -81,10 +81,12 @@ typedef struct gb_verdict {
 
 typedef struct gb_pending_graft {
     uint32_t slot;
+    bool was_late; /* it was put off once, because this node's timer fired late */
+    bool follows_zones;
     uint64_t generation;
     uint64_t link;
     gb_time_us at;
-    bool was_late; /* it was put off for that once */
+    uint64_t awaited[GB_LANE_COUNT]; /* with zones: the versions that `link` had announced */
 } gb_pending_graft;
 
 /* Pacing of own changes: see flow.c. */
@@ -282,6 +284,9 @@ struct gb_engine {
         uint16_t *neighbours;  /* see ring_update_neighbours */
         uint32_t neighbour_slots;
         bool are_neighbours_valid;
+        bool has_seen_zone;     /* a member, or this node, has had the tag */
+        bool ignores_zones;     /* for tests: it behaves like release 0.2 */
+        struct gb_zones *zones; /* NULL unless the trees follow zones; see overlay/zones.h */
     } rings;
 
     /* traversal/ */
@@ -348,6 +353,7 @@ struct gb_engine {
         gb_time_us round_at;
         uint32_t exchange_tokens;
         gb_time_us random_at;
+        uint32_t visit_turn;
         gb_time_us alert_until; /* see pace_alert */
     } rounds;
 

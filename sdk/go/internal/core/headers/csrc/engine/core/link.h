@@ -100,6 +100,7 @@ typedef struct gb_link {
         char *dial_host;
         uint16_t dial_port;
         bool is_to_own_address; /* PURPOSE_SEED: the host resolved to an address of this node */
+        bool is_reached;        /* the host has accepted the connection */
         bool is_racing;         /* one of the staggered dials to a member with several addresses */
         uint8_t address_index;  /* of a racing dial */
         uint8_t untried_count; /* addresses that the race has yet to dial; in peer->dialling only */

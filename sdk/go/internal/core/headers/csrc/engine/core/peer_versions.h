@@ -52,9 +52,16 @@ struct gb_know_page {
     uint32_t defined; /* bit by slot: our index of it is defined for its present life */
     uint32_t turned;  /* bit by slot: lazy (I-HAVE instead of pushes) on an eager link, or eager on
                          a lazy one */
-    uint32_t planned; /* bit by slot: know_plan was called since the members last changed */
-    uint32_t quiet;   /* bit by slot: the computed tree needs neither pushes nor I-HAVE here */
+    uint32_t plan[2]; /* bit by slot: the low and the high bit of its gb_plan */
 };
+
+/* A link's part in the computed tree of one origin. */
+typedef enum gb_plan {
+    PLAN_NONE,  /* not decided since the members last changed */
+    PLAN_PLAIN, /* it carries pushes or I-HAVE, as PRUNE and GRAFT decide */
+    PLAN_QUIET, /* the tree needs neither pushes nor I-HAVE here */
+    PLAN_FIXED, /* it is part of a tree that follows zones, and is not pruned */
+} gb_plan;
 
 /* Say soon what we hold of a participant (`what`: lanes, by I-HAVE), or that we have its news from
  * elsewhere. */
@@ -92,20 +99,18 @@ void know_set_default_lazy(gb_engine *e, gb_link *link, bool is_lazy);
 /* Without memory the link is doomed. */
 void know_set_lazy(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy);
 /* Sets the link's part in the computed tree of an origin. Without memory the link is doomed. */
-void know_plan(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy, bool is_quiet);
-/* No link is planned or quiet any more. Links stay eager or lazy as they are. */
-void know_forget_plans(gb_engine *e);
-static inline bool know_is_planned(const gb_link *link, uint32_t slot)
+void know_plan(gb_engine *e, gb_link *link, uint32_t slot, bool is_lazy, gb_plan plan);
+/* Sets PLAN_NONE for all origins. The link stays eager or lazy as it is. */
+void know_forget_plans(gb_link *link);
+static inline gb_plan know_plan_of(const gb_link *link, uint32_t slot)
 {
     uint32_t page = slot / ENGINE_KNOW_PAGE;
-    return page < link->versions.page_count &&
-           (link->versions.pages[page].planned >> slot % ENGINE_KNOW_PAGE & 1) != 0;
-}
-static inline bool know_is_quiet(const gb_link *link, uint32_t slot)
-{
-    uint32_t page = slot / ENGINE_KNOW_PAGE;
-    return page < link->versions.page_count &&
-           (link->versions.pages[page].quiet >> slot % ENGINE_KNOW_PAGE & 1) != 0;
+    if (page >= link->versions.page_count) {
+        return PLAN_NONE;
+    }
+    const uint32_t *bits = link->versions.pages[page].plan;
+    uint32_t shift = slot % ENGINE_KNOW_PAGE;
+    return (gb_plan)((bits[0] >> shift & 1) | (bits[1] >> shift & 1) << 1);
 }
 /* Is our index of the slot defined for its present life? */
 static inline bool know_is_defined(const gb_link *link, uint32_t slot)

@@ -13,6 +13,8 @@
 
 #define ENGINE_DIAL_BACKOFF_MIN (200 * ENGINE_MS)
 #define ENGINE_DIAL_BACKOFF_MAX (10 * ENGINE_S)
+/* The side that is expected to be dialled waits this long before it dials itself. */
+#define ENGINE_DIAL_PATIENCE (500 * ENGINE_MS)
 
 /* Dial wanted members that have no link, close unwanted links. Returns when to look again. */
 gb_time_us ring_due(gb_engine *e);

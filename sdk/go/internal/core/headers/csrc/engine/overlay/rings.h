@@ -29,6 +29,8 @@ static inline uint32_t ring_mesh_kept_max(const gb_engine *e)
  * rings. The table is kept until the members change. Returns false without memory. */
 bool ring_update_neighbours(gb_engine *e);
 void ring_update(gb_engine *e);
+/* The computed trees are outdated. New ones follow after RING_SETTLE_TIME without a change. */
+void ring_note_change(gb_engine *e);
 /* One member more (announced and live), or one less: the rings are told only where that concerns
  * our own places. */
 void ring_joined(gb_engine *e, const gb_peer *peer);

@@ -18,6 +18,9 @@
 void ring_tree_plan(gb_engine *e, uint32_t slot);
 /* A link to a neighbour has closed, or an update had to be requested. */
 void ring_tree_note_fault(gb_engine *e);
+/* A fault has ended at either end of the link. If the trees follow zones, the next update of each
+ * origin undoes what GRAFT has changed on the link. */
+void ring_tree_end_repairs(const gb_engine *e, gb_link *link);
 /* Updates the state in `tree`, and asks the peers to begin or stop announcing everything. Due at
  * `tree.look_at`. */
 void ring_tree_work(gb_engine *e);

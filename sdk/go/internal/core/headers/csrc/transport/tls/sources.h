@@ -68,6 +68,8 @@ gb_err gb_sources_check(const gb_sources *sources, gb_err_info *info);
 
 /* Whether reading again could give other content. */
 bool gb_sources_have_files(const gb_sources *sources);
+/* A hash of the files' inodes, sizes and times in seconds. It reads no content. */
+uint64_t gb_sources_stamp(const gb_sources *sources);
 /* Compares all but the content of files. */
 bool gb_sources_have_same_options(const gb_sources *a, const gb_sources *b);
 bool gb_sources_equal(const gb_sources *a, const gb_sources *b);
