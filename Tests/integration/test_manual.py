@@ -3,6 +3,7 @@
 
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
+The command reference is compared with the help of the commands.
 """
 
 import os
@@ -11,6 +12,7 @@ import shlex
 import signal
 import subprocess
 import threading
+import unittest
 
 import network
 from support import GOFER, ROOT, Case, wait_until
@@ -106,3 +108,9 @@ class ManualTests(Case):
 
     def test_the_deployment_page(self):
         self.run_page("docs/DEPLOYMENT.md")
+
+
+class CommandReferenceTests(unittest.TestCase):
+    def test_the_page_matches_the_help(self):
+        result = subprocess.run([ROOT / "scripts/commands-page", GOFER, "--check"], capture_output=True, text=True, timeout=60, check=False)
+        self.assertEqual(result.returncode, 0, result.stderr)

@@ -67,7 +67,7 @@ lint_python() { "$lint_scratch/venv/bin/ruff" check --no-cache "$@"; }
 lint_python_types() {
     local file status=0
     for file in "$@"; do
-        MYPYPATH=sdk/python/src mypy --strict --follow-imports=silent --cache-dir "$lint_scratch/mypy" "$file" || status=1
+        MYPYPATH=sdk/python/src:scripts mypy --strict --follow-imports=silent --cache-dir "$lint_scratch/mypy" "$file" || status=1
     done
     return $status
 }
