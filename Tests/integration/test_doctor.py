@@ -12,7 +12,19 @@ import unittest
 
 from client import Client, StreamClient
 from support import Case, alive, interrupt, wait_until
-from tls_support import DAY, Authority, SharedKey, TLSCase, client_port, hang_up, problems, replace, request, wait_for_exchange
+from tls_support import (
+    DAY,
+    Authority,
+    SharedKey,
+    TLSCase,
+    client_port,
+    problems,
+    replace,
+    request,
+    security,
+    wait_for_exchange,
+    wait_for_reload,
+)
 from topology import PORT, TopologyCase, members, public_address, statuses
 
 RELEASED_GOFER = os.environ.get("RELEASED_GOFER", "")
@@ -172,9 +184,12 @@ class TLSFaultTests(TLSCase):
         return nodes
 
     def install(self, nodes, path, *parts):
+        # Counted first, because a node may notice the file before its signal.
+        counts = [security(node)["reloads"] for node in nodes]
         replace(path, *parts)
-        for node in nodes:
-            hang_up(node)
+        for node, count in zip(nodes, counts, strict=True):
+            node.send(signal.SIGHUP)
+            wait_for_reload(node, count)
 
     def test_a_key_rotation_that_misses_a_node(self):
         old, new = SharedKey(), SharedKey()

@@ -74,8 +74,9 @@ check_python_client() {
 }
 
 stage_conformance() {
-    has_passed sdks-build || stage_sdks-build || return 1
+    # This comes first, because the build of the SDKs sets CC to a compiler that SwiftPM cannot use.
     has_passed swift-build || swift build --product ConformanceDriver "${swift_options[@]:?}" || return 1
+    has_passed sdks-build || stage_sdks-build || return 1
     use_sdk_library
     GOFER=${GOFER:-$(release_path gofer)} SWIFT_DRIVER=${swift_scratch:?}/debug/ConformanceDriver C_DRIVER=$sdk_scratch/c-driver \
         GO_DRIVER=$sdk_scratch/go-driver SDK_PYTHON=$sdk_scratch/venv/bin/python PYTHONDONTWRITEBYTECODE=1 \
