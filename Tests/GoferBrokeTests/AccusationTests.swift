@@ -121,7 +121,7 @@ import Testing
             try await eventually("events are lost, and the picture is old") {
                 node.handle(.lagged(1))
                 _ = node.detector.catchUp(members: [self.member("gone")], accusations: [], time: 0)
-                return node.state.withLock { $0.catchUpAt != nil }
+                return node.logic.awaitsResynchronisation
             }
             try await eventually("the detector knows who is there") { node.detector.reports().isEmpty }
         }

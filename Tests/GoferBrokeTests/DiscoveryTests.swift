@@ -42,7 +42,7 @@ import Testing
         try await withCluster(of: 1) { cluster in
             let node = try self.node(.file(self.path), cluster: cluster.name)
             try await eventually("the missing file is reported") { node.problems.contains { $0.code == .discoveryFailed } }
-            #expect(!node.state.withLock { $0.isJoined })
+            #expect(!node.seedKeeper.state.withLock { $0.isJoined })
 
             let seed = Endpoint(host: "127.0.0.1", port: cluster.nodes[0].port)
             try "\(seed)\n".write(toFile: self.path, atomically: true, encoding: .utf8)
@@ -51,7 +51,7 @@ import Testing
 
             try "<html>".write(toFile: self.path, atomically: true, encoding: .utf8)
             try await eventually("the bad list is reported") { node.problems.contains { $0.summary.contains("<html>") } }
-            #expect(node.state.withLock { $0.discoveries.flatMap(\.addresses) } == [seed])
+            #expect(node.seedKeeper.state.withLock { $0.discoveries.flatMap(\.addresses) } == [seed])
             try node.setSeedSources([])
             #expect(node.problems.isEmpty)
             await node.shutdown()

@@ -24,7 +24,7 @@ struct JoinAndListTests {
                 #expect(second.member(named: "n1")?.status == .alive)
                 let failure = #expect(throws: GoferBrokeError.self) { try outcomes.last?.result.get() }
                 #expect(failure?.code == .invalidArgument)
-                #expect(second.state.withLock { $0.seeds } == [seeds[0]])
+                #expect(second.seedKeeper.state.withLock { $0.seeds } == [seeds[0]])
             }
             try await waited
             await second.shutdown()

@@ -55,7 +55,7 @@ import Testing
                     try await group.waitForAll()
                 }
                 let published = try #require(node.delta(group: "config", key: DeltaLabel(key), lane: .config))
-                let inForce = node.logic.withLock { $0.cluster.entries[key] }
+                let inForce = node.logic.read { $0.cluster.entries[key] }
                 #expect(try StampedValue(decoding: published.bytes) == inForce, "round \(round)")
             }
         }

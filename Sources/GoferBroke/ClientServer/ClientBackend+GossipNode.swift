@@ -7,7 +7,7 @@ extension GossipNode: ClientBackend {
     package var clientMessaging: ClientMessaging { ClientMessaging(node: self) }
 
     package func clientMembers() -> MembersAnswer {
-        let isJoined = self.state.withLock { $0.isJoined }
+        let isJoined = self.isJoined
         return MembersAnswer(cluster: self.cluster, selfName: self.name, isJoined: isJoined, members: self.members)
     }
 
@@ -92,7 +92,7 @@ extension GossipNode: ClientBackend {
             addresses: addresses,
             started: started,
             uptime: uptime,
-            isJoined: self.state.withLock { $0.isJoined },
+            isJoined: self.isJoined,
             version: CoreVersion.text,
             statistics: self.statistics
         )
@@ -116,7 +116,7 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientConfiguration() -> ConfigurationAnswer {
-        let (configuration, winners) = self.logic.withLock { ($0.cluster.configuration, $0.cluster.entries) }
+        let (configuration, winners) = self.logic.read { ($0.cluster.configuration, $0.cluster.entries) }
         let entries = configuration.entries.map { entry in
             ConfigurationAnswer.Entry(
                 key: entry.key.path,
@@ -131,7 +131,7 @@ extension GossipNode: ClientBackend {
     }
 
     package func clientConfigure(key: String, text: String) async throws(ClientFailure) -> ConfigurationSetAnswer {
-        guard self.state.withLock({ $0.isJoined }) else {
+        guard self.isJoined else {
             throw ClientFailure(
                 .notJoined,
                 "\(self.name.clientQuoted) has not joined a cluster yet because no seed has answered; check its seeds, or set IsSeed"
@@ -144,7 +144,7 @@ extension GossipNode: ClientBackend {
             throw ClientFailure(error)
         }
         let path = ConfigurationKeys.mainPath(of: key, in: .cluster) ?? key
-        let (configuration, winner) = self.logic.withLock {
+        let (configuration, winner) = self.logic.read {
             ($0.cluster.configuration, $0.cluster.entries[path]?.stamp.writer)
         }
         let value = try? configuration.value(forKey: path)

@@ -41,7 +41,7 @@ extension GossipNode {
         bytes: [UInt8],
         expiresAfter time: Duration? = nil
     ) async throws(GoferBrokeError) {
-        let limits = self.inForce.withLock { $0.limits }
+        let limits = self.logic.limits
         let timeToLive = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
         try await self.whenNotFull("set \(group):\(key)") { () throws(GoferBrokeError) in
             try self.handle.setOrdered(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
@@ -58,15 +58,11 @@ extension GossipNode: DataNode {
         expiresAfter time: Duration?,
         ifStill expected: [UInt8]?
     ) async throws(GoferBrokeError) -> Bool {
-        let limits = self.inForce.withLock { $0.limits }
+        let limits = self.logic.limits
         let timeToLive = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
         var isSet = false
         try await self.whenNotFull("update \(group):\(key)") { () throws(GoferBrokeError) in
-            isSet = try self.updating.withLock { _ throws(GoferBrokeError) -> Bool in
-                guard self.handle.delta(lane: .user, group: group, key: key, from: self.name)?.bytes == expected else { return false }
-                try self.handle.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
-                return true
-            }
+            isSet = try self.updater.set(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive, ifStill: expected)
         }
         return isSet
     }

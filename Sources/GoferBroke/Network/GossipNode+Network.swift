@@ -8,11 +8,7 @@ extension GossipNode {
     ///
     /// After the node has stopped, it keeps its last value.
     public var network: NetworkStatus {
-        let current = self.handle.network()
-        var status = self.lastNetwork.withLock { last in
-            last = current ?? last
-            return last
-        }
+        var status = self.lastNetwork.updated(with: self.handle.network())
         status.type = self.nodeConfiguration.effectiveNetworkType(in: self.configuration)
         return status
     }

@@ -25,7 +25,7 @@ extension GossipNode {
     /// before a death, and told after it, would never be put right. Neither would what changed in the very turn of the loop in which
     /// events were dropped.
     func waitForPicture() async {
-        if self.handle.members().count > 512 || self.state.withLock({ $0.catchUpAt != nil }) {
+        if self.handle.members().count > 512 || self.logic.awaitsResynchronisation {
             try? await Task.sleep(for: Self.pictureAgeMax)
         }
     }
@@ -80,7 +80,7 @@ extension GossipNode {
 
     /// The cluster configuration in force: the cluster's, once the node is part of one.
     public var configuration: ClusterConfiguration {
-        self.inForce.withLock { $0.configuration }
+        self.logic.inForce.withLock { $0.configuration }
     }
 
     /// Changes a key of the cluster configuration for every node.

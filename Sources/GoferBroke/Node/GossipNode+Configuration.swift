@@ -115,7 +115,7 @@ extension GossipNode {
             options.sharedEntries = self.givenCluster.sharedEntries
             options.advertised = self.node.advertiseAddresses
             options.network = NetworkOptions(node: self.node, cluster: cluster)
-            options.seeds = try GossipNode.checked(self.effectiveSeeds)
+            options.seeds = try SeedKeeper.checked(self.effectiveSeeds)
             options.hasDefaultSeed = self.node.seeds.isEmpty && cluster.seedServers.isEmpty && !self.node.seeds(in: cluster).isEmpty
             if let port = self.node.clientPort {
                 options.clientListen = Endpoint(host: self.node.host, port: port)

@@ -71,6 +71,6 @@ extension GossipNode {
 
     /// A node that never started has no members to deliver to.
     var isEverythingDelivered: Bool {
-        self.handle.isLeaveDelivered || !self.state.withLock { $0.isStarted }
+        self.handle.isLeaveDelivered || !self.lifetime.isStarted
     }
 }

@@ -11,7 +11,7 @@ extension GossipNode {
         inbox.update { $0.putFirst(.started) }
         let subscription = Subscription(id, of: self.hub)
         let runner = HandlerRunner(handler: handler, filter: filter, inbox: inbox, logger: self.logger)
-        self.keep(
+        self.lifetime.keep(
             Task { [node = WeakNode(self)] in
                 await runner.run(node)
                 withExtendedLifetime(subscription) {}

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Adding seeds to a running node, and waiting for members.
+// Changing the seeds of a running node, and waiting for members.
 
 public import GoferBrokeConfiguration
 
@@ -26,6 +26,22 @@ public struct JoinOutcome: Sendable, Hashable {
 }
 
 extension GossipNode {
+    /// Replaces the seeds of the configuration, as after it was read again.
+    ///
+    /// - Throws: ``GoferBrokeError``: there are more than 64, or the node has stopped.
+    public func setSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
+        try self.seedKeeper.setSeeds(seeds)
+    }
+
+    /// Replaces the files and commands that list seeds, as after the configuration was read again.
+    ///
+    /// Commands run with this process's rights, so never pass text that came from the network.
+    ///
+    /// - Throws: ``GoferBrokeError`` with the code `configuration` if a source is malformed or there are too many, or `closed`.
+    public func setSeedSources(_ sources: [SeedSource]) throws(GoferBrokeError) {
+        try self.seedKeeper.setSeedSources(sources)
+    }
+
     /// Adds seeds, tries each of them at once, and reports the results in the given order. It starts the node if necessary.
     ///
     /// A seed succeeds when the member at that address is in ``members`` and is not dead. Two separate clusters with the same name merge.
@@ -39,14 +55,15 @@ extension GossipNode {
     ///   address without a host or port, `closed` or `cancelled`.
     public func join(_ seeds: [Endpoint], timeout: Duration = .seconds(10)) async throws(GoferBrokeError) -> [JoinOutcome] {
         var seen = Set<Endpoint>()
-        let seeds = try Self.checked(seeds.filter { seen.insert($0).inserted })
+        let seeds = try SeedKeeper.checked(seeds.filter { seen.insert($0).inserted })
         let attempts = seeds.map { (seed: $0, answers: self.hub.seedAttempts.expect($0)) }
         defer {
             for attempt in attempts {
                 self.hub.seedAttempts.remove(attempt.answers)
             }
         }
-        let added = try self.addSeeds(seeds)
+        let added = try self.seedKeeper.addSeeds(seeds)
+        if !self.lifetime.isStarted { try self.start() }
         // The clock cannot represent every duration, and no dial lasts a day.
         let timeout = min(max(timeout, .zero), .seconds(86_400))
         let deadline = ContinuousClock.now + timeout
@@ -60,8 +77,8 @@ extension GossipNode {
             }
             return outcomes
         }
-        if self.hasStopped || Task.isCancelled { throw self.interruption(of: "join the cluster") }
-        try self.removeSeeds(outcomes.filter(\.hasFailedPermanently).map(\.seed).filter(added.contains))
+        if self.hasStopped || Task.isCancelled { throw self.lifetime.interruption(of: "join the cluster") }
+        try self.seedKeeper.removeSeeds(outcomes.filter(\.hasFailedPermanently).map(\.seed).filter(added.contains))
         return seeds.compactMap { seed in outcomes.first { $0.seed == seed } }
     }
 
@@ -72,29 +89,7 @@ extension GossipNode {
     /// - Throws: ``GoferBrokeError``: the reason why the node has stopped, or `cancelled`.
     public func waitForMembers(atLeast count: Int) async throws(GoferBrokeError) {
         let isReached = await self.waitUntilJoined { members in members.count { $0.status == .alive } >= count }
-        guard isReached else { throw self.interruption(of: "wait for \(count) members") }
-    }
-
-    /// Returns the seeds that were not in the list before.
-    private func addSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) -> [Endpoint] {
-        let added = try self.hub.seedAttempts.adding.withLock { _ throws(GoferBrokeError) -> [Endpoint] in
-            let (current, isJoined) = self.state.withLock { ($0.seeds, $0.isJoined) }
-            let others = current.filter { !seeds.contains($0) }
-            let all = try Self.checked(others + seeds)
-            // A node that has joined dials only new seeds at once, so known ones are removed first.
-            if isJoined, others.count < current.count { try self.handOnSeeds(without: seeds) }
-            try self.setSeeds(all)
-            return seeds.filter { !current.contains($0) }
-        }
-        if !self.state.withLock({ $0.isStarted }) { try self.start() }
-        return added
-    }
-
-    private func removeSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
-        guard !seeds.isEmpty else { return }
-        try self.hub.seedAttempts.adding.withLock { _ throws(GoferBrokeError) in
-            try self.setSeeds(self.state.withLock { $0.seeds }.filter { !seeds.contains($0) })
-        }
+        guard isReached else { throw self.lifetime.interruption(of: "wait for \(count) members") }
     }
 
     private func outcome(of seed: Endpoint, answers: Mailbox<Once<SeedAttempts.Answer>>, deadline: ContinuousClock.Instant) async
@@ -128,15 +123,10 @@ extension GossipNode {
 
     /// Returns false if the node stops or the task is cancelled first.
     private func waitUntilJoined(and condition: ([Member]) -> Bool) async -> Bool {
-        for await _ in self.events where self.state.withLock({ $0.isJoined }) {
+        for await _ in self.events where self.isJoined {
             await self.waitForPicture()
             if condition(self.handle.members()), !self.hasStopped { return true }
         }
         return false
-    }
-
-    private func interruption(of operation: String) -> GoferBrokeError {
-        if let end = self.state.withLock({ $0.end }) { return Self.error(of: end, operation: operation) }
-        return GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled")
     }
 }

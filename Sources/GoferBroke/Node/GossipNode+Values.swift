@@ -40,7 +40,7 @@ extension GossipNode {
         bytes: [UInt8],
         expiresAfter time: Duration? = nil
     ) async throws(GoferBrokeError) {
-        let limits = self.inForce.withLock { $0.limits }
+        let limits = self.logic.limits
         let timeToLive = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
         try await self.whenNotFull("set \(group):\(key)") { () throws(GoferBrokeError) in
             try self.handle.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)

@@ -5,11 +5,9 @@
 // it is done -> the handle closes -> sequences end.
 // Otherwise: shutdown stops at once; a refusal or a later life of the same name ends the node with an error.
 //
-// Locks: each `Mutex` here guards one value and is held for its own work alone. Nothing is called out to under a lock: not the
-// application, not the logger, metrics or a tracer. Of two locks one is taken inside another only so: `applying`, then
-// `state`, `logic`, `inForce`, the detector's or the hub's; and `logic`, then the detector's, to read the time; and
-// `changingSecurity`, then `inForce` or `securityState`.
-// So every function may be called from anywhere, event loops and handlers included.
+// The node has no lock of its own. Its state is with `NodeLifetime`, `SeedKeeper`, `LogicRunner`, `Housekeeping` and `NodeSecurity`, and
+// each says in which order it takes its locks. Nothing is called out to under a lock: not the application, not the logger, metrics or a
+// tracer. So every function may be called from anywhere, event loops and handlers included.
 
 public import Logging
 public import ServiceLifecycle
@@ -27,48 +25,6 @@ internal import GoferBrokeMembership
 /// All functions may be called from any task or thread at any time, also inside the loops over ``events`` and ``changes(of:)``
 /// and inside handlers. Reading never waits for the network.
 public final class GossipNode: Service {
-    /// How a node came to its end.
-    enum End: Sendable {
-        case left
-        case shutDown
-        case failed(GoferBrokeError)
-    }
-
-    struct State {
-        var leaveTimeout: Duration
-        var isStarted = false
-        /// Set before the closures of `beforeLeaving` run, and `isLeaving` after them.
-        var hasBegunLeaving = false
-        var isLeaving = false
-        var isJoined = false
-        var isFoundingCluster = false
-        /// The provider's first answer may still name somebody: no cluster is begun yet.
-        var awaitsProvider = false
-        var end: End?
-        var tasks: [Task<Void, Never>] = []
-        var seeds: [Endpoint]
-        /// The provider's latest answer.
-        var provided: [Endpoint] = []
-        var discoveries: [Discovery] = []
-        /// Seeds whose failure was logged, with the code: it is said once, not each second.
-        var seedsComplainedAbout: [Endpoint: GoferBrokeError.Code] = [:]
-        var joinSpan: JoinSpan?
-        /// When to read the members again, after events were lost.
-        var catchUpAt: ContinuousClock.Instant?
-        /// As it was last reported.
-        var ownPauseTime = Duration.zero
-        var facts = SystemFacts()
-        var lastHousekeeping = ContinuousClock.now
-
-        /// Whether a node that may begin a cluster does so now that no seed answers; true once.
-        mutating func beginsCluster(isSeed: Bool) -> Bool {
-            guard isSeed, !self.isJoined, !self.isFoundingCluster, !self.awaitsProvider else { return false }
-            guard self.discoveries.allSatisfy(\.wasTried) else { return false }
-            self.isFoundingCluster = true
-            return true
-        }
-    }
-
     /// The node's name.
     public let name: String
     /// The cluster's name.
@@ -87,12 +43,6 @@ public final class GossipNode: Service {
     /// Writes to the application's logger and to the readers of ``logEntries(level:)``.
     package let logger: Logger
     let logTap = LogTap()
-    let typeMismatches = Mutex(TypeMismatches())
-    let securityState: Mutex<SecurityState>
-    /// The status to report after the node has stopped.
-    let lastNetwork: Mutex<NetworkStatus>
-    /// Held during a change of the security options, so that `securityState` describes the options that the core has.
-    let changingSecurity = Mutex(())
     let handle: NodeHandle
     let callBackend: NodeCallBackend
     let hub = Hub()
@@ -101,19 +51,15 @@ public final class GossipNode: Service {
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
-    /// The cluster configuration that core and detector have: what `logic` holds, once it was handed on.
-    let inForce: Mutex<SettingsInForce>
-    let seedProvider: (any SeedProvider)?
-    /// Held while the core gets its seeds, so that the latest list stays. Only `state` is taken inside it.
-    let handingOnSeeds = Mutex(())
-    let state: Mutex<State>
-    let logic: Mutex<NodeLogic>
-    /// Held from a decision until the core has it, so that of two the later one is the one that stays: the node's settings, and what the
-    /// detector answers.
-    let applying = Mutex(())
-    /// Held while `update` compares and sets a value. No other lock is taken inside it.
-    let updating = Mutex(())
-    let ended = Mailbox(Once<End>())
+    let lifetime: NodeLifetime
+    let seedKeeper: SeedKeeper
+    let logic: LogicRunner
+    let housekeeping: Housekeeping
+    let nodeSecurity: NodeSecurity
+    let lastNetwork: LastKnown<NetworkStatus>
+    let typeMismatches: TypeMismatchLog
+    let updater: ValueUpdater
+    let ended = Mailbox(Once<NodeLifetime.End>())
     let joined = Mailbox(Once<Result<Void, GoferBrokeError>>())
     let settled = Mailbox(Once<Void>())
 
@@ -142,22 +88,29 @@ public final class GossipNode: Service {
         self.clientSocketPath = options.clientSocketPath
         self.nodeConfiguration = configuration.node
         let security = handle.security() ?? SecurityStatus()
-        self.securityState = Mutex(SecurityState(unusable: options.unusableSecurity, last: security))
+        self.nodeSecurity = NodeSecurity(handle: handle, status: security, unusable: options.unusableSecurity)
         let bound = NetworkStatus.Address(endpoint: options.listen, resolved: nil, addressClass: .unknown)
-        self.lastNetwork = Mutex(handle.network() ?? NetworkStatus(bound: bound, advertised: []))
+        self.lastNetwork = LastKnown(handle.network() ?? NetworkStatus(bound: bound, advertised: []))
         var logger = logger
         logger[metadataKey: "node"] = "\(handle.name)"
         logger[metadataKey: "cluster"] = "\(handle.cluster)"
         self.logger = self.logTap.logger(wrapping: logger)
-        self.inForce = Mutex(SettingsInForce(configuration.cluster.configuration))
+        self.typeMismatches = TypeMismatchLog(logger: self.logger)
+        self.updater = ValueUpdater(handle: handle)
         self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name)
-        self.seedProvider = configuration.seedProvider
-        let discoveries = Self.discoveries(for: configuration.node.seedSources)
-        self.state = Mutex(State(leaveTimeout: configuration.node.leaveTimeout, seeds: options.seeds, discoveries: discoveries))
-        self.logic = Mutex(NodeLogic(name: handle.name, cluster: ClusterState(file: configuration.givenCluster)))
+        self.lifetime = NodeLifetime(leaveTimeout: configuration.node.leaveTimeout)
+        self.seedKeeper = SeedKeeper(configuration, seeds: options.seeds, handle: handle, lifetime: self.lifetime, logger: self.logger)
         let settings = DetectorSettings(configuration.cluster.configuration)
         let seed = UInt64.random(in: .min ... .max)
         self.detector = DetectorBox(detector: configuration.detector(handle.name, handle.generation, settings, seed))
+        self.housekeeping = Housekeeping(
+            handle: handle,
+            detector: self.detector,
+            metrics: self.metrics,
+            logger: self.logger,
+            areSystemFactsOff: configuration.node.areSystemFactsOff
+        )
+        self.logic = LogicRunner(configuration, handle: handle, detector: self.detector, hub: self.hub, housekeeping: self.housekeeping)
         self.clientDoor = ClientDoor()
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
@@ -176,7 +129,7 @@ public final class GossipNode: Service {
         handle.setProblem(.tlsFilesUnusable, detail: options.unusableSecurity?.reason)
         handle.activate(self) { [logger = self.logger] in $0.log(to: logger) }
         if options.clientSocketPath != nil || handle.clientPort != nil {
-            handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.inForce))
+            handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.logic.inForce))
         }
         for handler in configuration.handlers {
             self.add(handler)
@@ -184,8 +137,7 @@ public final class GossipNode: Service {
     }
 
     deinit {
-        let (isOver, isStarted, tasks, span) = self.state.withLock { ($0.end != nil, $0.isStarted, $0.tasks, $0.joinSpan) }
-        guard !isOver else { return }
+        guard let tasks = self.lifetime.finish(.shutDown) else { return }
         self.messenger?.stop()
         self.spawned.stop()
         self.leaveHooks.clear()
@@ -193,8 +145,8 @@ public final class GossipNode: Service {
             task.cancel()
         }
         let (hub, metrics, logger, logTap) = (self.hub, self.metrics, self.logger, self.logTap)
-        if isStarted {
-            span?.end(Self.error(of: .shutDown, operation: "join the cluster"))
+        if self.lifetime.isStarted {
+            self.seedKeeper.endJoinSpan(NodeLifetime.End.shutDown.error(operation: "join the cluster"))
             logger.warning("GossipNode was deallocated while running; stopping without leaving the cluster")
         }
         self.handle.close { failure in
@@ -236,40 +188,14 @@ public final class GossipNode: Service {
     ///
     /// - Throws: ``GoferBrokeError``, if the node has stopped.
     public func start() throws(GoferBrokeError) {
-        let (isFirst, end) = self.state.withLock { state in
-            defer { state.isStarted = true }
-            return (!state.isStarted, state.end)
-        }
-        if let end { throw Self.error(of: end, operation: "start the node") }
-        guard isFirst else { return }
-        self.handle.noteJoining()
-        let span = JoinSpan(node: self.name, cluster: self.cluster)
-        self.state.withLock { $0.joinSpan = span }
-        // Without seeds a node begins a cluster at once, and one that is a seed when none answers; where a provider may know some, its first
-        // answer is awaited.
-        let hasSeeds = self.state.withLock { state in
-            state.awaitsProvider = self.seedProvider != nil
-            return !state.seeds.isEmpty
-        }
-        if hasSeeds || self.seedProvider == nil {
-            try self.joinIfSeeded()
-        }
-        self.startDiscovery()
-        if let seedProvider {
-            self.keep(Task { [node = WeakNode(self)] in await Self.joinInTime(node) })
-            self.keep(Task { [node = WeakNode(self)] in await Self.refreshSeeds(of: node, from: seedProvider) })
-        }
+        if try self.lifetime.start() { try self.seedKeeper.start() }
     }
 
     /// Waits until the node is part of a cluster, which it is at once if it has no seeds.
     ///
     /// - Throws: ``GoferBrokeError``: why the node has stopped instead, or `cancelled`.
     public func waitUntilJoined() async throws(GoferBrokeError) {
-        if let end = self.state.withLock({ $0.end }) { throw Self.error(of: end, operation: "join the cluster") }
-        guard let outcome = await self.joined.next() else {
-            if let end = self.state.withLock({ $0.end }) { throw Self.error(of: end, operation: "join the cluster") }
-            throw GoferBrokeError(code: .cancelled, operation: "join the cluster", reason: "the task was cancelled")
-        }
+        guard !self.hasStopped, let outcome = await self.joined.next() else { throw self.lifetime.interruption(of: "join the cluster") }
         try outcome.get()
     }
 
@@ -287,10 +213,9 @@ public final class GossipNode: Service {
         } catch {
             throw GoferBrokeError(error, operation: "set the leave timeout")
         }
-        try self.applying.withLock { _ throws(GoferBrokeError) in
-            self.state.withLock { $0.leaveTimeout = timeout }
+        try self.logic.applyInOrder { file throws(GoferBrokeError) in
+            self.lifetime.leaveTimeout = timeout
             // With the other settings as they were at the start, the core keeps the cluster's values for them.
-            let file = self.logic.withLock { $0.cluster.file.configuration }
             try self.handle.configure(EngineSettings(file, leaveTimeout: timeout))
         }
     }
@@ -313,27 +238,24 @@ public final class GossipNode: Service {
 
     /// Whether the node has stopped, or is about to.
     public var hasStopped: Bool {
-        self.state.withLock { $0.end != nil }
+        self.lifetime.hasStopped
     }
 
     /// Waits for the end, whatever happens to the calling task.
-    private func end() async -> End {
+    private func end() async -> NodeLifetime.End {
         await Task { await self.ended.next() ?? .shutDown }.value
     }
 
     func beginLeave() {
-        self.state.withLock { $0.hasBegunLeaving = true }
-        self.leaveHooks.run(on: self.processRuntime, timeout: self.state.withLock { $0.leaveTimeout }) { [weak self] in self?.leaveNow() }
+        self.lifetime.beginLeave()
+        self.leaveHooks.run(on: self.processRuntime, timeout: self.lifetime.leaveTimeout) { [weak self] in self?.leaveNow() }
     }
 
     private func leaveNow() {
-        let (isFirst, isStarted, timeout) = self.state.withLock { state in
-            defer { state.isLeaving = true }
-            return (!state.isLeaving && state.end == nil, state.isStarted, state.leaveTimeout)
-        }
-        guard isFirst else { return }
-        guard isStarted, (try? self.handle.leave()) != nil else { return self.finish(.left) }
-        self.keep(
+        guard self.lifetime.leaveNow() else { return }
+        guard self.lifetime.isStarted, (try? self.handle.leave()) != nil else { return self.finish(.left) }
+        let timeout = self.lifetime.leaveTimeout
+        self.lifetime.keep(
             Task { [weak self] in
                 // The core ends the leave in time, which cancels this; unless its loop hangs.
                 guard (try? await Task.sleep(for: timeout + Self.leaveGrace)) != nil else { return }
@@ -343,21 +265,12 @@ public final class GossipNode: Service {
     }
 
     /// Ends the node; the first reason counts. Safe on the pump's queue.
-    func finish(_ end: End) {
-        let (tasks, span) = self.state.withLock { state -> ([Task<Void, Never>]?, JoinSpan?) in
-            guard state.end == nil else { return (nil, nil) }
-            state.end = end
-            defer {
-                state.tasks = []
-                state.joinSpan = nil
-            }
-            return (state.tasks, state.joinSpan)
-        }
-        guard let tasks else { return }
+    func finish(_ end: NodeLifetime.End) {
+        guard let tasks = self.lifetime.finish(end) else { return }
         self.messenger?.stop()
         self.spawned.stop()
         self.leaveHooks.clear()
-        span?.end(Self.error(of: end, operation: "join the cluster"))
+        self.seedKeeper.endJoinSpan(end.error(operation: "join the cluster"))
         for task in tasks {
             task.cancel()
         }
@@ -375,7 +288,7 @@ public final class GossipNode: Service {
             self.hub.finish()
             self.logTap.finish()
             self.metrics.stop()
-            let error = Self.error(of: end, operation: "use the node")
+            let error = end.error(operation: "use the node")
             self.joined.update { $0.set(.failure(error)) }
             self.settled.finish()
             self.ended.update { $0.set(end) }
@@ -385,27 +298,6 @@ public final class GossipNode: Service {
     private static func tellLoss(_ failure: GoferBrokeError?, _ logger: Logger) {
         if let failure {
             logger.error("the latest changes were not written to the data directory", metadata: ["error": "\(failure)"])
-        }
-    }
-
-    /// Holds a task until the end, when it is cancelled.
-    func keep(_ task: Task<Void, Never>) {
-        let isOver = self.state.withLock { state in
-            if state.end == nil {
-                state.tasks.append(task)
-            }
-            return state.end != nil
-        }
-        if isOver {
-            task.cancel()
-        }
-    }
-
-    static func error(of end: End, operation: String) -> GoferBrokeError {
-        switch end {
-        case .failed(let error): return error
-        case .left: return GoferBrokeError(code: .closed, operation: operation, reason: "the node has left the cluster")
-        case .shutDown: return GoferBrokeError(code: .closed, operation: operation, reason: "the node was shut down")
         }
     }
 }

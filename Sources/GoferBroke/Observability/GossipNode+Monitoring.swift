@@ -9,18 +9,18 @@ extension GossipNode {
     /// Both take part in a check once a second. This is false if the last one was more than 5 seconds ago, and after the node has stopped.
     /// Use it for a liveness probe or a watchdog. A custom failure detector must ask for a tick at least every 2 seconds.
     public var isResponsive: Bool {
-        self.state.withLock { $0.end == nil && $0.lastHousekeeping.duration(to: .now) <= .seconds(5) }
+        !self.hasStopped && self.housekeeping.timeSinceLastRun <= .seconds(5)
     }
 
     /// Whether the node is part of a cluster and has not begun to leave. It turns false before the closures of `beforeLeaving` run.
     public var isServing: Bool {
-        self.state.withLock { $0.isJoined && !$0.hasBegunLeaving && $0.end == nil }
+        self.isJoined && !self.lifetime.hasBegunLeaving && !self.hasStopped
     }
 
-    package var isJoined: Bool { self.state.withLock { $0.isJoined } }
+    package var isJoined: Bool { self.seedKeeper.isJoined }
 
     /// The `LeaveTimeout` in force.
-    package var leaveTimeout: Duration { self.state.withLock { $0.leaveTimeout } }
+    package var leaveTimeout: Duration { self.lifetime.leaveTimeout }
 
     package static var metricsContentType: String { NodeHandle.metricsContentType }
 

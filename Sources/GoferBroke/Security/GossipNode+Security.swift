@@ -5,25 +5,9 @@ internal import GoferBrokeConfiguration
 package import Logging
 
 extension GossipNode {
-    /// What the node knows about its security beyond the core's status.
-    struct SecurityState {
-        /// The options from the fallback keys that could not be used, and why. They hold only paths.
-        var unusable: (options: SecurityOptions, reason: String)?
-        /// Why the latest change was refused before it reached the core.
-        var refusal: GoferBrokeError?
-        /// The status to report after the node has stopped.
-        var last = SecurityStatus()
-    }
-
     /// The mode, the credentials and the counters that are in force. After the node has stopped, it keeps its last value.
     public var security: SecurityStatus {
-        let current = self.handle.security()
-        return self.securityState.withLock { state in
-            state.last = current ?? state.last
-            var status = state.last
-            status.reloadError = state.refusal ?? status.reloadError
-            return status
-        }
+        self.nodeSecurity.status
     }
 
     /// The TLS status that each member has published, in the order of ``members``.
@@ -50,7 +34,7 @@ extension GossipNode {
     ///
     /// - Throws: As ``setSecurity(_:)`` does. The previous credentials then stay in force.
     public func reloadSecurity() throws(GoferBrokeError) {
-        try self.changeSecurity { () throws(GoferBrokeError) in self.securityState.withLock { $0.unusable?.options } }
+        try self.changeSecurity { () throws(GoferBrokeError) in self.nodeSecurity.unusableOptions }
     }
 
     /// As ``setSecurity(_:)``, with the security keys of a node configuration.
@@ -58,38 +42,9 @@ extension GossipNode {
         try self.changeSecurity { () throws(GoferBrokeError) in try SecurityOptions(node) }
     }
 
-    /// `wanted` returns nil to keep the options and read their files again.
     private func changeSecurity(_ wanted: () throws(GoferBrokeError) -> SecurityOptions?) throws(GoferBrokeError) {
-        let operation = "change the security settings"
-        guard !self.hasStopped else { throw .closed(operation) }
-        try self.changingSecurity.withLock { _ throws(GoferBrokeError) in
-            let given: SecurityOptions?
-            var options: SecurityOptions?
-            do throws(GoferBrokeError) {
-                given = try wanted()
-                options = try given?.constrained(by: self.configuration, operation: operation)
-                if options?.isFromFallbackKeys == true, [.prefer, .require].contains(self.security.mode) {
-                    let reason = "the Internal.*FilePath keys alone would weaken the mode to accept; set TLS.Mode"
-                    throw GoferBrokeError(code: .configuration, operation: operation, reason: reason)
-                }
-                try options?.validate(operation: operation)
-            } catch {
-                self.note(refusal: error)
-                throw error
-            }
-            // A node that has TLS keeps it when its files become unusable.
-            let reason = self.security.mode == .off ? options?.dropUnusableFallbackFiles(cluster: self.cluster, name: self.name) : nil
-            self.note(refusal: nil)
-            try self.handle.setSecurity(options, operation: operation)
-            self.securityState.withLock { $0.unusable = given.flatMap { given in reason.map { (given, $0) } } }
-            self.handle.setProblem(.tlsFilesUnusable, detail: reason)
-        }
-    }
-
-    /// The core reports the refusals of its own checks.
-    private func note(refusal: GoferBrokeError?) {
-        self.securityState.withLock { $0.refusal = refusal }
-        self.handle.setProblem(.tlsReloadFailed, subject: "settings", detail: refusal?.reason)
+        guard !self.hasStopped else { throw .closed(NodeSecurity.operation) }
+        try self.nodeSecurity.change(to: wanted) { self.configuration }
     }
 
     // MARK: Events

@@ -8,7 +8,7 @@ extension GossipNode {
 
 extension GossipNode: SharedBackend {
     package func writeShared(_ write: SharedWrite) async throws(GoferBrokeError) {
-        try self.inForce.withLock { $0.limits }.check(write)
+        try self.logic.limits.check(write)
         try await self.whenNotFull(write.operation) { () throws(GoferBrokeError) in try self.handle.writeShared(write) }
     }
 

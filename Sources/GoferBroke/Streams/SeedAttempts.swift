@@ -13,8 +13,6 @@ final class SeedAttempts: Sendable {
         var isFinished = false
     }
 
-    /// Held while `join` changes the node's seeds, so that concurrent calls keep each other's.
-    let adding = Mutex(())
     private let state = Mutex(State())
 
     /// Returns a mailbox for the next result of this seed. The caller must pass it to ``remove(_:)``.

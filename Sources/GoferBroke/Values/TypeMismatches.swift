@@ -38,7 +38,7 @@ extension ClusterNode {
     /// Decodes a delta for a typed reader. A real node logs the first failure for each key; a simulated node has no log.
     func decode<Value: DeltaValue>(_ delta: Delta) -> Value? {
         if let value = delta.value(as: Value.self) { return value }
-        (self as? GossipNode)?.logMismatch(delta, expected: Value.self)
+        (self as? GossipNode)?.typeMismatches.logMismatch(delta, expected: Value.self)
         return nil
     }
 }
@@ -53,7 +53,15 @@ extension GoferBrokeError {
     }
 }
 
-extension GossipNode {
+/// Logs the first value of each key that has the wrong type.
+struct TypeMismatchLog: Sendable {
+    private let typeMismatches = Mutex(TypeMismatches())
+    private let logger: Logger
+
+    init(logger: Logger) {
+        self.logger = logger
+    }
+
     fileprivate func logMismatch<Value: DeltaValue>(_ delta: Delta, expected: Value.Type) {
         let outcome = self.typeMismatches.withLock { $0.note(group: delta.group, key: delta.key) }
         guard outcome != .ignore else { return }

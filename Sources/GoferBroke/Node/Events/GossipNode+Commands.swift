@@ -8,36 +8,18 @@ internal import Logging
 extension GossipNode {
     /// Lets the logic decide, and carries out its commands. The caller must hold no lock.
     ///
-    /// Commands for the core run under `applying`, so that the core gets decisions in the order in which they were made. The other
-    /// commands run afterwards, because they call the logger and the metrics backend.
+    /// The commands that call the logger or the metrics backend run here, after ``LogicRunner`` has released its locks.
     func carryOut(_ decide: (inout NodeLogic) -> [NodeCommand]) {
-        let commands = self.applying.withLock { _ in
-            let commands = self.logic.withLock { decide(&$0) }
-            for command in commands {
-                self.apply(command)
-            }
-            return commands
-        }
-        for command in commands {
+        for command in self.logic.decide(decide) {
             self.report(command)
         }
     }
 
-    /// The caller holds `applying`. Errors of the core are ignored where they only mean that the node is closing.
-    private func apply(_ command: NodeCommand) {
-        switch command {
-        case .detect(let input, let time): try? self.handle.act(self.detector.handle(input, time: time))
-        case .resynchroniseDetector(let members, let isAgain): try? self.resynchroniseDetector(with: members, isAgain: isAgain)
-        case .applySettings:
-            self.handOnSettings()
-            self.state.withLock { $0.facts.settingsChanged() }
-        case .configurationEvent(let event):
-            // Sent under the lock, so that consumers see changes from different threads in the order in which they took effect.
-            self.hub.tell(GossipEvent(event))
-        case .emit, .memberChanged, .deltaChanged, .sharedChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
-            .configurationSettled, .housekeeping:
-            break
-        }
+    private func doHousekeeping(time: UInt64) {
+        let localHealth = self.housekeeping.recordMetrics(security: self.security)
+        self.carryOut { $0.handle(localHealth: localHealth) }
+        let (configuration, isSettled) = self.logic.read { ($0.cluster.configuration, $0.cluster.isSettled) }
+        if isSettled { self.housekeeping.tellFacts(time: time, configuration: configuration) }
     }
 
     private func report(_ command: NodeCommand) {
@@ -52,7 +34,9 @@ extension GossipNode {
         case .sharedChanged(let name): self.hub.tell(name)
         case .offerValues(let owner): self.hub.offer { [weak self] in self?.deltas(of: [owner], matching: $0) ?? [] }
         case .forgetValues(let owner): self.hub.forget(owner)
-        case .lagged(let count): self.reportLag(count)
+        case .lagged(let count):
+            self.logic.scheduleResynchronisation()
+            self.hub.lag(count)
         case .configurationEvent(let event): self.log(event)
         case .configurationDiffers(let difference): self.log(difference)
         case .configurationSettled:

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Applies and logs changes of the cluster configuration.
+// Logs changes of the cluster configuration.
 
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
@@ -23,14 +23,6 @@ extension GossipNode {
         } catch {
             self.logger.warning("this node's address does not match the cluster's network type", metadata: ["error": "\(error)"])
         }
-    }
-
-    /// Gives the configuration in force to the detector and to readers. The caller holds `applying`.
-    func handOnSettings() {
-        let configuration = self.logic.withLock { $0.cluster.configuration }
-        // The core refuses only if the node is closing.
-        try? self.handle.act(self.detector.handle(.settingsChanged(DetectorSettings(configuration)), time: nil))
-        self.inForce.withLock { $0 = SettingsInForce(configuration) }
     }
 
     func log(_ event: ConfigurationEvent) {

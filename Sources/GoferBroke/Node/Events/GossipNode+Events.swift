@@ -17,7 +17,8 @@ extension GossipNode: NodeEventSink {
         self.carryOut { $0.handle(event, reading: self.handle) }
         switch event {
         case .joined: self.joined.update { $0.set(.success(())) }
-        case .fact(.tick, _): self.resynchroniseIfDue()
+        case .fact(.tick, _):
+            if self.logic.isResynchronisationDue() { self.carryOut { $0.resynchroniseAgain(reading: self.handle) } }
         default: break
         }
     }
@@ -25,9 +26,10 @@ extension GossipNode: NodeEventSink {
     /// The part of an event that only a real process has: its log, metrics, seeds, clients and end. ``NodeLogic`` decides the rest.
     private func observe(_ event: NodeEvent) {
         switch event {
-        case .joined(let memberCount, let isNewCluster): self.onJoined(memberCount: memberCount, isNewCluster: isNewCluster)
+        case .joined(let memberCount, let isNewCluster): self.seedKeeper.onJoined(memberCount: memberCount, isNewCluster: isNewCluster)
         case .seedFailed(let seed, let error, let areOthersUntried):
-            self.onSeedFailed(seed, error, mayFound: !areOthersUntried && self.nodeConfiguration.isSeed)
+            let mayFound = !areOthersUntried && self.nodeConfiguration.isSeed
+            self.seedKeeper.onSeedFailed(seed, error, mayFound: mayFound, cluster: self.configuration)
             self.hub.seedAttempts.report(seed, .failure(error))
         case .seedAnswered(let seed, let member): self.hub.seedAttempts.report(seed, .success(member))
         case .stopped(let error):
@@ -64,25 +66,6 @@ extension GossipNode: NodeEventSink {
         case .problem(let change): change.log(to: self.logger)
         case .member, .delta, .shared, .fact, .call, .configuration: break
         }
-    }
-
-    private func onJoined(memberCount: Int, isNewCluster: Bool) {
-        let (span, hasFounded) = self.state.withLock { state -> (JoinSpan?, Bool) in
-            state.isJoined = true
-            if !isNewCluster {  // else the same would be said twice in a row
-                state.seedsComplainedAbout = [:]
-            }
-            defer {
-                state.joinSpan = nil
-                state.isFoundingCluster = false
-            }
-            return (state.joinSpan, state.isFoundingCluster)
-        }
-        span?.end(nil)
-        if hasFounded {
-            try? self.handOnSeeds()
-        }
-        self.logger.info("joined the cluster", metadata: ["members": "\(memberCount)"])
     }
 }
 

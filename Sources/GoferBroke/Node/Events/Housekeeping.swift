@@ -5,18 +5,47 @@ internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 internal import Logging
 
-extension GossipNode {
-    func doHousekeeping(time: UInt64) {
-        self.state.withLock { $0.lastHousekeeping = .now }
-        let statistics = self.handle.statistics()
-        self.metrics.record(statistics, phi: self.detector.linkedPhis())
-        self.tellWork()
-        self.metrics.record(self.security)
-        self.metrics.recordAdded()
-        self.tellFacts(time: time, memberCount: statistics.membersAlive + statistics.membersSuspect)
+/// No other lock is taken inside its lock.
+final class Housekeeping: Sendable {
+    private struct State {
+        /// As it was last reported.
+        var ownPauseTime = Duration.zero
+        var facts = SystemFacts()
+        var lastHousekeeping = ContinuousClock.now
     }
 
-    private func tellWork() {
+    private let state = Mutex(State())
+    private let handle: NodeHandle
+    private let detector: DetectorBox
+    private let metrics: NodeMetrics
+    private let logger: Logger
+    private let areSystemFactsOff: Bool
+
+    init(handle: NodeHandle, detector: DetectorBox, metrics: NodeMetrics, logger: Logger, areSystemFactsOff: Bool) {
+        self.handle = handle
+        self.detector = detector
+        self.metrics = metrics
+        self.logger = logger
+        self.areSystemFactsOff = areSystemFactsOff
+    }
+
+    var timeSinceLastRun: Duration { self.state.withLock { $0.lastHousekeeping.duration(to: .now) } }
+
+    func settingsChanged() {
+        self.state.withLock { $0.facts.settingsChanged() }
+    }
+
+    /// Returns the detector's local health.
+    func recordMetrics(security: SecurityStatus) -> Int {
+        self.state.withLock { $0.lastHousekeeping = .now }
+        self.metrics.record(self.handle.statistics(), phi: self.detector.linkedPhis())
+        let localHealth = self.tellWork()
+        self.metrics.record(security)
+        self.metrics.recordAdded()
+        return localHealth
+    }
+
+    private func tellWork() -> Int {
         let (statistics, localHealth) = self.detector.work()
         self.metrics.record(statistics, localHealth: localHealth)
         self.handle.reportHealth(statistics, localHealth: localHealth, links: self.detector.linkedReports())
@@ -30,18 +59,17 @@ extension GossipNode {
                 metadata: ["ms": "\(Int(paused / .milliseconds(1)))"]
             )
         }
-        self.carryOut { $0.handle(localHealth: localHealth) }
+        return localHealth
     }
 
-    private func tellFacts(time: UInt64, memberCount: Int) {
-        let (configuration, isSettled) = self.logic.withLock { ($0.cluster.configuration, $0.cluster.isSettled) }
-        guard isSettled else { return }
+    func tellFacts(time: UInt64, configuration: ClusterConfiguration) {
+        let statistics = self.handle.statistics()
         let due = self.state.withLock { state in
             state.facts.due(
                 time: time,
                 configuration: configuration,
-                isOff: self.nodeConfiguration.areSystemFactsOff,
-                memberCount: memberCount,
+                isOff: self.areSystemFactsOff,
+                memberCount: statistics.membersAlive + statistics.membersSuspect,
                 read: HostFacts.read
             )
         }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Follows a node's seed files and seed commands, and gives their addresses to the core.
 
-public import GoferBrokeConfiguration
+internal import GoferBrokeConfiguration
 internal import Logging
 
-extension GossipNode {
+extension SeedKeeper {
     /// What is known about one seed source.
     struct Discovery {
         let source: SeedSource
@@ -15,12 +15,7 @@ extension GossipNode {
         var task: Task<Void, Never>?
     }
 
-    /// Replaces the files and commands that list seeds, as after the configuration was read again.
-    ///
-    /// Commands run with this process's rights, so never pass text that came from the network.
-    ///
-    /// - Throws: ``GoferBrokeError`` with the code `configuration` if a source is malformed or there are too many, or `closed`.
-    public func setSeedSources(_ sources: [SeedSource]) throws(GoferBrokeError) {
+    func setSeedSources(_ sources: [SeedSource]) throws(GoferBrokeError) {
         var node = NodeConfiguration()
         node.seedSources = sources
         do {
@@ -28,18 +23,18 @@ extension GossipNode {
         } catch {
             throw GoferBrokeError(error, operation: "set the seed sources")
         }
-        guard !self.hasStopped else { throw .closed("set the seed sources") }
-        let (removed, isStarted) = self.state.withLock { state in
+        guard !self.lifetime.hasStopped else { throw .closed("set the seed sources") }
+        let removed = self.state.withLock { state in
             let before = state.discoveries
             state.discoveries = Self.discoveries(for: sources, keeping: before)
-            return (before.filter { !sources.contains($0.source) }, state.isStarted)
+            return before.filter { !sources.contains($0.source) }
         }
         for discovery in removed {
             discovery.task?.cancel()
             self.handle.setProblem(.discoveryFailed, subject: discovery.source.description, detail: nil)
         }
-        self.state.withLock { $0.tasks.removeAll(where: \.isCancelled) }
-        guard isStarted else { return }
+        self.lifetime.dropCancelledTasks()
+        guard self.lifetime.isStarted else { return }
         self.startDiscovery()
         if !removed.isEmpty {
             try self.handOnSeeds()
@@ -55,16 +50,16 @@ extension GossipNode {
 
     /// Starts a task for each source that has none, so that a slow command delays no other source.
     func startDiscovery() {
-        let node = WeakNode(self)
+        let keeper = Weak(keeper: self)
         let tasks = self.state.withLock { state in
             state.discoveries.indices.filter { state.discoveries[$0].task == nil }.map { index in
-                let task = Task { [source = state.discoveries[index].source] in await Self.follow(source, for: node) }
+                let task = Task { [source = state.discoveries[index].source] in await Self.follow(source, for: keeper) }
                 state.discoveries[index].task = task
                 return task
             }
         }
         for task in tasks {
-            self.keep(task)
+            self.lifetime.keep(task)
         }
     }
 
@@ -96,7 +91,7 @@ extension GossipNode {
     }
 
     /// Reads a file every second. Runs a command with pauses that grow to 30 s while the node is alone, and every 5 minutes otherwise.
-    private static func follow(_ source: SeedSource, for weakNode: WeakNode) async {
+    private static func follow(_ source: SeedSource, for weakKeeper: Weak) async {
         var pause = Duration.seconds(1)
         while !Task.isCancelled {
             let result: Result<[Endpoint], DiscoveryFailure>
@@ -106,12 +101,12 @@ extension GossipNode {
                 result = .failure(error)
             }
             guard !Task.isCancelled else { return }
-            weakNode.node?.take(result, from: source)
+            weakKeeper.keeper?.take(result, from: source)
             let latest = ContinuousClock.now + .seconds(300)
             repeat {
                 guard (try? await Task.sleep(for: pause)) != nil else { return }
                 if source.isCommand { pause = min(pause * 2, .seconds(30)) }
-            } while source.isCommand && ContinuousClock.now < latest && weakNode.node?.isAmongOthers == true
+            } while source.isCommand && ContinuousClock.now < latest && weakKeeper.keeper?.isAmongOthers == true
         }
     }
 
