@@ -117,6 +117,8 @@ void gb_map_remove(gb_map *map, gb_participant *participant);
 /* Marks self: its records' TTLs are then ours to delete, and gb_map_set accepts it. It has no keys
  * yet, and nobody else is self: asserted. A renewed self stays self. */
 void gb_map_set_self(gb_map *map, gb_participant *participant);
+/* NULL before gb_map_set_self. Owner thread. */
+const gb_participant *gb_map_self(const gb_map *map);
 
 /* ---- Lanes ----------------------------------------------------------------------------------- */
 

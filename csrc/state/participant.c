@@ -236,6 +236,11 @@ void gb_map_remove(gb_map *map, gb_participant *participant)
     gb_map_retire(map, gb_participant_free, participant);
 }
 
+const gb_participant *gb_map_self(const gb_map *map)
+{
+    return map->self;
+}
+
 void gb_map_set_self(gb_map *map, gb_participant *participant)
 {
     if (map->self == participant) {

@@ -120,17 +120,17 @@ package final class ClientConnection {
 
     /// The next answer; nil where none came in time. `timeout` nil waits as long as the node answers heartbeats.
     package func receive(timeout: Duration?) throws(GoferBrokeError) -> Answer? {
-        try self.receive(until: timeout.map { .now + $0 }, orUntil: -1, has: 0)
+        try self.receive(within: timeout, orUntil: -1, has: 0)
     }
 
     /// The next answer; nil when nobody reads `output`, a pipe or socket, any more.
     package func receive(unlessUnread output: Int32) throws(GoferBrokeError) -> Answer? {
-        try self.receive(until: nil, orUntil: output, has: 0)
+        try self.receive(within: nil, orUntil: output, has: 0)
     }
 
     /// Exchanges heartbeats until `input` can be read. No request may be open.
     package func idle(untilReadable input: Int32) throws(GoferBrokeError) {
-        while try self.receive(until: nil, orUntil: input, has: POLLIN) != nil {}
+        while try self.receive(within: nil, orUntil: input, has: POLLIN) != nil {}
     }
 
     /// Sends heartbeats until `output` has room, so that a proxy keeps the connection of a slow reader open.
@@ -142,15 +142,16 @@ package final class ClientConnection {
         }
     }
 
-    /// Returns nil at the deadline, and when `other` has one of `events` or an error. A negative `other` is ignored.
-    private func receive(until deadline: ContinuousClock.Instant?, orUntil other: Int32, has events: Int32) throws(GoferBrokeError)
-        -> Answer?
-    {
+    /// Returns nil after the timeout, and when `other` has one of `events` or an error. A negative `other` is ignored.
+    private func receive(within timeout: Duration?, orUntil other: Int32, has events: Int32) throws(GoferBrokeError) -> Answer? {
+        var deadline: ContinuousClock.Instant?
         while true {
             let answer = try self.takeAnswer()
             // A busy stream sends them too, because a proxy may time each direction separately.
             try self.pingIfDue()
             if let answer { return answer }
+            // Most answers of a stream have arrived already, so the clock is read only now.
+            deadline = deadline ?? timeout.map { .now + $0 }
             if let deadline, deadline <= .now { return nil }
             if self.wait(until: min(deadline ?? self.heartbeat.due, self.heartbeat.due), forNode: true, or: other, has: events) {
                 return nil

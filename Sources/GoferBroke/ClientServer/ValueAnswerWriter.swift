@@ -180,16 +180,19 @@ private struct ValueAnswerWriter: ~Copyable {
     }
 
     private mutating func append(digitsOf number: UInt64) {
-        var length = 1
-        var rest = number
-        while rest >= 10 { (length, rest) = (length + 1, rest / 10) }
-        self.reserve(length)
-        rest = number
-        for place in (self.count..<self.count + length).reversed() {
-            self.buffer[place] = UInt8(ascii: "0") + UInt8(rest % 10)
-            rest /= 10
-        }
-        self.count += length
+        // The digits are made from the last one, two for each division of the number, and then moved into place.
+        let room = 20
+        self.reserve(room)
+        guard let start = self.buffer.baseAddress?.advanced(by: self.count) else { return }
+        var (first, rest) = (room, number)
+        repeat {
+            let pair = UInt8(truncatingIfNeeded: rest % 100)
+            (first, rest) = (first - 2, rest / 100)
+            (start[first], start[first + 1]) = (UInt8(ascii: "0") &+ pair / 10, UInt8(ascii: "0") &+ pair % 10)
+        } while rest > 0
+        if start[first] == UInt8(ascii: "0") { first += 1 }
+        start.update(from: start + first, count: room - first)
+        self.count += room - first
     }
 
     @inline(__always) mutating func append(_ text: StaticString) {

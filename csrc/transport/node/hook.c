@@ -45,18 +45,17 @@ bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_c
     return is_served;
 }
 
-static uint64_t stored_version(gb_node *node, const gb_delta *change)
+/* 0 if the change is a deletion, or if it or a later one is still pending. */
+static uint64_t stored_version(const gb_node *node, const gb_delta *change)
 {
-    gb_record *record;
-    if (gb_node_get(node, gb_node_name(node), GB_LANE_USER, change->group, change->key, &record,
-                    NULL) != GB_OK) {
+    if (change->type == GB_VALUE_TOMBSTONE || atomic_load(&node->pending.count) != 0) {
         return 0;
     }
-    bool is_same =
-        record->type == change->type && gb_slice_equal(gb_record_value(record), change->value);
-    uint64_t version = is_same ? record->version : 0;
-    gb_node_record_release(node, record);
-    return version;
+    const gb_record *record =
+        gb_map_get(gb_map_self(node->map), GB_LANE_USER, change->group, change->key);
+    bool is_same = record != NULL && record->type == change->type &&
+                   gb_slice_equal(gb_record_value(record), change->value);
+    return is_same ? record->version : 0;
 }
 
 gb_err gb_bridge_write(gb_node *node, gb_delta *change)

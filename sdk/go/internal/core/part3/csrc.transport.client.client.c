@@ -290,7 +290,8 @@ gb_err gb_client_receive(gb_client *client, uint64_t timeout_us, gb_frame *out)
         /* A send that took too long has ended it: nothing to call again for. */
         return client->broken == GB_ETIMEDOUT ? GB_ECLOSED : client->broken;
     }
-    return client_read(client, gb_deadline_after(timeout_us), out);
+    /* A pipelining caller polls for each answer, and needs no clock for that. */
+    return client_read(client, timeout_us == 0 ? 0 : gb_deadline_after(timeout_us), out);
 }
 
 int gb_client_fd(const gb_client *client)
