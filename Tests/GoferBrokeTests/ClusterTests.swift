@@ -387,22 +387,20 @@ import Testing
         }
     }
 
-    @Test func aKilledNodeIsDeadForEverybodyWithinASecond() async throws {
+    @Test func aKilledNodeIsDeadForEverybodyWithoutATimeout() async throws {
         try await withCluster(of: 3) { cluster in
+            try await cluster.nodes[0].changeConfiguration("Cluster.SuspicionTime", to: "1h")
             // A death counts as proved only where a dial was answered before.
             for node in cluster.nodes {
+                try await eventually("\(node.name) has the setting") { node.configuration.suspicionTime == .seconds(3_600) }
                 try await eventually("\(node.name) knows that all can be dialled", within: .seconds(30)) {
                     node.members.allSatisfy { $0.isSelf || $0.isDiallable }
                 }
             }
-            let start = ContinuousClock.now
             await cluster.nodes[2].shutdown()
             for node in cluster.nodes.prefix(2) {
-                try await eventually("\(node.name) holds n3 for dead", within: .seconds(5)) {
-                    node.member(named: "n3")?.status == .dead
-                }
+                try await eventually("\(node.name) holds n3 for dead") { node.member(named: "n3")?.status == .dead }
             }
-            #expect(ContinuousClock.now - start < .seconds(1))
             #expect(cluster.nodes[0].explainSummary("n3").first?.hasPrefix("n3 is dead: its connections were reset") == true)
         }
     }
@@ -831,9 +829,8 @@ import Testing
             }
             #expect(change?.isLive == true)
             let rounds = cluster.nodes[1].statistics.rounds
-            let start = ContinuousClock.now
-            try await eventually("eight more rounds") { cluster.nodes[1].statistics.rounds >= rounds + 8 }
-            #expect(ContinuousClock.now - start < .seconds(5), "rounds come four times a second now")
+            // At the default interval, the wait would give up before so many rounds.
+            try await eventually("more rounds") { cluster.nodes[1].statistics.rounds >= rounds + 20 }
             await #expect {
                 try await cluster.nodes[0].changeConfiguration("Cluster.GosipInterval", to: "1s")
             } throws: { error in

@@ -246,6 +246,10 @@ class Place:
         node.expect(r"\bjoined .*members=")
         return node
 
+    def detect_only_crashes(self):
+        """Gives silent members an hour in the nodes that start from now on, so that every death shows fast crash detection."""
+        self.environment["GOFERBROKE_CLUSTER_SUSPICION_TIME"] = "1h"
+
     def cluster(self, count, *arguments):
         """Nodes n1, n2, …, each of which knows all."""
         nodes = [self.found("n1", *arguments)]

@@ -10,7 +10,7 @@ import subprocess
 import unittest
 
 from client import Client
-from support import GOFER, PATIENCE, SEED, Place, alive, wait_until
+from support import GOFER, PATIENCE, SEED, Case, Place, alive, wait_until
 
 LIMIT = 4 * 1024 * 1024
 TYPES = {
@@ -263,19 +263,6 @@ class ClusterOfFive(unittest.TestCase):
         self.assertEqual([m["name"] for m in item["members"]], ["n1", "n2", "n3", "n4", "n5"])
         self.assertRegex(item["time"], r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$")
 
-    def test_a_change_reaches_all_within_milliseconds(self):
-        streams = [self.place.stream(node, "watch", "fast") for node in self.nodes]
-        self.assertEqual(self.first.ask("set", "fast", "ready", "x").code, 0)
-        for stream in streams:
-            stream.expect_item(lambda i: i["key"] == "ready", "the stream is live")
-        lags = []
-        for trial in range(15):
-            self.assertEqual(self.first.ask("set", "fast", "key", str(trial)).code, 0)
-            times = [s.expect_item(lambda i, t=trial: i["value"] == str(t), "the change")[0] for s in streams]
-            lags.append(max(times) - times[0])
-        # Far below a round of gossip, which is a second; a busy machine delays single readers.
-        self.assertLess(sorted(lags)[len(lags) // 2], 0.02, lags)
-
     # Facts
 
     def test_info(self):
@@ -359,3 +346,18 @@ class ClusterOfFive(unittest.TestCase):
         for node in self.nodes:
             self.assertEqual(alive(node), 5)
             self.assertIsNone(node.find("member died"), node.text)
+
+
+class PushTests(Case):
+    def test_a_change_reaches_all_without_a_gossip_round(self):
+        nodes = self.place.cluster(5)
+        for key in ("Cluster.GossipInterval", "Cluster.HeartbeatInterval"):
+            self.assert_exit(nodes[0].ask("config", "set", key, "1m"), 0)
+            for node in nodes:
+                node.expect(rf"configuration changed .*key={key}")
+        streams = [self.place.stream(node, "watch", "fast") for node in nodes]
+        # A round that was already due could carry one change, but not each of them.
+        for trial in range(15):
+            self.assert_exit(nodes[0].ask("set", "fast", "key", str(trial)), 0)
+            for stream in streams:
+                stream.expect_item(lambda i, t=trial: i["value"] == str(t), "the change")

@@ -179,6 +179,7 @@ class AnswerTests(unittest.TestCase):
 
 class LifeTests(Case):
     def test_answers_follow_tags_a_leave_and_a_kill(self):
+        self.place.detect_only_crashes()
         first = self.place.found("a", "--dns", "0")
         port = serving(first)
         b, c, d = (self.place.join(f"n{n}", first, arguments=("--tag", "service.web=80"), host=f"127.0.0.{n}") for n in (2, 3, 4))
@@ -190,10 +191,8 @@ class LifeTests(Case):
         wait_for(3)
         self.assert_exit(first.ask("tags", "set", "service.web=80"), 0)
         wait_for(4)
-        begin = time.monotonic()
         b.kill()
         wait_for(3)
-        self.assertLess(time.monotonic() - begin, 1)
         self.assertEqual(interrupt(c), 0)
         wait_for(2)
         self.assert_exit(d.ask("tags", "delete", "service.web"), 0)

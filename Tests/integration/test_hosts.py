@@ -3,6 +3,8 @@
 
 *Healthy* is a node that runs and that some other running node reaches, in both directions. Whatever happens to the others, no
 healthy node may ever be declared dead by a healthy one: that is looked for in the events of every node, from its start to the end.
+
+Times are printed. The simulator's scenarios silent-host, killed-process and split-heal check their bounds in virtual time.
 """
 
 import json
@@ -16,12 +18,7 @@ import unittest
 
 import network
 from client import Client
-from support import ROOT, SEED, Case, wait_until
-
-# The bounds that the cluster promises, in seconds.
-SILENT_MEDIAN, SILENT_MOST = 5.0, 8.0
-KILLED_MOST = 1.0
-HEALED_MOST = 30.0
+from support import PATIENCE, ROOT, SEED, Case, wait_until
 
 
 def say(what, **figures):
@@ -127,7 +124,7 @@ class HostsCase(Case):
     def views(self):
         return "\n".join(f"h{host}: {node.ask('members')}" for host, node in self.nodes.items() if node.is_running)
 
-    def all_see_all(self, patience=HEALED_MOST):
+    def all_see_all(self, patience=PATIENCE):
         """Everybody holds everybody for alive, and knows the same of everybody."""
         for host in self.network.hosts:
             wait_until(lambda h=host: self.see(h, self.network.hosts), lambda h=host: f"h{h} sees all:\n{self.views()}", patience)
@@ -204,7 +201,6 @@ class PartitionTests(HostsCase):
         for host in (2, 5):
             self.eventually(self.network.hosts, host, "new", f"of h{host}")
             self.eventually(self.network.hosts, host, "old", None)
-        self.assertLess(took, HEALED_MOST)
         say("split 3/4: the other side dead", **spread(buried), one_cluster_again_after=seconds(took))
         # Nobody died a second time, nor of the own side at all.
         for host in self.network.hosts:
@@ -213,10 +209,10 @@ class PartitionTests(HostsCase):
 
 
 class SilentHostTests(HostsCase):
-    # The median is promised from here on: of so many monitors one has always heard nothing for a while.
+    # The printed median is comparable with the promised one only from this size on.
     count = 16
 
-    def test_a_host_without_a_network_is_dead_for_all_within_seconds(self):
+    def test_a_host_without_a_network_is_dead_for_all(self):
         self.start()
         # As in the simulator's scenario: by then each link's rhythm is known, and half a second less is allowed beyond it.
         settled = time.monotonic() + 30
@@ -238,9 +234,6 @@ class SilentHostTests(HostsCase):
             back.append(time.monotonic() - healed)
         say("silent host: dead for all", **spread(dead), back_after_at_most=seconds(max(back)))
         self.assert_deaths(allowed)
-        self.assertLess(statistics.median(dead), SILENT_MEDIAN, sorted(dead))
-        self.assertLess(max(dead), SILENT_MOST, sorted(dead))
-        self.assertLess(max(back), HEALED_MOST, back)
 
 
 class OneWayTests(HostsCase):
@@ -282,8 +275,6 @@ class OneWayTests(HostsCase):
         took = time.monotonic() - healed
         say("host that is not heard: dead for all", **spread(dead), back_after=seconds(took))
         self.assert_deaths({**dict.fromkeys(others, [mute]), mute: others})
-        self.assertLess(max(dead), SILENT_MOST, sorted(dead))
-        self.assertLess(took, HEALED_MOST)
 
 
 class StopTests(HostsCase):
@@ -332,6 +323,7 @@ class RestartTests(HostsCase):
 
     def test_a_killed_process_is_dead_at_once_and_its_successor_takes_over(self):
         victim, others = 5, (1, 2, 3, 4, 6, 7)
+        self.place.detect_only_crashes()
         self.start()
         self.set(victim, "old")
         self.eventually(self.network.hosts, victim, "old", "x")
@@ -347,8 +339,6 @@ class RestartTests(HostsCase):
         self.eventually(self.network.hosts, victim, "new", "x")
         self.eventually(self.network.hosts, victim, "old", None)
         say("killed process: dead for all", **spread(dead), restarted_seen_after_at_most=seconds(max(back)))
-        self.assertLess(max(dead), KILLED_MOST, sorted(dead))
-        self.assertLess(max(back), 5.0, sorted(back))
         self.assert_deaths(dict.fromkeys(others, [victim]))
 
     def test_all_nodes_are_restarted_and_see_all_and_no_ghosts(self):
@@ -409,26 +399,27 @@ class MoveTests(HostsCase):
                 lambda h=host: f"h{h} knows the new address:\n{self.views()}",
             )
         say("a name at a new address", after=end.__name__, joined_after=seconds(back), known_after=seconds(time.monotonic() - begun))
-        return back
 
     def test_a_name_is_free_at_once_after_a_leave(self):
         def leave(node):
             node.send(signal.SIGTERM)
             self.assertEqual(node.end(), 0, node.text)
 
-        self.assertLess(self.move_after(leave), 1.0)
+        self.place.detect_only_crashes()
+        self.move_after(leave)
 
     def test_a_name_is_free_at_once_after_a_crash(self):
         def crash(node):
             node.kill()
 
-        self.assertLess(self.move_after(crash), 1.0)
+        self.place.detect_only_crashes()
+        self.move_after(crash)
 
-    def test_a_name_is_free_within_the_suspicion_time_after_its_host_fell_silent(self):
+    def test_a_name_is_free_after_its_host_fell_silent(self):
         def silence(_):
             self.network.silence(6)
 
-        self.assertLess(self.move_after(silence), SILENT_MOST)
+        self.move_after(silence)
 
 
 class LossTests(HostsCase):

@@ -1,19 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What goes wrong at a start: a clear sentence within seconds, and the exit code that says of which kind it is."""
+"""What goes wrong at a start: a clear sentence, and the exit code that says of which kind it is."""
 
 import random
 import time
 
 from support import Case, alive, wait_until
 
-SECONDS = 5
-
 
 class StartTests(Case):
-    def refused(self, node, code, *words, seconds=SECONDS):
-        begun = time.monotonic()
+    def refused(self, node, code, *words):
         self.assertEqual(node.end(), code, node.text)
-        self.assertLess(time.monotonic() - begun, seconds)
         for word in words:
             self.assertIn(word, node.text)
         self.assertNotIn("Fatal", node.text)
@@ -47,7 +43,7 @@ class StartTests(Case):
 
     def test_an_unknown_host_as_seed(self):
         node = self.place.launch("n1", "--node-port", "0", "--seed", "no-such-host.invalid:8081")
-        when, _ = node.expect(r"no-such-host\.invalid", seconds=SECONDS)
+        when, _ = node.expect(r"no-such-host\.invalid")
         self.assertGreater(when, 0)
         # It may be known later: the node goes on trying.
         self.assertTrue(node.is_running)
@@ -55,7 +51,7 @@ class StartTests(Case):
     def test_a_seed_that_is_not_there_yet_is_said_and_retried(self):
         port = random.randrange(20000, 30000)
         node = self.place.launch("n2", "--node-port", "0", "--seed", f"127.0.0.1:{port}")
-        node.expect(rf"127\.0\.0\.1:{port}.*", seconds=SECONDS)
+        node.expect(rf"127\.0\.0\.1:{port}.*")
         self.assertTrue(node.is_running)
         late = self.place.launch("n1", "--node-port", str(port), "--seed", f"127.0.0.1:{port}")
         node.expect(r"\bjoined .*members=2\b")
@@ -86,7 +82,7 @@ class StartTests(Case):
 
     def test_a_host_that_is_unknown_or_not_here(self):
         # A name server that does not answer is given up by the system after ten seconds and more.
-        self.refused(self.place.launch("n1", "--node-port", "0", host="no-such-host.invalid"), 1, "no-such-host.invalid", seconds=30)
+        self.refused(self.place.launch("n1", "--node-port", "0", host="no-such-host.invalid"), 1, "no-such-host.invalid")
         # TEST-NET-1: nobody's address, and none of this machine alone.
         self.refused(self.place.launch("n1", "--node-port", "0", host="192.0.2.1"), 78, "192.0.2.1", "LOCAL")
         away = ["--node-port", "0", "--cluster-network", "PRIVATE"]

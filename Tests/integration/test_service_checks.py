@@ -296,14 +296,12 @@ class HungTests(Checks):
         checks = {f"command{i}": f"exec:sleep 100 & echo $$ $! >>{pids}; wait" for i in range(10)}
         checks |= {f"silent{i}": f"http://127.0.0.1:{server.port}/silent" for i in range(10)}
         checks |= {"full": f"tcp://127.0.0.1:{self.full_port()}", "web": f"http://127.0.0.1:{server.port}/ok"}
-        node = self.start(checks, "--check-timeout", "60s")
+        node = self.start(checks, "--check-timeout", "60s")  # longer than the test waits for the exit
         wait_until(lambda: len(pids.read_text().split()) == 20 and server.count("/silent") == 10, "all checks hang")
         self.await_results(node, {"web": PASSES})
         server.answers["/ok"] = response(500)
         self.await_results(node, {"web": "HTTP status 500"})
-        begin = time.monotonic()
         self.assertEqual(interrupt(node), 0)
-        self.assertLess(time.monotonic() - begin, 10)
         wait_until(lambda: all(map(is_gone, pids.read_text().split())), "the commands have ended")
 
     def test_a_hung_name_lookup_takes_one_thread_and_delays_no_other_name(self):

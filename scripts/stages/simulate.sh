@@ -26,11 +26,18 @@ stage_simulate() {
     run_swarm swarm-built-in "$detector_seeds" --detectors built-in || status=1
     run_swarm swarm-mixed "$detector_seeds" --detectors mixed || status=1
     [ "$is_long" = no ] || run_swarm swarm-mixed-nat "$detector_seeds" --detectors mixed --nat || status=1
+    # The tests with real processes print these times. Here they have bounds.
+    local scenario
+    for scenario in killed-process silent-host split-heal; do
+        check "$scenario" timeout 600 "$gofer" simulate "$scenario" --nodes 16 || status=1
+    done
     check query timeout 600 "$gofer" simulate query --nodes 64 || status=1
     check rack-crash timeout 600 "$gofer" simulate rack-crash --nodes 48 || status=1
     replay_regressions || status=1
-    # 64 nodes under load that lose a link each second: it fails where changes come late.
-    [ "$is_long" = no ] || check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s || status=1
+    # Nodes under load that lose a link each second: it fails where changes come late.
+    local churn_nodes=16
+    [ "$is_long" = no ] || churn_nodes=64
+    check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s --nodes "$churn_nodes" || status=1
     return $status
 }
 

@@ -563,7 +563,21 @@ static gb_err next_failed_pass(kit *k, gb_node *node)
     }
 }
 
-GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_within_ten_seconds)
+/* Takes events up to the first one of `kind`. Returns how many dials ran into their timeout. */
+static int count_timeouts_before(gb_test *t, gb_node *node, uint32_t kind)
+{
+    int count = 0;
+    for (bool is_found = false; !is_found;) {
+        const gb_event *event;
+        expect_ok(gb_node_event_wait(node, KIT_PATIENCE_MS, &event));
+        is_found = event->kind == kind;
+        count += event->kind == GB_EVENT_SEED_FAILED && event->code == GB_ETIMEDOUT;
+        gb_event_release(node, event);
+    }
+    return count;
+}
+
+GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_after_three_timeouts_at_most)
 {
     enum { EACH = 10 };
     kit k;
@@ -578,10 +592,9 @@ GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_within_ten_seconds
     }
     gb_node *member = kit_join(&k, "a", 0);
     answer_add(3, 0, gb_node_port(member), "target");
-    uint64_t begin = kit_now_us();
     gb_node *node = join_service(&k);
+    expect_true(count_timeouts_before(t, node, GB_EVENT_JOINED) <= 3);
     kit_wait_members(&k, node, GB_STATUS_ALIVE, 2);
-    expect_true(kit_now_us() - begin < 10000000);
     expect_ok(gb_node_close(node));
     expect_ok(gb_node_close(member));
     for (int i = 0; i < EACH; i++) {
@@ -620,10 +633,8 @@ GB_TEST(dns, a_name_whose_addresses_are_all_foreign_ends_a_new_node)
     for (int i = 0; i < COUNT; i++) {
         foreign[i] = add_foreign(&k, 1);
     }
-    uint64_t begin = kit_now_us();
     gb_node *node = join_service(&k);
-    kit_expect_event(&k, node, GB_EVENT_REJECTED);
-    expect_true(kit_now_us() - begin < 5000000);
+    expect_int(count_timeouts_before(t, node, GB_EVENT_REJECTED), 0);
     expect_ok(gb_node_close(node));
     for (int i = 0; i < COUNT; i++) {
         expect_ok(gb_node_close(foreign[i]));

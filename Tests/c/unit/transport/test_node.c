@@ -12,17 +12,6 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-/* Under ThreadSanitizer, redialling four links costs as much CPU as a change to 64 nodes, so
- * durations there measure the sanitizer. The other builds check them. */
-#ifdef __has_feature
-#if __has_feature(thread_sanitizer)
-#define ARE_DURATIONS_CHECKED false
-#endif
-#endif
-#ifndef ARE_DURATIONS_CHECKED
-#define ARE_DURATIONS_CHECKED true
-#endif
-
 /* ---- Opening
  * ------------------------------------------------------------------------------------- */
 
@@ -492,19 +481,10 @@ GB_TEST(node, sixty_four_nodes_on_one_loop_know_each_other)
     qsort(took, 9, sizeof took[0], compare_u64);
     printf("    set to all %d nodes: median %" PRIu64 " us, max %" PRIu64 " us\n", MANY, took[4],
            took[8]);
-    uint64_t usual = took[4];
     kit_wait(&k, "9 links a node or fewer", crowd_has_few_links, &c);
     printf("    links per node: %.1f\n", crowd_links(&c));
-    /* A stall of the machine is not ours: of some rounds one must be without a late change. Busy
-     * machines are slow without any link cut as well. */
-    for (int round = 0; round < 4; round++) {
-        crowd_write_while_links_are_cut(&k, &c, took);
-        expect_true(!ARE_DURATIONS_CHECKED || took[4] <= 50000 || took[4] <= 2 * usual);
-        if (took[8] <= 50000) {
-            break;
-        }
-    }
-    expect_true(!ARE_DURATIONS_CHECKED || took[8] <= 50000 || took[8] <= 10 * usual);
+    /* The simulator's scenario link-churn checks in virtual time that such changes are prompt. */
+    crowd_write_while_links_are_cut(&k, &c, took);
     for (int i = 0; i < MANY; i++) {
         expect_ok(gb_node_close(c.nodes[i]));
     }
