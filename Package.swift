@@ -6,7 +6,7 @@ import PackageDescription
 /// Builds for scripts/planted have bugs that can be switched on (csrc/platform/planted.h).
 let hasPlantedBugs = Context.environment["GOFERBROKE_PLANTED_BUGS"] != nil
 
-/// scripts/lib.sh sets this for the project's own builds. It must be off for consumers: Xcode suppresses warnings in dependencies,
+/// scripts/test sets this for the tested compiler. It must be off for consumers: Xcode suppresses warnings in dependencies,
 /// which conflicts with this option, and a newer compiler may add warnings.
 let treatsWarningsAsErrors = Context.environment["GOFERBROKE_WARNINGS_AS_ERRORS"] == "1"
 let cWarningSettings: [CSetting] = treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : []

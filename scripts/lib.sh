@@ -11,8 +11,7 @@ swift_scratch="$root/.build"
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
 # Debug information takes time to build, and no test reads it. Stack traces still have function names.
 swift_options+=(-debug-info-format none)
-# Package.swift reads this. It is set for every script, because builds with different flags would invalidate each other.
-export GOFERBROKE_WARNINGS_AS_ERRORS=1
+tested_swift=6.3
 c_scratch="$root/.build-c"
 lint_scratch="$root/.build-lint"
 
@@ -30,6 +29,14 @@ find_toolchain() {
     CC="$(dirname "$(readlink -f "$(command -v swift)")")/clang"
     [ -x "$CC" ] || CC=$(command -v clang) || die "there is no clang beside swift"
     export CC
+}
+
+# For the scripts of contributors. All that build in swift_scratch call it, because builds with different flags would undo each other.
+# Another compiler may have new warnings, which must not fail a build. Package.swift reads the variable.
+treat_warnings_as_errors() {
+    local is_tested=0
+    [[ $(swift --version 2>&1) != *"Swift version $tested_swift"* ]] || is_tested=1
+    export GOFERBROKE_WARNINGS_AS_ERRORS=${GOFERBROKE_WARNINGS_AS_ERRORS:-$is_tested}
 }
 
 # build_dependent_package FOLDER OPTION…: builds a package that depends on this one, in the shared build folder.

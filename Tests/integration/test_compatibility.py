@@ -15,7 +15,7 @@ import network
 from client import Client
 from support import ROOT, Case, alive, interrupt, wait_until
 
-FIXTURE = ROOT / "Tests/Compatibility/data-directory"
+FIXTURE = ROOT / "Tests/Compatibility/0.1/data-directory"
 RELEASED_C_NODE = os.environ.get("RELEASED_C_NODE", "")
 
 

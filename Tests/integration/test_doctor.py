@@ -267,7 +267,7 @@ class OverlayTests(Case):
         self.assertRegex(answer.output, r"(?s)\nn1 .* origin\n.*└─ n\d +\d+\.\d\d ms.*\nreached 3 of 3 members; slowest")
 
 
-@unittest.skipUnless(RELEASED_GOFER, "the mixed cluster needs a gofer of release 0.1")
+@unittest.skipUnless(RELEASED_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
 class MixedClusterTests(Case):
     def test_a_released_node_is_a_warning_and_cannot_be_asked(self):
         first = self.place.found("n1")

@@ -129,7 +129,7 @@ class TransferTests(TransferCase):
         self.assert_round_trip(lambda *words: self.assert_exit(node.ask(*words), 0), 2 * PIECE)
 
 
-@unittest.skipUnless(UPGRADE_FROM_GOFER, "transfers with a released gofer need one of commit 6a68d4a in UPGRADE_FROM_GOFER")
+@unittest.skipUnless(UPGRADE_FROM_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
 class ReleasedTransferTests(TransferCase):
     released = os.path.abspath(UPGRADE_FROM_GOFER)
 

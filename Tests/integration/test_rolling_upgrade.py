@@ -10,7 +10,7 @@ UPGRADE_FROM_GOFER = os.environ.get("UPGRADE_FROM_GOFER", "")
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
-@unittest.skipUnless(UPGRADE_FROM_GOFER, "the rolling upgrade needs a gofer of commit 6a68d4a in UPGRADE_FROM_GOFER")
+@unittest.skipUnless(UPGRADE_FROM_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
 class RollingUpgradeTests(RollingCase):
     def upgrade(self, order):
         for name in NAMES:

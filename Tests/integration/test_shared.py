@@ -282,7 +282,7 @@ class SurvivalTests(SharedCase):
             self.expect_values(node, {"kept": "new"})
 
 
-@unittest.skipUnless(UPGRADE_FROM_GOFER, "shared values beside a released node need a gofer of commit 6a68d4a in UPGRADE_FROM_GOFER")
+@unittest.skipUnless(UPGRADE_FROM_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
 class ReleasedNodeTests(SharedCase):
     released = os.path.abspath(UPGRADE_FROM_GOFER)
 

@@ -6,7 +6,7 @@
 configure() {
     local folder=$1
     shift
-    cmake -S cmake -B "$c_scratch/$folder" -G Ninja -DCMAKE_C_COMPILER="$CC" -DGB_WERROR=ON "$@"
+    cmake -S cmake -B "$c_scratch/$folder" -G Ninja -DCMAKE_C_COMPILER="$CC" -DGB_WERROR="${GOFERBROKE_WARNINGS_AS_ERRORS:?}" "$@"
 }
 
 # run_unit FOLDER PROGRAM…: runs test programs, each perhaps with names of tests behind it, and counts their tests
@@ -38,7 +38,7 @@ build_tsan() { configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/
 build_user() {
     local targets=(--target goferbroke goferbroke_static)
     [ "${is_long:?}" = no ] || targets=()
-    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR=ON && cmake --build "$c_scratch/user" -j "$jobs" "${targets[@]}"
+    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR="${GOFERBROKE_WARNINGS_AS_ERRORS:?}" && cmake --build "$c_scratch/user" -j "$jobs" "${targets[@]}"
 }
 
 # Builds ahead for the next three stages. Their tests depend on real time and run alone, but the builds can overlap with other work.

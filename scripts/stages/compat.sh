@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-# The compat stage of scripts/test: programs and data of the released version must keep working.
+# Stages of scripts/test for the releases: their programs, data and nodes must keep working.
 # Tests/Compatibility/README.md describes the checks.
 # shellcheck shell=bash
 
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}" "${swift_scratch:?}" "${swift_options:?}"
 
-readonly released_commit=2b9ccf3
-# The sources, library and C example of the release. They never change, so they are built once.
-readonly released=$c_scratch/released-$released_commit
+readonly -A release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a)
+# The sources and builds of each release. They never change, so they are made once.
+readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
 # Today's library has a prefix of its own, which is rebuilt on each run so that no stale file is tested.
 readonly today=$compat_scratch/installed
@@ -23,21 +23,39 @@ install_library() {
 # library_folder PREFIX: the name depends on the distribution.
 library_folder() { dirname "$(find "$1" -name libgoferbroke.a)"; }
 
-has_history() { git cat-file -e "$released_commit^{commit}" 2>/dev/null; }
+# The functions below work on the release that their caller has in `version`, with its folder in `released`.
+
+has_history() { git cat-file -e "${release_commits[$version]}^{commit}" 2>/dev/null; }
 
 # A Git error, such as a checkout that belongs to another user, must not pass for missing history.
 git_works() { [ ! -e .git ] || git rev-parse HEAD >/dev/null; }
 
+unpack_release() {
+    [ ! -e "$released/unpacked" ] || return 0
+    mkdir -p "$released/source" && git archive "${release_commits[$version]}" | tar -x -C "$released/source" && touch "$released/unpacked"
+}
+
 build_release() {
+    local sources=("$released/source/Examples/c/node.c")
+    [ "$version" != 0.1 ] || sources+=("$released/source/Examples/c/detector.c")
     [ ! -e "$released/complete" ] || return 0
-    rm -rf "$released" && mkdir -p "$released/source" &&
-        git archive "$released_commit" | tar -x -C "$released/source" &&
-        install_library "$released/source" "$released/build" "$released/installed" || return 1
+    unpack_release && install_library "$released/source" "$released/build" "$released/installed" || return 1
     # Linked statically, so that the node cannot pick up today's library by accident.
-    gcc -std=c11 -I "$released/installed/include" "$released"/source/Examples/c/*.c \
-        "$(library_folder "$released/installed")/libgoferbroke.a" -luv -pthread -o "$released/node" &&
+    gcc -std=c11 -I "$released/installed/include" "${sources[@]}" \
+        "$(library_folder "$released/installed")/libgoferbroke.a" -luv -lcares -lssl -lcrypto -pthread -o "$released/node" &&
         touch "$released/complete"
 }
+
+# Without optimisation of the Swift code, which would triple the time.
+build_released_gofer() {
+    [ ! -x "$released/gofer" ] || return 0
+    unpack_release &&
+        GOFERBROKE_WARNINGS_AS_ERRORS=0 swift build --package-path "$released/source" -c release -Xswiftc -Onone --product gofer &&
+        cp "$released/source/.build/release/gofer" "$released/gofer"
+}
+
+# last_line: what the programs of the release print at their end.
+last_line() { if [ "$version" = 0.1 ]; then say 'compat ok'; else say ok; fi; }
 
 # prints LINE COMMAND…: the command succeeds, and this is its last line.
 prints() {
@@ -50,9 +68,9 @@ prints() {
 
 # run_c_program PREFIX: builds against the headers and library in PREFIX, then runs with today's library.
 run_c_program() {
-    gcc -Wall -Wextra -Werror -I "$1/include" Tests/Compatibility/c/compat.c -L "$(library_folder "$1")" -lgoferbroke \
+    gcc -Wall -Wextra -Werror -I "$1/include" "Tests/Compatibility/$version/c/compat.c" -L "$(library_folder "$1")" -lgoferbroke \
         -o "$compat_scratch/compat" &&
-        prints 'compat ok' env LD_LIBRARY_PATH="$(library_folder "$today")" "$compat_scratch/compat"
+        prints "$(last_line)" env LD_LIBRARY_PATH="$(library_folder "$today")" "$compat_scratch/compat"
 }
 
 run_c_name_clash() {
@@ -101,29 +119,75 @@ run_swift_program() {
     GOFERBROKE_PATH=$root build_dependent_package "$1" --product "$2" && prints "$3" "$swift_scratch/debug/$2"
 }
 
-stage_compat() {
-    local status=0 released_node=
-    rm -rf "$compat_scratch"
-    install_library "$root" "$c_scratch/user" "$today" || return 1
-    swift build --product gofer "${swift_options[@]}" || return 1
+# The program is copied, because it needs a module that points to this checkout.
+run_go_program() {
+    local folder=$compat_scratch/go
+    mkdir -p "$folder" && cp "Tests/Compatibility/$version/go/main.go" "$folder" &&
+        sed "s|=> .*|=> $root/sdk/go|" Tests/conformance/drivers/go/go.mod >"$folder/go.mod" &&
+        (use_sdk_library && CC=gcc go_in "$folder" build -race -buildvcs=false -o program && prints ok "$folder/program")
+}
 
-    git_works || return 1
+run_python_program() { (use_sdk_library && prints ok "${sdk_scratch:?}/venv/bin/python" "Tests/Compatibility/$version/python/compat.py"); }
+
+check_release() {
+    local version=$1 released=$releases/$1 status=0
     if has_history; then
         build_release || return 1
-        released_node=$released/node
-        check "C program built with the released headers" run_c_program "$released/installed" || status=1
-        check "ABI of the shared library" compare_abi || status=1
-        check "values of the public constants" compare_constants || status=1
+        check "$version: C program built with the released headers" run_c_program "$released/installed" || status=1
+        check "$version: ABI of the shared library" compare_abi || status=1
+        check "$version: values of the public constants" compare_constants || status=1
     else
-        say "skipped: the released C binary and the ABI comparison need commit $released_commit, which this checkout lacks"
+        say "skipped: the released C binary and the ABI comparison need commit ${release_commits[$version]}, which this checkout lacks"
         counted 0 0 3
     fi
-    check "C program built with today's headers" run_c_program "$today" || status=1
+    check "$version: C program built with today's headers" run_c_program "$today" || status=1
+    check "$version: Swift program" run_swift_program "Tests/Compatibility/$version/swift" Compat "$(last_line)" || status=1
+    [ "$version" != 0.1 ] || return $status
+    check "$version: Go program" run_go_program || status=1
+    check "$version: Python program" run_python_program || status=1
+    check "$version: data directory" timeout 120 python3 "Tests/Compatibility/$version/data-directory/check" || status=1
+    return $status
+}
+
+# Builds ahead for the compat stage.
+stage_compat-build() {
+    local version released
+    git_works || return 1
+    for version in "${!release_commits[@]}"; do
+        released=$releases/$version
+        ! has_history || build_release || return 1
+    done
+}
+
+stage_compat() {
+    local status=0 released_node=
+    export GOFER=${GOFER:-$(release_path gofer)} PYTHONDONTWRITEBYTECODE=1
+    [ -x "$GOFER" ] || stage_gofer || return 1
+    has_passed sdks-build || (stage_sdks-build) || return 1
+    rm -rf "$compat_scratch"
+    install_library "$root" "$c_scratch/user" "$today" && git_works || return 1
+
+    check_release 0.1 || status=1
+    check_release 0.2 || status=1
     check "C program that defines link_open" run_c_name_clash || status=1
-    check "Swift program" run_swift_program Tests/Compatibility/swift Compat 'compat ok' || status=1
     check "Swift program that defines link_open" \
         run_swift_program Tests/Compatibility/name-clash/swift NameClash 'name clash ok' || status=1
-    GOFER=$swift_scratch/debug/gofer RELEASED_C_NODE=$released_node PYTHONDONTWRITEBYTECODE=1 \
-        timeout 600 python3 Tests/integration/run.py test_compatibility || status=1
+    [ ! -x "$releases/0.1/node" ] || released_node=$releases/0.1/node
+    RELEASED_C_NODE=$released_node timeout 600 python3 Tests/integration/run.py test_compatibility || status=1
+    return $status
+}
+
+# Today's nodes beside the `gofer` of each release. Building those takes minutes, so only a long run does it.
+stage_mixed-releases() {
+    local version released status=0
+    for version in "${!release_commits[@]}"; do
+        released=$releases/$version
+        has_history || die "commit ${release_commits[$version]} is missing; fetch the whole history"
+        build_released_gofer || return 1
+    done
+    export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer
+    integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests test_rolling_upgrade \
+        test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests || status=1
+    build_asan && run_unit asan "test_transport key_updates." || status=1
     return $status
 }

@@ -11,7 +11,7 @@ readonly exempt_list=scripts/lint-exempt.txt
 # sdk/go/internal/core is generated.
 files_to_lint() {
     find . \( -name .git -o -name '.build*' -o -path './build*' -o -name __pycache__ -o -path ./sdk/go/internal/core \
-        -o -path ./Tests/Compatibility/c -o -path ./Tests/Compatibility/swift \) -prune -o -type f -printf '%P\n' |
+        -o -path './Tests/Compatibility/0.*' \) -prune -o -type f -printf '%P\n' |
         grep -vxFf "$exempt_list" | sort
 }
 

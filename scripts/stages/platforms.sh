@@ -14,19 +14,20 @@ stage_c-portable() {
         run_unit portable test_transport
 }
 
-# copy_library_headers FOLDER: those of libuv, c-ares and OpenSSL, which suit every 64-bit target. The rest of /usr/include does not.
+# copy_library_headers FOLDER: those of libuv, c-ares, ldns and OpenSSL, which suit every 64-bit target. The rest of /usr/include does not.
 copy_library_headers() {
-    mkdir -p "$1" && cp -r /usr/include/{uv,uv.h,ares*.h,openssl} "$1" && cp -r "/usr/include/$(gcc -print-multiarch)/openssl" "$1"
+    mkdir -p "$1" && cp -r /usr/include/{uv,uv.h,ares*.h,ldns,openssl} "$1" && cp -r "/usr/include/$(gcc -print-multiarch)/openssl" "$1"
 }
 
-# cross_compile TARGET: compiles every file of the core to an object file, with the warnings of cmake/CMakeLists.txt as errors.
+# cross_compile TARGET: compiles every C file of the core and the benchmarks, with the warnings of cmake/CMakeLists.txt as errors.
 cross_compile() {
     local folder=$c_scratch/cross/$1 zig
     zig=$(find "$c_scratch/zig" -type f -path '*/ziglang/zig')
-    find csrc -type d -printf "$folder/%p\0" | xargs -0 mkdir -p || return 1
-    find csrc -name '*.c' -print0 | ZIG_GLOBAL_CACHE_DIR=$folder/cache ZIG_LOCAL_CACHE_DIR=$folder/cache xargs -0 -P "$(nproc)" -I FILE \
+    find csrc Sources/CGoferBrokeBench -type d -printf "$folder/%p\0" | xargs -0 mkdir -p || return 1
+    find csrc Sources/CGoferBrokeBench -name '*.c' -print0 |
+        ZIG_GLOBAL_CACHE_DIR=$folder/cache ZIG_LOCAL_CACHE_DIR=$folder/cache xargs -0 -P "$(nproc)" -I FILE \
         "$zig" cc -target "$1" -std=gnu11 -O0 -g0 -fno-sanitize=undefined -Wall -Wextra -Wshadow -Wconversion -Werror \
-        -I include -I csrc -isystem "$c_scratch/cross/include" -c FILE -o "$folder/FILE.o"
+        -I include -I csrc -I Sources/CGoferBrokeBench/include -isystem "$c_scratch/cross/include" -c FILE -o "$folder/FILE.o"
 }
 
 stage_cross() {
@@ -37,5 +38,8 @@ stage_cross() {
     for target in "${cross_targets[@]}"; do
         check "the core compiles for $target" cross_compile "$target" || status=1
     done
+    has_passed swift-build || swift build "${swift_options[@]:?}" || return 1
+    scripts/darwin-check "${swift_scratch:?}/debug" \
+        --headers "$(find "$c_scratch/zig" -type d -name any-macos-any)" "$c_scratch/cross/include" || status=1
     return $status
 }

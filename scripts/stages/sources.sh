@@ -5,7 +5,7 @@
 stage_format() {
     local status=0 files
     # The released programs in Tests/Compatibility must stay unchanged.
-    mapfile -t files < <(find Sources Tests Examples Package.swift \( -name '.build*' -o -path Tests/Compatibility/swift \) -prune \
+    mapfile -t files < <(find Sources Tests Examples Package.swift \( -name '.build*' -o -path 'Tests/Compatibility/0.*' \) -prune \
         -o -name '*.swift' -print | sort)
     swift format lint --strict --parallel "${files[@]}" || status=1
     mapfile -t files < <(find csrc include Sources Tests/c Tests/conformance Tests/Compatibility/name-clash Examples/c Benchmarks sdk \
