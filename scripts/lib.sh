@@ -82,7 +82,7 @@ need_packages() {
     local log=$1 package missing=()
     shift
     if ! command -v dpkg-query >/dev/null || ! command -v apt-get >/dev/null; then
-        say "no apt-get here: these packages of Debian, or what is like them, must be there: $*"
+        say "there is no apt-get here; install the equivalents of these Debian packages yourself: $*"
         return 0
     fi
     for package in "$@"; do

@@ -6,6 +6,7 @@
 #include <goferbroke/node.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -21,6 +22,15 @@ static struct sockaddr_in loopback(uint16_t port)
 {
     return (struct sockaddr_in){
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+}
+
+static int open_socket(void)
+{
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    if (fd >= 0) {
+        (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
+    }
+    return fd;
 }
 
 static void send_at_once(int fd)
@@ -43,7 +53,7 @@ int gb_bench_tcp_listen(uint16_t *port)
 {
     struct sockaddr_in address = loopback(0);
     socklen_t size = sizeof address;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = open_socket();
     if (fd < 0) {
         return -1;
     }
@@ -81,7 +91,7 @@ void gb_bench_tcp_echo(uint16_t port)
 {
     struct sockaddr_in address = loopback(port);
     uint8_t message[GB_BENCH_REQUEST_SIZE];
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = open_socket();
     if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0) {
         send_at_once(fd);
         while (receive_message(fd, message) && send_message(fd, message)) {

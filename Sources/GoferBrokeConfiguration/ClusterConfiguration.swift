@@ -433,6 +433,6 @@ public struct ClusterConfiguration: KeyedConfiguration {
         .ignored("Cluster.MaxDiscoverySize", "There is no discovery phase"),
         .ignored("Cluster.MaxGossSynAck", "Frames have fixed size limits"),
         .ignored("Cluster.MaxSequenceIDPool", "Request ids are not pooled"),
-        .ignored("Cluster.EndpointsURLMap", "Nodes have no HTTP endpoints"),
+        .ignored("Cluster.EndpointsURLMap", "Use `HTTPHost` and `HTTPPort`"),
     ]
 }

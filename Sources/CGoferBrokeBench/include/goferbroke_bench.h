@@ -69,6 +69,13 @@ int gb_bench_interface_open(void);
 /* Bytes that went over its loopback interface so far, each packet once. false: unreadable. */
 bool gb_bench_interface_sent(int fd, uint64_t *bytes);
 
+/* Writes the path of this program with a NUL. Returns false if the system does not know it. */
+bool gb_bench_program_path(char *path, size_t capacity);
+/* The resident memory of a process without its code, in KiB. Returns 0 if the process is gone. */
+uint64_t gb_bench_private_kb(int32_t process);
+/* The most memory that this process ever had resident, in KiB. On Linux it includes the code. */
+uint64_t gb_bench_peak_kb(void);
+
 /* ---- Nodes of two processes ------------------------------------------------------------------ */
 
 typedef struct gb_node gb_node; /* goferbroke/node.h */

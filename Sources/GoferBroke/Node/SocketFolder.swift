@@ -11,8 +11,15 @@
 
 /// The folder that holds the client sockets of one user's nodes.
 package struct SocketFolder: Sendable, Equatable {
-    /// The longest path of a socket: `sockaddr_un` has 108 bytes with the NUL.
-    package static let pathSizeMax = 107
+    /// The longest path of a socket, without the NUL: 107 bytes on Linux, and 103 on macOS.
+    package static let pathSizeMax = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
+
+    #if os(Linux)
+        private static let rootPath = "/run/goferbroke"
+    #else
+        // macOS has no /run.
+        private static let rootPath = "/tmp/goferbroke-0"
+    #endif
 
     /// The user that this process runs as.
     package static var currentUserID: UInt32 { getuid() }
@@ -27,7 +34,7 @@ package struct SocketFolder: Sendable, Equatable {
     /// The user that must own the folder.
     package var userID: UInt32
 
-    /// `$XDG_RUNTIME_DIR/goferbroke`, else `/run/goferbroke` for root, else `/tmp/goferbroke-UID`.
+    /// `$XDG_RUNTIME_DIR/goferbroke`, else `/run/goferbroke` for root on Linux, else `/tmp/goferbroke-UID`.
     ///
     /// Root ignores a runtime directory of another user, which `su` and `sudo -E` pass on. A folder that root made there would keep that
     /// user's own nodes from starting.
@@ -39,7 +46,7 @@ package struct SocketFolder: Sendable, Equatable {
         if runtime.hasPrefix("/"), !isForeign {
             self.path = (runtime.hasSuffix("/") ? String(runtime.dropLast()) : runtime) + "/goferbroke"
         } else {
-            self.path = userID == 0 ? "/run/goferbroke" : "/tmp/goferbroke-\(userID)"
+            self.path = userID == 0 ? Self.rootPath : "/tmp/goferbroke-\(userID)"
         }
     }
 

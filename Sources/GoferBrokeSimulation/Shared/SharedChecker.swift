@@ -3,7 +3,7 @@
 
 internal import GoferBroke
 
-/// The guarantees of shared values. docs/ALGORITHM.md states them and their exemptions.
+/// The guarantees of shared values. docs/CHECKS.md states them and their exemptions.
 enum SharedCheck: String, Sendable, CaseIterable {
     /// All nodes end with the same table.
     case convergence

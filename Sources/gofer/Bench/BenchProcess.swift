@@ -2,6 +2,7 @@
 // Other processes of this program that take part in a measurement.
 
 internal import ArgumentParser
+internal import CGoferBrokeBench
 internal import Dispatch
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -56,7 +57,9 @@ final class BenchProcess {
 
     /// Unlike a `ChildProcess`, this process may share the terminal, and it chooses its own process group.
     private static func spawn(_ arguments: [String], input: Int32, output: Int32?, isSilent: Bool) throws(CommandFailure) -> Int32 {
-        let program = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
+        var path = [CChar](repeating: 0, count: Int(PATH_MAX))
+        let isKnown = gb_bench_program_path(&path, path.count)
+        let program = (isKnown ? String(validating: path.prefix { $0 != 0 }, as: UTF8.self) : nil) ?? CommandLine.arguments[0]
         func check(_ code: Int32) throws(CommandFailure) {
             guard code != 0 else { return }
             throw CommandFailure(.failed, .failed, "cannot run \(program.quoted): \(String(cString: strerror(code)))")
@@ -177,20 +180,11 @@ struct BenchChild: AsyncParsableCommand {
 /// Memory of this process.
 enum OwnMemory {
     /// What it has for itself: not its code, which all processes share.
-    static var kilobytes: Double { self.kilobytes(ofProcess: "self") }
+    static var kilobytes: Double { self.kilobytes(ofProcess: getpid()) }
 
-    /// The same for the process with this name in `/proc`.
-    static func kilobytes(ofProcess name: String) -> Double {
-        guard let text = try? String(contentsOfFile: "/proc/\(name)/statm", encoding: .utf8) else { return 0 }
-        let pages = text.split(separator: " ").compactMap { Double($0) }
-        guard pages.count > 2 else { return 0 }
-        return (pages[1] - pages[2]) * Double(sysconf(Int32(_SC_PAGESIZE))) / 1_024
-    }
+    /// The same for another process.
+    static func kilobytes(ofProcess id: Int32) -> Double { Double(gb_bench_private_kb(id)) }
 
-    /// The most that was resident, its code included. Not by `getrusage`, whose figure begins at that of the parent.
-    static var peakKilobytes: Double {
-        guard let text = try? String(contentsOfFile: "/proc/self/status", encoding: .utf8) else { return 0 }
-        let line = text.split(separator: "\n").first { $0.hasPrefix("VmHWM:") }
-        return line.flatMap { Double($0.filter(\.isNumber)) } ?? 0
-    }
+    /// The most that was resident, its code included.
+    static var peakKilobytes: Double { Double(gb_bench_peak_kb()) }
 }

@@ -61,8 +61,22 @@ struct BenchReport {
         return "\(self.bench): \(self.title)\(transport)\n" + table.rendered(for: terminal)
     }
 
+    /// False in a debug build and in that of scripts/demo. Only those evaluate the condition of an `assert`.
+    private static var isOptimised: Bool {
+        var isOptimised = true
+        func markUnoptimised() -> Bool {
+            isOptimised = false
+            return true
+        }
+        assert(markUnoptimised())
+        return isOptimised
+    }
+
     /// Writes it to standard output.
     func show(isJSON: Bool) throws {
+        if !Self.isOptimised {
+            Console.complain("gofer: this build is not optimised, so its times are too long; build with `swift build -c release`")
+        }
         try Console.write(isJSON ? self.json + "\n" : self.text(for: Terminal.current()))
     }
 }

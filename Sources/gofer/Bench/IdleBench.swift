@@ -81,12 +81,16 @@ struct BenchIdle: AsyncParsableCommand {
         report.add("nodes", Double(self.nodes))
         let processor = (after.processor - before.processor) / .microseconds(1) / nodeSeconds
         report.add("cpu_us_per_node_s", processor, beside: BenchReport.inRoundTrips(microseconds: processor, roundTrip))
-        report.add(
-            "bytes_per_node_s",
-            Double(after.interfaceBytes - before.interfaceBytes) / nodeSeconds,
-            beside: isAlone ? "with TCP and IP, on a loopback interface of its own" : "with TCP and IP, on the machine's loopback interface"
-        )
-        report.add("own_interface", isAlone ? 1 : 0, beside: isAlone ? "" : "bytes_per_node_s counts other programs too: run it as root")
+        // Only Linux has these counters.
+        if interface >= 0 {
+            report.add(
+                "bytes_per_node_s",
+                Double(after.interfaceBytes - before.interfaceBytes) / nodeSeconds,
+                beside: "with TCP and IP, on " + (isAlone ? "a loopback interface of its own" : "the machine's loopback interface")
+            )
+            let advice = isAlone ? "" : "bytes_per_node_s counts other programs too: run it as root"
+            report.add("own_interface", isAlone ? 1 : 0, beside: advice)
+        }
         report.add("payload_bytes_per_node_s", Double(after.payloadBytes - before.payloadBytes) / nodeSeconds)
         report.add("rss_kb_per_node", memory / Double(self.nodes))
         report.add("links_per_node", Double(links) / Double(self.nodes))

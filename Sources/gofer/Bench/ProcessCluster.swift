@@ -189,7 +189,7 @@ final class ProcessCluster {
     }
 
     /// The private memory of each node.
-    var kilobytes: [Double] { self.processes.map { OwnMemory.kilobytes(ofProcess: "\($0.id)") } }
+    var kilobytes: [Double] { self.processes.map { OwnMemory.kilobytes(ofProcess: $0.id) } }
 
     private func asker(_ place: Int) async throws -> NodeSession {
         if let session = self.askers[place] { return session }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks who works on each shard in `gofer simulate swarm --shards`. docs/ALGORITHM.md lists the checks.
+// Checks who works on each shard in `gofer simulate swarm --shards`. docs/CHECKS.md lists the checks.
 
 internal import GoferBrokeKit
 internal import GoferBrokeSimulation

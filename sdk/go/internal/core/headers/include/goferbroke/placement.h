@@ -2,8 +2,8 @@
 #line 1 "include/goferbroke/placement.h"
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement.h: assigns shards to members as a pure function, so that every node and every language
- * computes the same owners. docs/USES.md describes the algorithm, and Tests/Vectors/placement.txt
- * has examples. The results never change between releases. All functions are thread-safe. */
+ * computes the same owners. docs/ALGORITHM.md describes it, and Tests/Vectors/placement.txt has
+ * examples. The results never change between releases. All functions are thread-safe. */
 #ifndef GOFERBROKE_PLACEMENT_H
 #define GOFERBROKE_PLACEMENT_H
 
