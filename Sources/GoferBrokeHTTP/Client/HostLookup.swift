@@ -73,8 +73,7 @@ final class HostLookup: Sendable {
             return .failure(.cannotConnect(code == EAI_NONAME ? "the host name has no address" : "the name lookup failed: \(reason)"))
         }
         defer { freeaddrinfo(list) }
-        let entries: UnfoldFirstSequence<UnsafeMutablePointer<addrinfo>> = sequence(first: list) { $0.pointee.ai_next }
-        let addresses = entries.compactMap { entry -> SocketAddress? in
+        let addresses = sequence(first: list) { $0.pointee.ai_next }.compactMap { entry -> SocketAddress? in
             guard let address = UnsafeRawPointer(entry.pointee.ai_addr) else { return nil }
             switch entry.pointee.ai_family {
             case AF_INET: return SocketAddress(address.loadUnaligned(as: sockaddr_in.self), host: host)
