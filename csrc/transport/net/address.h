@@ -25,8 +25,6 @@ bool gb_sockaddr_parse(const char *host, uint16_t port, struct sockaddr_storage 
 void gb_host_resolve(const char *host, char *out, size_t size);
 /* The GB_SCOPE_… of a GB_ADDRESS_…. An unknown address counts as private. */
 uint8_t gb_class_scope(uint32_t address_class);
-/* LOCAL, PRIVATE or PUBLIC by the kind of address. */
-uint8_t gb_sockaddr_scope(const struct sockaddr_storage *address);
 /* As far as the text tells: a numeric address or "localhost"; PUBLIC for all other names. */
 uint8_t gb_host_scope(const char *host);
 /* A status of libuv as a sentence for operators. */

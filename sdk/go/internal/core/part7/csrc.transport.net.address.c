@@ -149,11 +149,6 @@ uint8_t gb_class_scope(uint32_t address_class)
                                                 : GB_SCOPE_PRIVATE;
 }
 
-uint8_t gb_sockaddr_scope(const struct sockaddr_storage *address)
-{
-    return gb_class_scope(class_of(address));
-}
-
 static int resolve(const char *host, uint16_t port, int flags, struct addrinfo **out)
 {
     struct addrinfo hints;
