@@ -8,6 +8,8 @@
 #include "transport/net/srv.h"
 
 #define CARES_NO_DEPRECATED
+#include <goferbroke/config.h>
+
 #include <sys/select.h> /* before ares.h, which needs it */
 
 #include <ares.h>
