@@ -4,6 +4,8 @@
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
 The command reference is compared with the help of the commands.
+
+With MANUAL_ON_HOST=1 the commands use the machine's own network. That suits the README on a disposable machine without namespaces.
 """
 
 import os
@@ -44,19 +46,23 @@ def matches(shown, output):
 
 
 class ManualTests(Case):
-    def setUp(self):
-        # The pages use fixed ports and addresses.
+    def isolate(self):
+        """The words that run a command in a network of its own, because the pages use fixed ports and addresses."""
         reason = network.obstacle()
         if reason:
             self.skipTest(f"the commands of the README and the guide are not run: {reason}")
         hosts = network.Network(1)
         self.addCleanup(hosts.close)
-        super().setUp()
         for address in ADDRESSES:
             subprocess.run([*hosts.inside(1), "ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
+        return hosts.inside(1)
+
+    def setUp(self):
+        inside = [] if os.environ.get("MANUAL_ON_HOST") else self.isolate()
+        super().setUp()
         path = f"{os.path.dirname(os.path.abspath(GOFER))}:{os.environ['PATH']}"
         self.shell = subprocess.Popen(
-            [*hosts.inside(1), "bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
+            [*inside, "bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
             cwd=self.place.folder, env={**self.place.environment, "PATH": path}, start_new_session=True,
         )
         watchdog = threading.Timer(PAGE_SECONDS, self.kill_shell)

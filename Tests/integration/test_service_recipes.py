@@ -38,9 +38,9 @@ server.serve_forever()
 """
 
 
-def recipe(heading, page="docs/SERVICES.md"):
+def recipe(heading):
     """The first code block below a heading."""
-    return re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)[1]
+    return re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```$", (ROOT / "docs/SERVICES.md").read_text(), re.M | re.S)[1]
 
 
 def dig(name, kind="A", server="127.0.0.1", port=8600):
@@ -120,18 +120,12 @@ class Isolated(Case):
 
 
 class ExampleTests(Isolated):
-    def run_example(self, text):
-        start, listing, query = text.splitlines()
+    def test_the_services_page(self):
+        start, listing, query = recipe("Services and health checks").splitlines()
         self.serve("127.0.0.1")
         self.place.run([GOFER, *start.split()[1:-1], "--seed", "localhost:8081"]).expect(r"\bjoined ")
         wait_until(lambda: re.search(r"web .*8000.* healthy", self.shell(listing)), lambda: f"web is healthy: {self.shell(listing)}")
         self.assertEqual(self.shell(query), "127.0.0.1\n")
-
-    def test_the_readme(self):
-        self.run_example(recipe("Services and DNS", "README.md"))
-
-    def test_the_services_page(self):
-        self.run_example(recipe("Services and health checks"))
 
 
 class Recipes(Isolated):

@@ -7,9 +7,9 @@
 #include "kit.h"
 #include "transport/net/srv.h"
 
-#define CARES_NO_DEPRECATED
 #include <goferbroke/config.h>
 
+#define CARES_NO_DEPRECATED
 #include <sys/select.h> /* before ares.h, which needs it */
 
 #include <ares.h>

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+# Runs the commands of the README on Linux and macOS.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: swift:6.3-bookworm
+      # The tests create network namespaces, and kill processes whose parent has ended.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility checks build earlier releases
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: scripts/demo
+      - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: .build-logs
+          include-hidden-files: true
+
+  # scripts/test needs the tools and the network namespaces of Linux.
+  macos:
+    runs-on: macos-26
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - run: brew install bash pkgconf libuv c-ares openssl@3 ldns
+      - run: scripts/demo
+      - name: The cluster, service and shared value of the README
+        run: GOFER=$PWD/.build-demo/release/gofer python3 Tests/integration/run.py test_manual.ManualTests.test_the_readme
+        env:
+          MANUAL_ON_HOST: 1
+      - run: swift build --package-path Examples/swift --product TenLines
+      - name: The C library
+        run: |
+          cmake -S cmake -B build && cmake --build build
+          sudo cmake --install build --prefix /usr/local
+          cmake -S Examples/c -B build-example -DCMAKE_PREFIX_PATH=/usr/local && cmake --build build-example
