@@ -7,6 +7,7 @@
 #define GOFERBROKE_BENCH_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define GB_BENCH_PARTICIPANTS_MAX 16000u
