@@ -247,7 +247,8 @@ if(BUILD_TESTING)
 
     foreach(layer IN LISTS GB_LAYERS)
         file(GLOB sources CONFIGURE_DEPENDS "${GB_ROOT}/Tests/c/unit/${layer}/*.c")
-        if(NOT sources)
+        # The transport's tests use system calls of Linux.
+        if(NOT sources OR (layer STREQUAL "transport" AND NOT CMAKE_SYSTEM_NAME STREQUAL "Linux"))
             continue()
         endif()
         add_executable(test_${layer} ${sources} $<TARGET_OBJECTS:gb_test_support>)

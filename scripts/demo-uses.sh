@@ -19,7 +19,7 @@ agree() {
     local number
     for number in "$@"; do wait_for "node-$number sees $# live members" has_live_members "$number" $#; done
     table=$(owners "$1")
-    [ "$(wc -l <<<"$table")" = "$shard_count" ] || fail "not every shard has one owner: $table"
+    [ "$(wc -l <<<"$table")" -eq "$shard_count" ] || fail "not every shard has one owner: $table"
     for number in "${@:2}"; do
         [ "$(owners "$number")" = "$table" ] || fail "node-$1 and node-$number compute different owners"
     done

@@ -104,6 +104,7 @@ class CTests(Case):
         self.assertIsNone(example.find(r"^member n3 (suspect|alive)"), example.text)
 
     def test_gofer_nodes_notice_a_killed_example(self):
+        self.place.detect_only_crashes()
         first, second = self.place.cluster(2)
         node = self.launch_example("example", first.address)
         for other in (first, second):

@@ -224,6 +224,7 @@ class ReloadTests(Case):
         node.expect(r"configuration not reloaded.*not a regular file")
 
     def test_a_seed_named_later_joins_two_clusters(self):
+        self.place.environment["GOFERBROKE_CLUSTER_RECONNECT_INTERVAL"] = "1h"
         first = self.place.found("n1")
         path = self.place.file("node.conf", "LogLevel = info\n")
         other = self.place.found("n2", "--config", path)
@@ -234,10 +235,10 @@ class ReloadTests(Case):
         again = self.place.launch("n2", "--node-port", own.rpartition(":")[2], "--config", self.place.file("node.conf", f"Seeds = ['{own}']\n"))
         again.expect(r"\bjoined .*members=1\b")
         self.place.file("node.conf", f"Seeds = ['{first.address}']\n")
-        # A seed's turn comes every ReconnectInterval, 10 s; a new one does not wait for it.
+        # A seed's turn comes every ReconnectInterval; a new one does not wait for it.
         again.send(signal.SIGHUP)
         again.expect(r"configuration key changed.*Seeds")
-        wait_until(lambda: alive(first) == 2 and alive(again) == 2, lambda: f"both know both:\n{again.text}", seconds=4)
+        wait_until(lambda: alive(first) == 2 and alive(again) == 2, lambda: f"both know both:\n{again.text}")
 
 
 class DataDirectoryTests(Case):

@@ -133,6 +133,7 @@ class Recipes(Isolated):
 
     def setUp(self):
         super().setUp()
+        self.place.detect_only_crashes()
         self.dns = self.place.found("proxy", "--dns", "8600")
         self.servers = {address: self.serve(address) for address in ADDRESSES}
         self.nodes = {address: self.join(address) for address in ADDRESSES}

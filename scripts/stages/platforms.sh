@@ -38,7 +38,8 @@ stage_cross() {
     for target in "${cross_targets[@]}"; do
         check "the core compiles for $target" cross_compile "$target" || status=1
     done
-    has_passed swift-build || swift build "${swift_options[@]:?}" || return 1
+    # Also after swift-build: other packages are built in the same folder, and replace its build plan.
+    swift build "${swift_options[@]:?}" || return 1
     scripts/darwin-check "${swift_scratch:?}/debug" \
         --headers "$(find "$c_scratch/zig" -type d -name any-macos-any)" "$c_scratch/cross/include" || status=1
     return $status

@@ -125,7 +125,8 @@ package final class ClientConnection {
 
     /// The next answer; nil when nobody reads `output`, a pipe or socket, any more.
     package func receive(unlessUnread output: Int32) throws(GoferBrokeError) -> Answer? {
-        try self.receive(within: nil, orUntil: output, has: 0)
+        // Linux always reports a hang-up, and macOS only on request.
+        try self.receive(within: nil, orUntil: output, has: POLLHUP)
     }
 
     /// Exchanges heartbeats until `input` can be read. No request may be open.

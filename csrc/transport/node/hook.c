@@ -45,17 +45,32 @@ bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_c
     return is_served;
 }
 
-/* 0 if the change is a deletion, or if it or a later one is still pending. */
-static uint64_t stored_version(const gb_node *node, const gb_delta *change)
+static uint64_t version_if_same(const gb_record *record, const gb_delta *change)
 {
-    if (change->type == GB_VALUE_TOMBSTONE || atomic_load(&node->pending.count) != 0) {
-        return 0;
-    }
-    const gb_record *record =
-        gb_map_get(gb_map_self(node->map), GB_LANE_USER, change->group, change->key);
     bool is_same = record != NULL && record->type == change->type &&
                    gb_slice_equal(gb_record_value(record), change->value);
     return is_same ? record->version : 0;
+}
+
+/* 0 if the change is a deletion, or if it or a later one of its key is still pending. */
+static uint64_t stored_version(gb_node *node, const gb_delta *change)
+{
+    if (change->type == GB_VALUE_TOMBSTONE) {
+        return 0;
+    }
+    /* Without pending changes the map has the newest value, and reading it needs no lock. */
+    if (atomic_load(&node->pending.count) == 0) {
+        return version_if_same(
+            gb_map_get(gb_map_self(node->map), GB_LANE_USER, change->group, change->key), change);
+    }
+    gb_record *record;
+    if (gb_node_get(node, gb_node_name(node), GB_LANE_USER, change->group, change->key, &record,
+                    NULL) != GB_OK) {
+        return 0;
+    }
+    uint64_t version = version_if_same(record, change);
+    gb_node_record_release(node, record);
+    return version;
 }
 
 gb_err gb_bridge_write(gb_node *node, gb_delta *change)

@@ -565,21 +565,21 @@ static gb_err next_failed_pass(kit *k, gb_node *node)
     }
 }
 
-/* Takes events up to the first one of `kind`. Returns how many dials ran into their timeout. */
-static int count_timeouts_before(gb_test *t, gb_node *node, uint32_t kind)
+/* Takes events up to the first one of `kind`. Returns how many passes over the addresses failed. */
+static int count_failed_passes_before(gb_test *t, gb_node *node, uint32_t kind)
 {
     int count = 0;
     for (bool is_found = false; !is_found;) {
         const gb_event *event;
         expect_ok(gb_node_event_wait(node, KIT_PATIENCE_MS, &event));
         is_found = event->kind == kind;
-        count += event->kind == GB_EVENT_SEED_FAILED && event->code == GB_ETIMEDOUT;
+        count += event->kind == GB_EVENT_SEED_FAILED && !(event->flags & GB_SEED_OTHERS_UNTRIED);
         gb_event_release(node, event);
     }
     return count;
 }
 
-GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_after_three_timeouts_at_most)
+GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_without_waiting_for_a_timeout)
 {
     enum { EACH = 10 };
     kit k;
@@ -594,8 +594,12 @@ GB_TEST(dns, a_member_behind_thirty_stale_addresses_is_joined_after_three_timeou
     }
     gb_node *member = kit_join(&k, "a", 0);
     answer_add(3, 0, gb_node_port(member), "target");
-    gb_node *node = join_service(&k);
-    expect_true(count_timeouts_before(t, node, GB_EVENT_JOINED) <= 3);
+    /* A single dial that waited for its timeout would exceed the test's patience. */
+    const gb_endpoint seed = {"_shop._tcp.test", 1};
+    gb_node_options options = kit_options("new");
+    options.settings.dial_timeout_us = 3ull * KIT_PATIENCE_MS * 1000;
+    gb_node *node = join_seeds(&k, options, &seed, 1);
+    expect_int(count_failed_passes_before(t, node, GB_EVENT_JOINED), 0);
     kit_wait_members(&k, node, GB_STATUS_ALIVE, 2);
     expect_ok(gb_node_close(node));
     expect_ok(gb_node_close(member));
@@ -636,7 +640,7 @@ GB_TEST(dns, a_name_whose_addresses_are_all_foreign_ends_a_new_node)
         foreign[i] = add_foreign(&k, 1);
     }
     gb_node *node = join_service(&k);
-    expect_int(count_timeouts_before(t, node, GB_EVENT_REJECTED), 0);
+    expect_int(count_failed_passes_before(t, node, GB_EVENT_REJECTED), 3);
     expect_ok(gb_node_close(node));
     for (int i = 0; i < COUNT; i++) {
         expect_ok(gb_node_close(foreign[i]));
