@@ -80,7 +80,7 @@ run_c_name_clash() {
 }
 
 abi_changes() {
-    abidiff "$@" --no-added-syms --drop-private-types --fail-no-debug-info \
+    abidiff "$@" --no-added-syms --drop-private-types --fail-no-debug-info --suppressions Tests/Compatibility/private.suppressions \
         --hd1 "$released/installed/include" --hd2 "$today/include" \
         "$(library_folder "$released/installed")/libgoferbroke.so" "$(library_folder "$today")/libgoferbroke.so"
 }
