@@ -8,7 +8,6 @@ import shutil
 import signal
 import socket
 import struct
-import time
 import unittest
 
 from dns_support import dig, dns_port, framed, query, serving, summary

@@ -9,7 +9,6 @@ import socketserver
 import ssl
 import sys
 import threading
-import time
 
 import network
 from support import Case, interrupt, wait_until
