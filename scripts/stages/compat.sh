@@ -6,7 +6,7 @@
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}" "${swift_scratch:?}" "${swift_options:?}"
 
-readonly -A release_commits=(['0.1']=2b9ccf3 ['0.2']=6a68d4a)
+declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a)
 # The sources and builds of each release. They never change, so they are made once.
 readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
