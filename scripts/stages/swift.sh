@@ -59,8 +59,9 @@ stage_swift-quick() {
 # Without the 64 nodes on one loop: they share the threads that the other tests have, and take minutes there.
 stage_swift-tsan() {
     export TSAN_OPTIONS=halt_on_error=1
-    swift_tests --sanitize=thread --disable-build-manifest-caching --scratch-path "$root/.build-tsan" -j "$jobs" \
-        --filter GoferBrokeTests --skip sixtyFourNodes
+    local options=(--sanitize=thread --disable-build-manifest-caching --scratch-path "$root/.build-tsan" -j "$jobs")
+    # Apart from the tests, because the first build can take all their time.
+    swift build --build-tests "${options[@]}" && swift_tests "${options[@]}" --skip-build --filter GoferBrokeTests --skip sixtyFourNodes
 }
 
 stage_gofer() { swift build -c release --product gofer -j "$jobs" "${swift_options[@]}"; }
