@@ -30,6 +30,14 @@ extension Simulation {
 
     /// In a full mesh, every two nodes that the routers allow to have a link get one within 30 s.
     func checkTraversal() {
+        // All may agree before a node has noticed that its router dropped its connections. That fault is not over yet.
+        if self.hasSeveredLink,
+            !self.run(within: .seconds(60), step: .milliseconds(250), until: { !self.hasSeveredLink && self.isAgreed() })
+        {
+            self.violate(
+                self.disagreement() ?? Violation(kind: .links, observer: "scenario", text: "a dead link is open 60 s after all agreed")
+            )
+        }
         guard self.violations.isEmpty, self.running.count <= 16 else { return }
         _ = self.run(within: .seconds(30), step: .milliseconds(250)) { self.missingLink() == nil }
         if self.violations.isEmpty, let violation = self.missingLink() { self.violate(violation) }
@@ -43,6 +51,13 @@ extension Simulation {
             place.engine?.members.count { !$0.isSelf && $0.status < .dead && $0.link == nil } ?? 0
         }
         return UInt64(10 * unlinkedCount(place) + self.running.map(unlinkedCount).reduce(0, +))
+    }
+
+    private var hasSeveredLink: Bool {
+        func isHeld(_ end: ConnectionEnd) -> Bool {
+            end.isOpen && end.node >= 0 && self.places[Int(end.node)].isRunning && self.places[Int(end.node)].life == end.life
+        }
+        return self.connections.contains { !$0.isFree && $0.isSevered && $0.ends.contains(where: isHeld) }
     }
 
     private func missingLink() -> Violation? {
