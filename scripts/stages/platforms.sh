@@ -26,7 +26,7 @@ cross_compile() {
     find csrc Sources/CGoferBrokeBench -type d -printf "$folder/%p\0" | xargs -0 mkdir -p || return 1
     find csrc Sources/CGoferBrokeBench -name '*.c' -print0 |
         ZIG_GLOBAL_CACHE_DIR=$folder/cache ZIG_LOCAL_CACHE_DIR=$folder/cache xargs -0 -P "$(nproc)" -I FILE \
-        "$zig" cc -target "$1" -std=gnu11 -O0 -g0 -fno-sanitize=undefined -Wall -Wextra -Wshadow -Wconversion -Werror \
+        "$zig" cc -target "$1" -std=gnu11 -D_GNU_SOURCE -O0 -g0 -fno-sanitize=undefined -Wall -Wextra -Wshadow -Wconversion -Werror \
         -I include -I csrc -I Sources/CGoferBrokeBench/include -isystem "$c_scratch/cross/include" -c FILE -o "$folder/FILE.o"
 }
 

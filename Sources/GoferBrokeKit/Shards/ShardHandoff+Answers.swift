@@ -6,6 +6,7 @@ internal import GoferBroke
 extension ShardHandoff {
     /// Handles a request, and returns the answer.
     mutating func answer(_ request: ShardMessage?, from peer: Peer, now: Duration) -> ShardMessage {
+        defer { self.records[peer]?.wasAnswered = true }
         if self.records[peer] == nil, request?.hasShards == true {
             self.unlisted = self.unlisted.filter { $0.peer != peer }.suffix(Self.unlistedCountMax - 1) + [(peer, now)]
         }
@@ -39,10 +40,18 @@ extension ShardHandoff {
         let owners = self.options.replicas == 1 || self.isInDoubt ? [] : self.peers.filter { self.records[$0]?.absentAfter == nil }
         for (shard, epoch) in history.enumerated() where self.options.replicas == 1 && epoch > self.ledger.entries[shard].knownEpoch {
             let wasHeld = self.ledger.entries[shard].held != .unowned || self.witnesses?.held.contains(shard) == true
-            if wasHeld || self.rivals[shard] != nil { self.rivals[shard] = epoch }
+            if wasHeld || self.rivals[shard] != nil || self.skipsHandoff(epoch, of: shard) { self.rivals[shard] = epoch }
         }
         self.ledger.merge(history, now: now) { epoch in owners.contains { Self.isEpoch(epoch, of: $0) } }
         return true
+    }
+
+    /// Whether the owner of `epoch` followed this node without asking it. When a partition heals, this node may release a shard for the
+    /// new table before it learns that the other side had it too.
+    private func skipsHandoff(_ epoch: UInt64, of shard: Int) -> Bool {
+        let entry = self.ledger.entries[shard]
+        guard entry.announcedEpoch != 0, entry.announcedEpoch == entry.knownEpoch else { return false }
+        return !self.peers.contains { Self.isEpoch(epoch, of: $0) && self.records[$0]?.wasAnswered == true }
     }
 
     func isRival(_ peer: Peer, for shard: Int) -> Bool {

@@ -59,6 +59,8 @@ struct ShardHandoff {
         var absentAfter: UInt64?
         /// It must get the history. It also does while it is not known whether it runs these shards.
         var needsGreeting = false
+        /// This node has answered it. Until then it cannot have taken over a shard from this node by a handoff.
+        var wasAnswered = false
         var isRetired = false
 
         var settings: ShardTag? { self.tag ?? self.legacy }

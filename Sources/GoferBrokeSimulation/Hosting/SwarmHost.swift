@@ -37,6 +37,8 @@ package final class SwarmHost: @unchecked Sendable {
     private var paths: [(from: UInt64, table: PathTable)] = []
     /// By slot, when its last pause ended or will end.
     private var pausedUntil: [Int32: UInt64] = [:]
+    /// By two slots in ascending order, when they were last strangers after being cut off.
+    private var strangersUntil: [[Int32]: UInt64] = [:]
 
     /// Call it after the places were added, and before the operator is made.
     init(_ simulation: Simulation, scenario: FaultScenario, application: any SwarmApplication) {
@@ -97,6 +99,7 @@ package final class SwarmHost: @unchecked Sendable {
 
     private func planCheck() {
         self.host.setTimer(after: .milliseconds(250)) { [unowned self] _ in
+            self.noteStrangers()
             self.application.check(in: self)
             self.planCheck()
         }
@@ -137,11 +140,27 @@ package final class SwarmHost: @unchecked Sendable {
         }
     }
 
+    /// Sides of a partition that were told to forget each other can meet again only through a seed, so they stay cut off while no
+    /// seed of either runs.
+    private func noteStrangers() {
+        guard self.hasFaults, self.scenario.forgetInterval > .zero else { return }
+        let running = self.simulation.running
+        let seedless = running.filter { place in !running.contains { $0 !== place && place.seeds.contains($0.slot) } }
+        for first in seedless {
+            for second in seedless where first.slot < second.slot {
+                let areStrangers = first.engine?.member(second.name) == nil && second.engine?.member(first.name) == nil
+                guard areStrangers, self.wereCutOff(first.name, second.name, since: self.now - .seconds(1)) else { continue }
+                self.strangersUntil[[first.slot, second.slot]] = self.simulation.now
+            }
+        }
+    }
+
     /// Whether, at some time since `time`, one of the two was paused for a second or more, or a path between them was split, cut or
-    /// losing more than a quarter of its packets. It follows from the injected faults alone.
+    /// losing more than a quarter of its packets, or they had no way to find each other after such a fault.
     package func wereCutOff(_ first: String, _ second: String, since time: Duration) -> Bool {
         guard let a = self.simulation.placeByName[first], let b = self.simulation.placeByName[second] else { return false }
         let (since, calmAt) = (time.positiveMicros + 1_000_000, self.scenario.calmAt.positiveMicros + 1_000_000)
+        if self.strangersUntil[[min(a, b), max(a, b)]] ?? 0 > since { return true }
         guard since < calmAt else { return false }
         if max(self.pausedUntil[a] ?? 0, self.pausedUntil[b] ?? 0) > since { return true }
         let oldest = self.paths.lastIndex { $0.from <= since } ?? 0
