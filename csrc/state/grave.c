@@ -14,6 +14,7 @@ typedef struct grave {
     uint64_t generation;
     uint64_t incarnation;
     gb_time_us until_us;
+    bool is_disputed;
     uint8_t name_size;
     uint8_t name[];
 } grave;
@@ -115,6 +116,7 @@ gb_err gb_map_bury(gb_map *map, gb_slice name, uint64_t generation, uint64_t inc
     }
     g->generation = generation;
     g->incarnation = incarnation;
+    g->is_disputed = false;
     g->until_us = until_us > g->until_us ? until_us : g->until_us;
     gb_list_remove(&g->node);
     grave_link(map, g);
@@ -137,6 +139,16 @@ bool gb_map_grave(const gb_map *map, gb_slice name, uint64_t *generation, uint64
     }
     *generation = g->generation;
     *incarnation = g->incarnation;
+    return true;
+}
+
+bool gb_map_dispute_grave(gb_map *map, gb_slice name)
+{
+    grave *g = grave_find(map, name);
+    if (g == NULL || g->is_disputed) {
+        return false;
+    }
+    g->is_disputed = true;
     return true;
 }
 

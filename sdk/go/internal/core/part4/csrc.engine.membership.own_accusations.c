@@ -58,10 +58,15 @@ void act_accuse_buried(gb_engine *e, gb_slice target, uint64_t generation, uint6
     gb_accusation standing;
     bool is_said = own_accusation(e, target, &standing) && standing.generation == generation &&
                    standing.incarnation >= incarnation;
-    if (e->has_detector && !is_said) {
+    if (!e->has_detector) {
+        return;
+    }
+    if (!is_said) {
         publish_accusation(e, target, &accusation);
-        /* It may have buried us as well, and hears nothing of ours then. A greater incarnation
-         * opens that grave. */
+    }
+    /* It may have buried us as well, and hears nothing of ours then, not even an accusation from
+     * before the burial. A greater incarnation opens that grave. */
+    if (gb_map_dispute_grave(e->map, target) || !is_said) {
         self_refute(e, e->own.incarnation);
     }
 }

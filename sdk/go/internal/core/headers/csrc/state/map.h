@@ -294,6 +294,8 @@ gb_err gb_map_bury(gb_map *map, gb_slice name, uint64_t generation, uint64_t inc
                    gb_time_us until_us);
 bool gb_map_grave(const gb_map *map, gb_slice name, uint64_t *generation, uint64_t *incarnation);
 void gb_map_open_grave(gb_map *map, gb_slice name);
+/* Notes that a peer lists the buried member as live. Returns true the first time after a burial. */
+bool gb_map_dispute_grave(gb_map *map, gb_slice name);
 void gb_map_expire_graves(gb_map *map, gb_time_us now);
 
 /* ---- Reading --------------------------------------------------------------------------------- */
