@@ -184,12 +184,15 @@ final class SharedChecker {
         }
         let removed = knowledge.floors.all.filter { !present.contains($0.number) && $0.mayBeGone(at: self.simulation.now) }
         let new = table.filter { $0.kind == .purge && !knowledge.purges.contains($0.key) }.map(\.key).sorted()
+        // Of several purges in one turn, the one that names a deletion has removed it.
+        let named = Set(new.compactMap { self.purges[$0] }.flatMap(\.purged.keys))
         for key in new {
             let purge = self.purges[key] ?? self.notePurge(key, by: process, knowing: knowledge, removing: removed, engine)
             self.simulation.tell { "\(process.place.name) has \(key)" }
             knowledge.purges.insert(key)
             knowledge.floorsOfPurgers.raise(to: purge.floorsOfPurgers)
             for write in removed where knowledge.purged[write.number] == nil && purge.purged[write.number] == nil {
+                guard !named.contains(write.number) else { continue }
                 knowledge.purged[write.number] = purge.held
             }
             for (number, seen) in purge.purged {
