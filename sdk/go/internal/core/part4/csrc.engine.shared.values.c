@@ -383,6 +383,7 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     /* The map reports when a copy expires, so the table needs no timers. */
     if (entry != NULL && !gb_record_is_visible(gb_shared_record(entry), e->now)) {
         (void)expire(e, entry); /* without memory, the next copy that expires tries again */
+        entry->has_own_copy_expired = publisher->is_self;
     }
     v->needs_rescan = v->needs_rescan || err == GB_ENOMEM;
 }

@@ -278,6 +278,10 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
         return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
     }
+    /* Perhaps no other member has the value. A purge would then cover it unseen. */
+    if (entry->copy_count == 0 && entry->has_own_copy_expired) {
+        return e->now;
+    }
     /* A joining member must not conclude that the key has no value. */
     if (place < missing || (entry->copy_count == 0 && gb_holders_has_new_link(e))) {
         return e->now;
@@ -303,6 +307,7 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
     gb_err err = GB_OK;
     if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
+        entry->has_own_copy_expired = false;
         /* The first holders of the first two domains never withdraw, so not all can at once. */
         if (own != NULL && has_enough &&
             (!is_holder || others.is_own_domain_taken ||

@@ -27,7 +27,8 @@ typedef struct gb_shared_entry {
     gb_time_us short_since; /* when it began to have too few holders; GB_NO_TIME: it has enough */
     uint16_t copies[GB_SHARED_COPIES_NOTED]; /* slots of other participants that publish it */
     uint8_t copy_count;
-    bool has_more_copies; /* `copies` was full when one came */
+    bool has_more_copies;      /* `copies` was full when one came */
+    bool has_own_copy_expired; /* and its tombstone has no holder yet */
 
     bool is_marked; /* for the table's owner; cleared when the winner changes */
 } gb_shared_entry;
