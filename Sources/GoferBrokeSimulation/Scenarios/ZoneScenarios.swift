@@ -45,12 +45,13 @@ extension Scenario {
 }
 
 extension Simulation {
-    /// Sets the one-way delay between nodes whose zones differ at present.
+    /// Sets the one-way delay between nodes whose zones differ at present. Nodes of one zone get the usual latency.
     func separateZones(by distance: Duration) {
+        let crossing = PathDelay(latency: distance, jitter: distance / 100)
         self.changePaths { paths in
             for from in self.places {
-                for to in self.places where from.zone != to.zone {
-                    paths.setDelay(PathDelay(latency: distance, jitter: distance / 100), from: from, to: to)
+                for to in self.places {
+                    paths.setDelay(from.zone == to.zone ? nil : crossing, from: from, to: to)
                 }
             }
         }

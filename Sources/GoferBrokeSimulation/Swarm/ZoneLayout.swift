@@ -18,7 +18,7 @@ struct ZoneLayout: Sendable, Hashable {
 
     /// By node. Empty if the scenario has no zones.
     var initial: [Int] = []
-    /// The one-way delay between nodes that begin in different zones. Zero leaves the scenario's latency.
+    /// The one-way delay between nodes in different zones. Zero leaves the scenario's latency.
     var distance = Duration.zero
     var changes: [Change] = []
 
@@ -59,7 +59,11 @@ struct ZoneLayout: Sendable, Hashable {
         }
         if self.distance > .zero { simulation.separateZones(by: self.distance) }
         for change in self.changes {
-            simulation.schedule(after: change.time) { $0.move($0.places[change.node], toZone: tag(change.zone)) }
+            simulation.schedule(after: change.time) {
+                $0.move($0.places[change.node], toZone: tag(change.zone))
+                // A node that stayed near its old zone would rightly request updates from there, which adds a crossing.
+                if self.distance > .zero { $0.separateZones(by: self.distance) }
+            }
         }
     }
 }
