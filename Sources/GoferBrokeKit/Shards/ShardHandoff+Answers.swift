@@ -75,9 +75,9 @@ extension ShardHandoff {
         }
     }
 
+    /// An abandoned shard stays abandoned, because an announced start is dropped if the table changes meanwhile.
     mutating func noteNewOwner(of shards: [Int]) {
         guard self.options.replicas == 1 else { return }
-        for shard in shards { self.abandoned[shard] = nil }
         for peer in self.peers { self.records[peer]?.holds?.subtract(shards) }
     }
 }
