@@ -25,8 +25,8 @@ extension Simulation {
                 let text = "knows other things than \(first.name): \(self.difference(engine, first.engine))"
                 return Violation(kind: .disagreement, observer: place.name, text: text)
             }
-            if self.options.hasConfiguration, place.configuration.configuration != first.configuration.configuration {
-                let differences = place.configuration.configuration.differences(from: first.configuration.configuration)
+            if self.options.hasConfiguration, self.configuration(at: place) != self.configuration(at: first) {
+                let differences = self.configuration(at: place).differences(from: self.configuration(at: first))
                 let words = differences.map { "\($0.key.path) \($0.text) instead of \($0.otherText)" }.joined(separator: ", ")
                 let text = "has another cluster configuration than \(first.name): \(words)"
                 return Violation(kind: .disagreement, observer: place.name, text: text)
@@ -36,6 +36,11 @@ extension Simulation {
             }
         }
         return nil
+    }
+
+    /// A node without a file keeps the settings that it was started with, for as long as the cluster has no configuration.
+    private func configuration(at place: NodePlace) -> ClusterConfiguration {
+        place.hasConfigurationFile || place.configuration.entries.count > 0 ? place.configuration.configuration : self.options.cluster
     }
 
     /// The first participant, by name, of which two nodes do not know the same.
