@@ -54,6 +54,7 @@ type Client struct {
 	pingDue    chan struct{}
 	progressed atomic.Bool // bytes have moved since the last heartbeat
 	stalled    atomic.Bool // the reader waits for a slow consumer, and so cannot see answers
+	waiting    sync.Map    // the set of exchanges that have not ended, including those that are not sent yet
 
 	gate        chan struct{} // held while a call or a stream is sent; it guards unconfirmed
 	unconfirmed int
@@ -142,7 +143,7 @@ func (c *Client) shutdown(reason error) {
 }
 
 // start sends a frame that the node will answer. It waits while the class is at its limit.
-func (c *Client) start(ctx context.Context, class class, kind byte, payload []byte) (*exchange, error) {
+func (c *Client) start(ctx context.Context, class class, patience time.Time, kind byte, payload []byte) (*exchange, error) {
 	if ctx == nil {
 		return nil, errNilContext
 	}
@@ -152,41 +153,57 @@ func (c *Client) start(ctx context.Context, class class, kind byte, payload []by
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := c.acquire(ctx, c.slots[class]); err != nil {
+	x := newExchange(c, class, patience)
+	c.waiting.Store(x, nil)
+	err := c.send(ctx, x, kind, payload)
+	x.sent <- err == nil
+	if err != nil {
+		x.end(nil, err)
 		return nil, err
 	}
-	if class != classPlain {
-		err := c.acquire(ctx, c.gate)
+	return x, nil
+}
+
+func (c *Client) send(ctx context.Context, x *exchange, kind byte, payload []byte) error {
+	if err := c.acquire(ctx, x, c.slots[x.class]); err != nil {
+		return err
+	}
+	if x.class != classPlain {
+		err := c.acquire(ctx, x, c.gate)
 		if err == nil {
 			defer func() { <-c.gate }()
-			err = c.makeRoomInQueue(ctx)
+			err = c.makeRoomInQueue(ctx, x)
 		}
 		if err != nil {
-			<-c.slots[class]
-			return nil, err
+			<-c.slots[x.class]
+			return err
 		}
 	}
-	x := newExchange(c, class)
 	if err := c.register(x); err != nil {
-		return nil, err
+		return err
 	}
 	select {
 	case c.out <- frame{kind: kind, id: x.id, payload: payload}:
-		return x, nil
+		return nil
 	case <-ctx.Done():
 		c.release(x.id)
-		return nil, ctx.Err()
+		return ctx.Err()
+	case <-x.ended:
+		c.release(x.id)
+		return x.err
 	case <-c.done:
-		return nil, c.Err()
+		return c.Err()
 	}
 }
 
-func (c *Client) acquire(ctx context.Context, semaphore chan struct{}) error {
+func (c *Client) acquire(ctx context.Context, x *exchange, semaphore chan struct{}) error {
 	select {
 	case semaphore <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	case <-x.ended:
+		return x.err
 	case <-c.done:
 		return c.Err()
 	}
@@ -194,13 +211,17 @@ func (c *Client) acquire(ctx context.Context, semaphore chan struct{}) error {
 
 // makeRoomInQueue keeps a burst of calls from filling the node's queue. A client does not see when a call leaves that
 // queue, but the node works in order, so the answer to a later plain request proves it.
-func (c *Client) makeRoomInQueue(ctx context.Context) error {
+func (c *Client) makeRoomInQueue(ctx context.Context, x *exchange) error {
 	if open := len(c.slots[classCall]) + len(c.slots[classQuery]) + len(c.slots[classStream]); open < c.unconfirmed {
 		c.unconfirmed = open
 	}
 	if c.unconfirmed >= maxUnconfirmed {
-		_, _ = c.Get(ctx, "", "system", "") // Any answer will do.
-		if err := ctx.Err(); err != nil {
+		// Any answer will do.
+		err := c.doUntil(ctx, classPlain, x.patience, "get", request{"group": "system", "key": ""}, nil)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if errors.Is(err, ErrDisconnected) {
 			return err
 		}
 		c.unconfirmed = 0

@@ -88,7 +88,7 @@ func (c *Client) WaitMembers(ctx context.Context, count int) error {
 // Only the context limits the wait.
 func (c *Client) WaitSynced(ctx context.Context) error {
 	for {
-		err := c.do(ctx, classCall, "wait_synced", request{}.withTimeout(ctx, maxTimeout), nil)
+		err := c.do(ctx, classCall, "wait_synced", request{"timeout_ms": ownTimeout(maxTimeout.Milliseconds())}, nil)
 		if !errors.Is(err, ErrTimedOut) {
 			return err
 		}
@@ -189,6 +189,13 @@ func (c *Client) Info(ctx context.Context) (Info, error) {
 func (c *Client) Leave(ctx context.Context) error {
 	if err := c.do(ctx, classPlain, "leave", nil, nil); err != nil {
 		return err
+	}
+	// Until the deadline, a disconnection because of the node's silence must not pass for the leave.
+	if patience := patienceOf(ctx, "leave", nil); !patience.IsZero() {
+		x := newExchange(c, classPlain, patience)
+		c.waiting.Store(x, nil)
+		defer x.end(nil, nil)
+		x.sent <- false
 	}
 	select {
 	case <-c.done:

@@ -26,7 +26,9 @@ type Options struct {
 	// empty by then ends with ErrSlowConsumer. The default is 2 seconds.
 	StallTimeout time.Duration
 	// HeartbeatInterval is the time between heartbeats, which keep proxies from closing the connection. If the node
-	// sends nothing for four of them while a request or stream is open, the connection ends with ErrDisconnected.
+	// sends nothing for four of them in a row, watches, event streams, servers and requests without a deadline end
+	// with ErrDisconnected, and so does the connection. A request with a deadline or a Timeout waits until then,
+	// and keeps the connection open meanwhile.
 	// The default is 5 seconds. Otherwise it must be from 10 ms to an hour.
 	HeartbeatInterval time.Duration
 }

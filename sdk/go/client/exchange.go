@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"time"
 )
 
 // itemOverhead is counted for each buffered element, so that empty elements cannot fill the memory.
@@ -14,7 +15,10 @@ type exchange struct {
 	client *Client
 	class  class
 	id     uint32
+	// patience is the time until which the exchange outlasts a silent node.
+	patience time.Time
 
+	sent     chan bool     // gets one value: whether the request was sent
 	arrived  chan struct{} // an element was added
 	taken    chan struct{} // an element was removed
 	ended    chan struct{} // closed when no more elements will be added; last and err are then final
@@ -27,9 +31,9 @@ type exchange struct {
 	err   error
 }
 
-func newExchange(c *Client, class class) *exchange {
+func newExchange(c *Client, class class, patience time.Time) *exchange {
 	return &exchange{
-		client: c, class: class,
+		client: c, class: class, patience: patience, sent: make(chan bool, 1),
 		arrived: make(chan struct{}, 1), taken: make(chan struct{}, 1),
 		ended: make(chan struct{}), finished: make(chan struct{}),
 	}
@@ -51,6 +55,7 @@ func (x *exchange) end(last []byte, err error) (first bool) {
 		return false
 	}
 	x.last, x.err = last, err
+	x.client.waiting.Delete(x)
 	close(x.ended)
 	return true
 }
@@ -67,6 +72,9 @@ func (x *exchange) abandon(err error) {
 		return
 	}
 	go func() {
+		if !<-x.sent {
+			return
+		}
 		select {
 		case x.client.out <- frame{kind: typeCancel, id: x.id, payload: []byte("{}")}:
 		case <-x.finished:

@@ -1,7 +1,10 @@
 package client
 
 import (
+	"context"
+	"fmt"
 	"math"
+	"strconv"
 	"time"
 )
 
@@ -13,13 +16,42 @@ const (
 	heartbeatID = math.MaxUint32
 	// writeChunk is the unit in which a large write shows progress.
 	writeChunk = 64 << 10
+	// deadlineGrace lets a request end with its own timeout rather than with the node's silence.
+	deadlineGrace = time.Second
 )
+
+// endlessVerbs have streams on which silence is normal, so only heartbeats can show that the node is frozen.
+var endlessVerbs = map[string]bool{
+	"watch": true, "shared_watch": true, "events": true, "user_events": true, "monitor": true, "serve": true,
+}
+
+// ownTimeout is a timeout_ms that the caller did not choose.
+type ownTimeout int64
+
+// patienceOf returns the time until which the caller wants to wait even for a silent node, or zero.
+func patienceOf(ctx context.Context, verb string, fields request) time.Time {
+	if ctx == nil || endlessVerbs[verb] {
+		return time.Time{}
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		return deadline.Add(deadlineGrace)
+	}
+	timeout, ok := fields["timeout_ms"]
+	if _, isOwn := timeout.(ownTimeout); ok && !isOwn {
+		// Call takes a number of any type.
+		if ms, err := strconv.ParseFloat(fmt.Sprint(timeout), 64); err == nil && ms > 0 {
+			return time.Now().Add(time.Duration(math.Min(ms*float64(time.Millisecond), float64(maxTimeout))) + deadlineGrace)
+		}
+	}
+	return time.Time{}
+}
 
 // heartbeatLoop sends PING even on a busy connection, because a proxy may time each direction separately. It counts
 // heartbeats instead of measuring time, so a pause of this process counts as one interval at most.
 func (c *Client) heartbeatLoop() {
 	timer := time.NewTimer(c.options.HeartbeatInterval)
 	defer timer.Stop()
+	hasGivenUp := false // on a request or stream, during this silence
 	for unanswered := 0; ; unanswered++ {
 		select {
 		case <-timer.C:
@@ -27,17 +59,39 @@ func (c *Client) heartbeatLoop() {
 		case <-c.done:
 			return
 		}
-		// A client that waits for nothing loses nothing by outlasting a pause of the node.
-		if _, open := c.lookup(heartbeatID); c.progressed.Swap(false) || c.stalled.Load() || open == 0 {
-			unanswered = 0
+		impatient, hasPatient := c.waitingExchanges()
+		// A client whose callers all accept the wait loses nothing by outlasting a pause of the node.
+		if c.progressed.Swap(false) || c.stalled.Load() || (len(impatient) == 0 && !hasGivenUp) {
+			unanswered, hasGivenUp = 0, false
 		}
 		if unanswered >= maxUnanswered {
-			c.shutdown(failure(ErrDisconnected, "the node has not answered heartbeats for %v; it is frozen or unreachable",
-				maxUnanswered*c.options.HeartbeatInterval))
-			return
+			silence := failure(ErrDisconnected, "the node has not answered heartbeats for %v; it is frozen or unreachable",
+				maxUnanswered*c.options.HeartbeatInterval)
+			if !hasPatient {
+				c.shutdown(silence)
+				return
+			}
+			for _, x := range impatient {
+				x.abandon(silence)
+			}
+			hasGivenUp = true
 		}
 		signal(c.pingDue)
 	}
+}
+
+// waitingExchanges returns the exchanges that a silent node must end, and whether others wait for their deadline.
+func (c *Client) waitingExchanges() (impatient []*exchange, hasPatient bool) {
+	now := time.Now()
+	c.waiting.Range(func(key, _ any) bool {
+		if x := key.(*exchange); now.Before(x.patience) {
+			hasPatient = true
+		} else {
+			impatient = append(impatient, x)
+		}
+		return true
+	})
+	return impatient, hasPatient
 }
 
 // progressReader reads from the node. Any bytes count as progress, because a PONG may wait behind a large frame.

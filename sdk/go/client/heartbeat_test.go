@@ -31,16 +31,62 @@ func TestStreamsCallsAndServersEndWhenTheNodeFreezes(t *testing.T) {
 	check(t, err)
 	changes, err := c.Watch(ctx, Filter{Group: "g"})
 	check(t, err)
-	go func() { called <- errorOf(c.Request(ctx, "a", "work", nil, nil)) }()
+	go func() { called <- errorOf(c.Request(context.Background(), "a", "work", nil, nil)) }()
 	<-started
 	check(t, node.process.Signal(syscall.SIGSTOP))
 	for _, err := range []error{errorOf(changes.Next()), <-called, server.Wait()} {
 		fails(t, err, ErrDisconnected)
 		equal(t, strings.Contains(err.Error(), "not answered heartbeats for 1s"), true)
 	}
+	<-c.Done()
 	check(t, node.process.Signal(syscall.SIGCONT))
 	check(t, idle.Ping(ctx))
 	fails(t, errorOf(Dial(ctx, node.socket, &Options{HeartbeatInterval: -1})), ErrBadRequest)
+}
+
+func freeze(t *testing.T, node testNode) {
+	check(t, node.process.Signal(syscall.SIGSTOP))
+	check(t, errorOf(syscall.Wait4(node.process.Pid, nil, syscall.WUNTRACED, nil)))
+}
+
+func TestRequestsWithALaterDeadlineOutlastAPauseOfTheNode(t *testing.T) {
+	ctx, _, node := oneNode(t)
+	c := dial(t, node.socket, &Options{HeartbeatInterval: testInterval})
+	freeze(t, node)
+	// The first requests take every slot of their class, so the others wait inside the client.
+	count := classLimits[classPlain] + 2
+	results := make(chan error, count+1)
+	for i := 0; i < count; i++ {
+		go func() { results <- c.Ping(ctx) }()
+	}
+	go func() {
+		results <- errorOf(c.SendEvent(context.Background(), "e", nil, &CallOptions{Timeout: time.Minute}))
+	}()
+	listing, err := c.List(ctx, Filter{Group: "g"})
+	check(t, err)
+	changes, err := c.Watch(ctx, Filter{Group: "g"})
+	check(t, err)
+	fails(t, errorOf(changes.Next()), ErrDisconnected)
+	fails(t, c.Ping(context.Background()), ErrDisconnected)
+	fails(t, c.WaitSynced(context.Background()), ErrDisconnected)
+	check(t, node.process.Signal(syscall.SIGCONT))
+	for i := 0; i < cap(results); i++ {
+		check(t, <-results)
+	}
+	check(t, errorOf(listing.All()))
+}
+
+func TestARequestThatTimedOutDoesNotEndTheConnection(t *testing.T) {
+	ctx, _, node := oneNode(t)
+	c := dial(t, node.socket, &Options{HeartbeatInterval: testInterval})
+	slower := dial(t, node.socket, &Options{HeartbeatInterval: 2 * testInterval})
+	freeze(t, node)
+	brief, cancel := context.WithTimeout(ctx, testInterval)
+	defer cancel()
+	fails(t, c.Ping(brief), context.DeadlineExceeded)
+	fails(t, slower.Ping(context.Background()), ErrDisconnected)
+	check(t, node.process.Signal(syscall.SIGCONT))
+	check(t, c.Ping(ctx))
 }
 
 // haproxy returns the address of a proxy that closes a connection when either direction is idle for 1.5 s.

@@ -92,8 +92,8 @@ func decodeAnswer(payload []byte, result any) error {
 	return unmarshal(payload, result)
 }
 
-func (c *Client) roundTrip(ctx context.Context, class class, verb string, payload []byte, result any) error {
-	x, err := c.start(ctx, class, typeRequest, payload)
+func (c *Client) roundTrip(ctx context.Context, class class, patience time.Time, verb string, payload []byte, result any) error {
+	x, err := c.start(ctx, class, patience, typeRequest, payload)
 	if err != nil {
 		return err
 	}
@@ -108,12 +108,16 @@ func (c *Client) roundTrip(ctx context.Context, class class, verb string, payloa
 // nothing then, so the request is sent again. The client limits the number of requests in that queue, but
 // large ones can still exceed its 16 MiB.
 func (c *Client) do(ctx context.Context, class class, verb string, fields request, result any) error {
+	return c.doUntil(ctx, class, patienceOf(ctx, verb, fields), verb, fields, result)
+}
+
+func (c *Client) doUntil(ctx context.Context, class class, patience time.Time, verb string, fields request, result any) error {
 	payload, err := encodeRequest(verb, fields)
 	if err != nil {
 		return err
 	}
 	for pause := time.Millisecond; ; {
-		if err := c.roundTrip(ctx, class, verb, payload, result); !errors.Is(err, ErrBusy) {
+		if err := c.roundTrip(ctx, class, patience, verb, payload, result); !errors.Is(err, ErrBusy) {
 			return err
 		}
 		if err := sleep(ctx, pause); err != nil {
@@ -183,7 +187,7 @@ func (c *Client) Call(ctx context.Context, verb string, fields map[string]any, r
 	if err != nil {
 		return err
 	}
-	return c.roundTrip(ctx, classCall, verb, payload, result)
+	return c.roundTrip(ctx, classCall, patienceOf(ctx, verb, fields), verb, payload, result)
 }
 
 // CallStream sends any verb that answers with a stream. Each element is one JSON object.
@@ -193,7 +197,7 @@ func (c *Client) CallStream(ctx context.Context, verb string, fields map[string]
 
 // Ping checks that the node still answers on this connection.
 func (c *Client) Ping(ctx context.Context) error {
-	x, err := c.start(ctx, classPlain, typePing, nil)
+	x, err := c.start(ctx, classPlain, patienceOf(ctx, "", nil), typePing, nil)
 	if err == nil {
 		_, err = x.wait(ctx)
 	}

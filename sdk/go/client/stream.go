@@ -33,7 +33,7 @@ func openStream[T any](ctx context.Context, c *Client, class class, verb string,
 	if err != nil {
 		return nil, err
 	}
-	x, err := c.start(ctx, class, typeRequest, payload)
+	x, err := c.start(ctx, class, patienceOf(ctx, verb, fields), typeRequest, payload)
 	if err != nil {
 		return nil, err
 	}
