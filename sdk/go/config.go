@@ -34,8 +34,8 @@ type Config struct {
 	OnEvent func(Event)
 
 	// OnProblem is called when a problem begins and when it ends. It runs like OnEvent, and misses
-	// reports while 1,024 wait. If it is nil, problems go to slog.Default, or before Go 1.21 to the
-	// standard logger of package log.
+	// reports while 1,024 wait. The node logs nothing by itself, so set it to LogProblem or to a
+	// function of your own.
 	OnProblem func(problem Problem, hasEnded bool)
 }
 

@@ -6,8 +6,9 @@ package goferbroke
 
 import "log"
 
-// logProblem is the default of Config.OnProblem. Its lines look like those of slog.go.
-func logProblem(p Problem, hasEnded bool) {
+// LogProblem is a function for Config.OnProblem that writes to the standard logger of package log.
+// From Go 1.21 on it writes similar lines to slog.Default.
+func LogProblem(p Problem, hasEnded bool) {
 	switch {
 	case hasEnded:
 		log.Printf("INFO problem ended problem=%s detail=%q", p.Code, p.Detail)

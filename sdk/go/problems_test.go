@@ -27,14 +27,18 @@ func (w lineWriter) Write(line []byte) (int, error) {
 }
 
 // slog.Default also writes through package log.
-func TestProblemsAreLoggedByDefault(t *testing.T) {
+func TestProblemsAreLoggedOnlyOnRequest(t *testing.T) {
 	lines := make(lineWriter, 100)
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(lines)
+	quietPath, seeds := missingSeedFile(t)
+	quiet := start(t, Config{Name: "quiet", Seeds: seeds})
+	eventually(t, "the problem begins", func() bool { return len(quiet.Problems()) > 0 })
 	path, seeds := missingSeedFile(t)
-	start(t, Config{Name: "a", Seeds: seeds})
+	start(t, Config{Name: "a", Seeds: seeds, OnProblem: LogProblem})
 	line := receive(t, lines)
 	for !strings.Contains(line, path) {
+		equal(t, strings.Contains(line, quietPath), false)
 		line = receive(t, lines)
 	}
 	for _, want := range []string{" WARN ", " problem=discovery_failed ", " advice="} {

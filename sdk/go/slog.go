@@ -69,5 +69,6 @@ func LogProblems(logger *slog.Logger) func(Problem, bool) {
 	}
 }
 
-// logProblem is the default of Config.OnProblem. It follows later calls of slog.SetDefault.
-func logProblem(p Problem, hasEnded bool) { LogProblems(nil)(p, hasEnded) }
+// LogProblem is a function for Config.OnProblem that writes to slog.Default, also after a later
+// slog.SetDefault. Before Go 1.21 it writes to the standard logger of package log.
+func LogProblem(p Problem, hasEnded bool) { LogProblems(nil)(p, hasEnded) }
