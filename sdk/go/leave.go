@@ -25,8 +25,8 @@ const announceTime = 500 * time.Millisecond
 // If ctx ends first, a node that has served calls cancels its handlers, and takes up to half a second
 // more to announce the leave. The end of a handler's own context does not count.
 //
-// A handler that calls Leave or Stop cannot answer afterwards, so its caller gets ErrHandler at
-// once. To answer first, use `go node.Stop(ctx)`.
+// A handler that calls Leave or Stop cannot answer afterwards, so its caller gets ErrMemberDied
+// at once. To answer first, use `go node.Stop(ctx)`.
 func (n *Node) Leave(ctx context.Context) error {
 	const op = "leave"
 	if hasEndedWithHandler(ctx) {
@@ -87,7 +87,7 @@ func (n *Node) awaitLeave(ctx context.Context) bool {
 		return false
 	}
 	for _, call := range n.runningCalls() {
-		n.answer(call.id, ErrHandler, "the member left before the handler answered")
+		n.answer(call.id, ErrMemberDied, "")
 		call.cancel()
 	}
 	limit := time.NewTimer(announceTime)
@@ -114,7 +114,7 @@ func (n *Node) releaseCallingHandler() {
 	self := goroutineID()
 	for _, call := range n.runningCalls() {
 		if self != 0 && call.goroutine.Load() == self {
-			n.answer(call.id, ErrHandler, "the handler stopped its node before it answered")
+			n.answer(call.id, ErrMemberDied, "")
 			n.releaseSlot(call)
 		}
 	}

@@ -34,8 +34,8 @@ func TestStopFromAHandlerDrainsTheOthers(t *testing.T) {
 		call   func(context.Context, stop)
 		answer error
 	}{
-		"own context":   {func(ctx context.Context, stop stop) { stop(ctx) }, ErrHandler},
-		"other context": {func(_ context.Context, stop stop) { stop(context.Background()) }, ErrHandler},
+		"own context":   {func(ctx context.Context, stop stop) { stop(ctx) }, ErrMemberDied},
+		"other context": {func(_ context.Context, stop stop) { stop(context.Background()) }, ErrMemberDied},
 		"goroutine":     {func(ctx context.Context, stop stop) { go stop(ctx) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestStopAnnouncesTheLeaveIfItsContextEndsTheDrain(t *testing.T) {
 	eventually(t, "b drains", func() bool { return errors.Is(errorOf(a.Request(ctx, "b", "ping", nil)), ErrNoHandler) })
 	cancel()
 	wantError(t, receive(t, stopped), context.Canceled)
-	wantError(t, receive(t, held), ErrHandler)
+	wantError(t, receive(t, held), ErrMemberDied)
 	eventually(t, "b has left", func() bool { return member(t, a, "b").Status == Left })
 }
 

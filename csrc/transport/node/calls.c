@@ -159,7 +159,8 @@ gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served)
 
 gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
 {
-    if (code != GB_OK && code != GB_EHANDLER && code != GB_ENO_HANDLER && code != GB_EOVERLOADED) {
+    if (code != GB_OK && code != GB_EHANDLER && code != GB_ENO_HANDLER && code != GB_EOVERLOADED &&
+        code != GB_EDIED) {
         return GB_EINVAL;
     }
     if (atomic_load(&node->is_closed)) {

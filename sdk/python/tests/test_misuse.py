@@ -103,7 +103,9 @@ class Misuse(NodeTest):
                 a.serve("quit", lambda _, a=a, stop=stop, stopped=stopped: (stop(a), stopped.set()))
                 work = pool.submit(b.request, "a", "work", timeout=PATIENCE)
                 self.assertTrue(started.wait(PATIENCE))
-                self.assertRaisesRegex(gb.HandlerError, "stopped its node", b.request, "a", "quit", timeout=PATIENCE)
+                with self.assertRaises(gb.CallError) as caught:
+                    b.request("a", "quit", timeout=PATIENCE)
+                self.assertEqual(caught.exception.name, "GB_EDIED")
                 self.assertFalse(stopped.is_set())
                 may_answer.set()
                 self.assertEqual(work.result(), b"True")

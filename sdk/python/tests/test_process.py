@@ -202,10 +202,11 @@ class Exits(ProcessTest):
         """))
         self.expect_left("a")
 
-    def test_an_async_node_leaves_when_its_loop_is_closed(self):
+    def test_an_async_node_that_serves_leaves_when_its_loop_is_closed(self):
         program = self.start("""
             async def start(name):
                 node = gb.AsyncNode(name, **OPTIONS)
+                node.serve("t", lambda _: None)
                 await node.wait_synced()
                 return node
             a = asyncio.run(start("a"))
@@ -217,6 +218,74 @@ class Exits(ProcessTest):
         """)
         self.expect_left("a", "b")
         self.expect_success(program)
+
+    def test_an_async_node_that_serves_nothing_outlives_its_loop(self):
+        program = self.start("""
+            async def start():
+                node = gb.AsyncNode("a", **OPTIONS)
+                await node.wait_synced()
+                return node
+            node = asyncio.run(start())
+            say(repr(node).endswith("closed>"))
+            node.set("g", "k", 1)
+            try:
+                node.serve("t", lambda _: None)
+            except RuntimeError:
+                say("refused")
+            sys.stdin.read()
+        """)
+        self.expect(program, "False")
+        self.expect(program, "refused")
+        self.until(lambda: self.peer.get("g", "k", member="a") == 1)
+        self.expect_success(program)
+        self.expect_left("a")
+
+    def test_a_program_can_cancel_handlers_between_runs_of_its_loop(self):
+        program = self.start("""
+            import logging
+            logging.getLogger("goferbroke").setLevel("ERROR")  # The cancelled handler causes a warning.
+            async def start():
+                node, started = gb.AsyncNode("a", **OPTIONS), asyncio.Event()
+                node.serve("work", lambda _: started.set() or asyncio.Future())
+                say("serving")
+                await started.wait()
+                return node
+            loop = asyncio.new_event_loop()
+            node = loop.run_until_complete(start())
+            tasks = asyncio.all_tasks(loop)
+            say(all([task.cancel() for task in tasks]))
+            loop.run_until_complete(asyncio.wait(tasks))
+            loop.run_until_complete(node.wait_synced())
+            loop.run_until_complete(node.close())
+        """)
+        self.expect(program, "serving")
+        answer = self.ask("a")
+        self.expect(program, "True")
+        self.assertRaises(gb.HandlerError, answer.result, PATIENCE)
+        self.expect_success(program)
+
+    def test_a_cancelled_close_still_waits_for_a_member_to_confirm_the_leave(self):
+        self.expect_success(self.start("""
+            import subprocess
+            PEER = "import goferbroke as gb; print(gb.Node('b', port=0, host='127.0.0.1').port, flush=True); input()"
+            async def main(peer):
+                node = gb.AsyncNode("a", **OPTIONS | {"seeds": f"127.0.0.1:{int(peer.stdout.readline())}"})
+                await node.wait_synced()
+                peer.send_signal(signal.SIGSTOP)
+                os.waitpid(peer.pid, os.WUNTRACED)
+                for seconds in (0.01, 1.5):
+                    try:
+                        await asyncio.wait_for(node.close(), seconds)
+                    except TimeoutError:
+                        say("leaving")
+                peer.send_signal(signal.SIGCONT)
+                await node.close()
+            with subprocess.Popen([sys.executable, "-c", PEER], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as peer:
+                try:
+                    asyncio.run(main(peer))
+                finally:
+                    peer.kill()
+        """), "leaving\n" * 2)
 
 
 class CtrlC(ProcessTest):

@@ -69,6 +69,23 @@ GB_TEST(drain, a_handler_that_never_answers_does_not_cost_the_leave)
     world_close(c.world);
 }
 
+GB_TEST(drain, a_call_that_the_host_gives_up_ends_with_the_member_and_frees_the_leave)
+{
+    caller c;
+    open_with_timeout(&c, t, (world_options){.node_count = 4});
+    c.is_slow[1] = true;
+    caller_start(&c, 0, caller_request(&c, 1, ""));
+    world_run(c.world, 10 * WORLD_MS);
+    leave(&c, 1);
+    expect_ok(gb_engine_answer(c.world->nodes[1].engine, c.world->now, c.held[1], GB_EDIED,
+                               gb_slice_make(NULL, 0)));
+    world_flush(c.world, 1);
+    world_run(c.world, 200 * WORLD_MS);
+    expect_true(has_left(&c, 1) && c.is_done);
+    expect_err(c.code, GB_EDIED);
+    world_close(c.world);
+}
+
 GB_TEST(drain, a_large_answer_on_a_slow_link_is_not_overtaken_by_the_leave)
 {
     for (uint32_t flags = 0; flags <= GB_CALL_IS_BULK; flags++) {

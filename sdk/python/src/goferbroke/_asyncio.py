@@ -4,6 +4,7 @@
 import asyncio
 import contextlib
 import os
+import sys
 import weakref
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any
@@ -18,13 +19,15 @@ from ._values import Payload
 
 
 class _HandlerTask(asyncio.Task[Payload | None]):
-    """asyncio.run cancels all tasks at its end, while the loop is stopped. A handler then drains with its node instead."""
+    """asyncio.run cancels all tasks at its end. A handler then drains with its node instead."""
 
     request: Request
     drain: Callable[[], None]
 
     def cancel(self, msg: Any = None) -> bool:
-        if self.done() or self.request.cancelled.is_set() or self.get_loop().is_running():
+        # A program that cancels the task itself may go on using its loop and its node.
+        is_end_of_run = sys._getframe(1).f_globals.get("__name__") == "asyncio.runners"
+        if self.done() or self.request.cancelled.is_set() or not is_end_of_run:
             return super().cancel(msg)
         self.drain()
         return False
@@ -34,7 +37,7 @@ class AsyncNode(BaseNode):
     """A member of a cluster, for asyncio. Create it in a running event loop, which then reads the node's event descriptor.
 
     The methods mean the same as those of Node. Cancelling a task cancels its call, also on the members that work on it.
-    When its event loop is closed, the node leaves and closes too.
+    When its event loop is closed, a node that serves a topic leaves and closes too, because it could never answer.
     """
 
     def _prepare(self) -> None:
@@ -67,7 +70,8 @@ class AsyncNode(BaseNode):
         def on_loop_closed() -> None:
             if process == os.getpid():
                 self._has_loop_ended = True
-                self._closer.begin(leave=True)
+                if self._server.has_work():
+                    self._closer.begin(leave=True)
                 close_file(events)
 
         # asyncio has no callback for the end of a loop, but a loop that closes drops its readers.
@@ -88,6 +92,9 @@ class AsyncNode(BaseNode):
 
     def _before_exit(self) -> None:
         self._has_loop_ended = not self._loop.is_running()
+        # Under asyncio.run, Ctrl-C reaches close() as an ordinary cancellation.
+        if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt):
+            self._closer.hurry_if_interrupted()
 
     def _while_leaving(self) -> None:
         if self._has_loop_ended:
@@ -116,7 +123,7 @@ class AsyncNode(BaseNode):
         await self.close()
 
     async def close(self, *, leave: bool = True) -> None:
-        """See Node.close. Cancelling the calling task cuts the leave short, and the node still closes."""
+        """See Node.close. Cancelling the calling task cancels the handlers, and the node still leaves and closes."""
         if leave:
             self._give_up_own_call(asyncio.current_task())
         await self._closer.close_async(leave=leave)
@@ -192,6 +199,9 @@ class AsyncNode(BaseNode):
 
         A plain function is allowed too. It runs in the event loop, so it must not block.
         """
+        self._handle.check()
+        if self._loop.is_closed():
+            raise RuntimeError("the event loop of this AsyncNode is closed, so no handler could run")
 
         async def run(request: Request) -> Payload | None:
             result = handler(request)

@@ -439,7 +439,7 @@ class BaseNode:
         self._detach()
 
     def _abandon_handlers(self) -> None:
-        self._server.abandon(b"the node stopped before the handler answered")
+        self._server.abandon()
 
     def _end_waits(self) -> None:
         error = error_for(ECLOSED, "the node is closed")

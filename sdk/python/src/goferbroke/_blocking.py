@@ -66,7 +66,7 @@ class Node(BaseNode):
         """Leaves the cluster; values can be read until close(). Returns False if no member that stays confirmed the leave.
 
         First it drains: new requests get NoHandlerError, and those that have arrived are answered. Handlers that outlast
-        LeaveTimeout are cancelled. A handler that calls this cannot answer afterwards, so its caller gets HandlerError.
+        LeaveTimeout are cancelled. A handler that calls this cannot answer afterwards, so its caller gets CallError (GB_EDIED).
         """
         self._give_up_own_call(threading.current_thread())
         return self._begin_leave().wait()

@@ -38,6 +38,7 @@ class Closer:
         self._process = os.getpid()
         self._first = threading.Lock()  # never waited for, because a signal handler may close the node
         self._deadline = math.inf
+        self._is_drain_over = False
         self._closed: Outcome[None] = Outcome("the node is still closing")
         self._errors: list[Error] = []
         self._has_caller = False  # whether a close() waits and will raise the error
@@ -71,12 +72,19 @@ class Closer:
         try:
             await self._closed.wait_async()
         except BaseException:
-            self._hurry()
+            self._end_drain()
             raise
         self._finish()
 
+    def hurry_if_interrupted(self) -> None:
+        if self._is_drain_over:
+            self._hurry()
+
+    def _end_drain(self) -> None:
+        self._has_caller, self._is_drain_over = False, True
+
     def _hurry(self) -> None:
-        self._has_caller = False
+        self._end_drain()
         self._deadline = min(self._deadline, time.monotonic() + _GRACE_SECONDS)
 
     def _finish(self) -> None:
@@ -107,7 +115,7 @@ class Closer:
             self._handle.leave()
             while not self._left.ends_within(_POLL_SECONDS) and time.monotonic() < self._deadline:
                 self._steps.while_leaving()
-                if self._deadline != math.inf:
+                if self._is_drain_over:
                     self._steps.abandon_handlers()
                 # This raises once the node has left. The event alone would not do: the thread that takes events may be waiting
                 # for a lock of the code that called close().

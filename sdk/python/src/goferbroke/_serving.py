@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from ._errors import EBUSY, EHANDLER, EINVAL, ENO_HANDLER, EOVERLOADED, ClosedError, Error, error_for
+from ._errors import EBUSY, EDIED, EHANDLER, EINVAL, ENO_HANDLER, EOVERLOADED, ClosedError, Error, error_for
 from ._events import RawEvent, log
 from ._native import Handle
 from ._types import Request
@@ -61,6 +61,10 @@ class Server:
             self._handle.serve(topic, False)
             self._services.pop(topic, None)
 
+    def has_work(self) -> bool:
+        """Whether a caller waits or may come. It takes no lock, so a finalizer can call it."""
+        return bool(self._services or self._jobs)
+
     def on_call(self, event: RawEvent) -> None:
         deadline = time.monotonic() + event.duration_us / 1e6
         request = Request(event.name, event.text, event.payload, event.context, bool(event.flags & _IS_QUERY), deadline)
@@ -101,16 +105,13 @@ class Server:
                 if runner is not None and job.runner is runner:
                     del self._jobs[job.call]
                     job.request.cancelled.set()
-                    self._answer(job.call, EHANDLER, b"the handler stopped its node before it answered")
+                    self._answer(job.call, EDIED, b"")
 
-    def abandon(self, reason: bytes) -> None:
+    def abandon(self) -> None:
         """Ends all calls, present and future, so that a leave does not wait for them. Those that never ran are safe to retry."""
         with self._lock:
             for job in list(self._jobs.values()):
-                if job.call in job.service.waiting:
-                    self._answer(job.call, ENO_HANDLER, b"")
-                else:
-                    self._answer(job.call, EHANDLER, reason)
+                self._answer(job.call, ENO_HANDLER if job.call in job.service.waiting else EDIED, b"")
             self.stop()
 
     def stop(self) -> None:

@@ -233,7 +233,8 @@ gb_err gb_engine_serve(gb_engine *e, gb_slice topic, bool is_served)
 gb_err gb_engine_answer(gb_engine *e, gb_time_us now, uint64_t id, gb_err code, gb_slice payload)
 {
     engine_at(e, now);
-    if (code != GB_OK && code != GB_EHANDLER && code != GB_ENO_HANDLER && code != GB_EOVERLOADED) {
+    if (code != GB_OK && code != GB_EHANDLER && code != GB_ENO_HANDLER && code != GB_EOVERLOADED &&
+        code != GB_EDIED) {
         return GB_EINVAL;
     }
     bool fits = payload.len <= e->settings.value_size_max;

@@ -142,7 +142,8 @@ GB_EXTERN void gb_engine_cancel(gb_engine *engine, gb_time_us now, uint64_t id);
  * answers them with GB_ENO_HANDLER. Errors: GB_ENAME, GB_EFULL (GB_TOPICS_MAX), GB_ENOMEM. */
 GB_EXTERN gb_err gb_engine_serve(gb_engine *engine, gb_slice topic, bool is_served);
 /* Answers GB_EVENT_CALL; `id` is its `call`. `code` is GB_OK, GB_EHANDLER (with a message as the
- * payload), GB_ENO_HANDLER or GB_EOVERLOADED. An answer to a call that has ended is ignored.
+ * payload), GB_ENO_HANDLER, GB_EOVERLOADED, or GB_EDIED if the host is leaving and gives up a
+ * running call. An answer to a call that has ended is ignored.
  * Errors: GB_EINVAL (`code`), GB_EVALUE_SIZE (the caller gets GB_EHANDLER instead). */
 GB_EXTERN gb_err gb_engine_answer(gb_engine *engine, gb_time_us now, uint64_t id, gb_err code,
                                   gb_slice payload);
