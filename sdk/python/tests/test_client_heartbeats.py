@@ -23,12 +23,13 @@ INTERVAL = 0.25
 
 
 class Heartbeats(ClientTest):
-    def test_streams_and_calls_end_when_the_node_freezes(self):
+    def test_streams_end_when_the_node_freezes_and_calls_wait_for_their_timeout(self):
         node = self.start()
         client, started = self.client(node.socket, heartbeat_interval=INTERVAL), queue.Queue()
-        client.serve("t", lambda request: started.put(1) or request.cancelled.wait() and None)
+        client.serve("t", lambda _: None)
         polled, writer = client.watch("g"), self.client(node.socket, heartbeat_interval=INTERVAL)
-        writer.ping()
+        reader = self.client(node.socket, heartbeat_interval=INTERVAL)
+        writer.ping(), reader.ping()
 
         async def follow():
             async with AsyncClient(node.port, heartbeat_interval=INTERVAL) as other:
@@ -42,11 +43,12 @@ class Heartbeats(ClientTest):
                     polled.get(0.01)
 
         with ThreadPoolExecutor(5) as threads, self.assertLogs("goferbroke", "WARNING") as logs:
-            waits = [threads.submit(asyncio.run, follow()), threads.submit(client.request, "a", "t", timeout=PATIENCE)]
-            started.get(timeout=PATIENCE), started.get(timeout=PATIENCE)
+            waits = [threads.submit(asyncio.run, follow())]
+            started.get(timeout=PATIENCE)
             node.process.send_signal(signal.SIGSTOP)
             os.waitpid(node.process.pid, os.WUNTRACED)
-            waits += [threads.submit(poll), threads.submit(writer.set, "g", "k", bytes(1 << 20))]
+            waits.append(threads.submit(poll))
+            write = threads.submit(writer.set, "g", "k", bytes(1 << 20), timeout=PATIENCE)
             self.assertRaises(NoNodeError, self.client(node.socket, heartbeat_interval=INTERVAL).wait_synced, 3600)
             try:
                 for wait in waits:
@@ -54,7 +56,11 @@ class Heartbeats(ClientTest):
             finally:
                 polled.close()
             self.until(lambda: any("not answered heartbeats" in line for line in logs.output))
-            node.process.send_signal(signal.SIGCONT)
+            try:
+                self.assertRaises(gb.TimedOutError, reader.call, "info", timeout=6 * INTERVAL)
+            finally:
+                node.process.send_signal(signal.SIGCONT)
+            write.result(PATIENCE)
 
     @unittest.skipUnless(shutil.which("haproxy"), "needs haproxy")
     def test_a_proxy_keeps_quiet_busy_and_unread_streams_open(self):

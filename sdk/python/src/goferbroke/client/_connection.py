@@ -42,6 +42,8 @@ class Connection:
     """Stays true if an exception, such as KeyboardInterrupt, came while receive() was waiting. No bytes are lost then."""
     is_silent = False
     """Whether the node has stopped answering heartbeats."""
+    is_patient = False
+    """Whether only the deadline ends a wait for a silent node. That suits a request, but not a stream."""
 
     def __init__(self, family: int, name: str, heartbeat_interval: float) -> None:
         self.name, self.is_local = name, family == socket.AF_UNIX
@@ -144,7 +146,7 @@ class Connection:
                 raise disconnected(f"cannot write to {self.name}: {error}") from error
             if time.monotonic() >= deadline:
                 raise self._timeout()
-            if stalls >= UNANSWERED_MAX:
+            if stalls >= UNANSWERED_MAX and not self.is_patient:
                 raise self._silence()
             stalled_at = time.monotonic() + self.heartbeat_interval
             await waiter.ready([self._socket], min(deadline, stalled_at), to_write=to_write)
@@ -155,10 +157,10 @@ class Connection:
         seconds = UNANSWERED_MAX * self.heartbeat_interval
         return disconnected(f"{self.name} has not answered heartbeats for {seconds:g} s; the node is frozen or unreachable")
 
-    async def send_heartbeat(self, waiter: Waiter) -> None:
+    async def send_heartbeat(self, waiter: Waiter, deadline: float = math.inf) -> None:
         # If this fails, the reads that follow still get the node's last answers, and then the cause.
         with contextlib.suppress(DisconnectedError):
-            await self.send(waiter, _wire.PING, b"", math.inf, _HEARTBEAT_ID)
+            await self.send(waiter, _wire.PING, b"", deadline, _HEARTBEAT_ID)
 
     async def receive(self, waiter: Waiter, deadline: float) -> _wire.Frame:
         while (frame := await self.poll(waiter, deadline)) is None:
@@ -171,10 +173,10 @@ class Connection:
         self.is_waiting = False
         # A busy stream sends heartbeats too, because a proxy may time each direction separately.
         if time.monotonic() >= self.heartbeat_due:
-            if self.is_silent or (self._unanswered >= UNANSWERED_MAX and not self._read()):
+            if self.is_silent or (self._unanswered >= UNANSWERED_MAX and not self.is_patient and not self._read()):
                 raise self._silence()
             self._unanswered += 1
-            await self.send_heartbeat(waiter)
+            await self.send_heartbeat(waiter, deadline if self.is_patient else math.inf)
             self.heartbeat_due = time.monotonic() + self.heartbeat_interval
         if (frame := self._next_frame()) is not None:
             return frame

@@ -97,6 +97,7 @@ class Operations:
             if ticket is not None:
                 await waiter.result(ticket, deadline)
             connection, is_reusable = await pool.take(deadline), False
+            connection.is_patient = True
             try:
                 if is_call:
                     fields = fields | {"timeout_ms": max(math.floor((deadline - time.monotonic()) * 1000), 1)}
@@ -436,11 +437,10 @@ class Operations:
         """Makes the node leave the cluster and stop. Returns when it has closed the connection."""
         deadline = _deadline(timeout)
         _, connection = await self._open("leave", {}, skips_first=True)
+        connection.is_patient = True
         try:
-            await connection.receive(self._waiter, deadline)
-        except DisconnectedError:
-            if connection.is_silent:
-                raise
+            with contextlib.suppress(DisconnectedError):
+                await connection.receive(self._waiter, deadline)
         finally:
             connection.close()
 
