@@ -133,7 +133,8 @@ static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
                                    GB_HOST_SIZE_MAX);
         }
     }
-    if (o->minimum_members > GB_PARTICIPANTS_MAX || (o->join_flags & ~GB_JOIN_IS_SEED) != 0) {
+    if (o->minimum_members > GB_PARTICIPANTS_MAX ||
+        (o->join_flags & ~(GB_JOIN_IS_SEED | GB_JOIN_LATE_RESTARTS)) != 0) {
         return gb_err_info_set(
             info, GB_EINVAL, 0,
             "open engine: minimum_members may be at most %d, and join_flags must be known flags",
@@ -219,6 +220,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
     e->has_detector = options->has_detector;
+    e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
+    e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS |
                   (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;

@@ -46,6 +46,9 @@ static world *open_cluster(gb_test *t, world_options options, reader *seen)
     options.on_event_user = seen;
     options.byte_rate = 1000000;
     world *w = world_open(t, &options);
+    for (uint32_t i = 0; i < options.node_count; i++) {
+        w->nodes[i].join_flags = options.has_detector ? GB_JOIN_LATE_RESTARTS : 0;
+    }
     world_start(w, 0, 0);
     start_owner(w, 0, KEY_COUNT);
     for (uint32_t i = 2; i < options.node_count; i++) {
@@ -236,6 +239,54 @@ GB_TEST(handover, a_restart_is_reported_once_with_the_tags_and_the_new_address)
             expect_str(seen[i].restart_host, "10.9.9.9");
         }
         expect_events(w, seen, 0, 0);
+        world_close(w);
+    }
+}
+
+#define LETTERS_MAX 15
+
+/* Appends a letter for each event of node 0 about the second generation of node 1. */
+static void note_restart(world_node *node, const gb_event *event, void *user)
+{
+    char *letters = user;
+    size_t length = strlen(letters);
+    if (node->index != 0 || event->generation != 2 || !gb_slice_equal(event->name, S("node-1")) ||
+        length == LETTERS_MAX) {
+        return;
+    }
+    if (event->kind == GB_EVENT_LINK_OPENED) {
+        letters[length] = 'L';
+    } else if (event->kind == GB_EVENT_MEMBER && event->change == GB_CHANGE_RESTARTED) {
+        letters[length] = 'R';
+    } else if (event->kind == GB_EVENT_MEMBER && event->change == GB_CHANGE_UPDATED &&
+               gb_slice_equal(event->host, S("10.9.9.9")) &&
+               !gb_member_is_provisional(event->flags, event->status)) {
+        letters[length] = 'U';
+    }
+}
+
+GB_TEST(handover, a_restart_precedes_the_facts_for_a_detector_and_an_update_follows)
+{
+    const struct {
+        bool has_detector;
+        uint32_t join_flags;
+        const char *expected;
+    } cases[] = {{true, 0, "RLU"}, {false, 0, "RU"}, {true, GB_JOIN_LATE_RESTARTS, "LR"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char letters[LETTERS_MAX + 1] = "";
+        world *w = world_open(t, &(world_options){.node_count = 2,
+                                                  .has_detector = cases[i].has_detector,
+                                                  .on_event = note_restart,
+                                                  .on_event_user = letters});
+        w->nodes[0].join_flags = cases[i].join_flags;
+        world_start(w, 0, 0);
+        start_owner(w, 0, 0);
+        expect_true(world_run_until(w, world_is_converged, NULL, 60 * WORLD_S));
+        leave(w);
+        (void)snprintf(w->nodes[1].host, sizeof w->nodes[1].host, "10.9.9.9");
+        start_owner(w, 0, 0);
+        world_run(w, 100 * WORLD_MS);
+        expect_str(letters, cases[i].expected);
         world_close(w);
     }
 }

@@ -225,6 +225,11 @@ void gb_engine_drain(gb_engine *e, gb_time_us now)
     }
 }
 
+void gb_engine_delay_restarts(gb_engine *e)
+{
+    e->reports_restart_early = false;
+}
+
 void gb_engine_skip_handlers(gb_engine *e)
 {
     e->drain.has_no_handlers = true;

@@ -398,6 +398,9 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     gb_free(node->allocator, lists);
     if (err == GB_OK) {
         node->map = gb_engine_map(node->engine);
+        if (node->detector != NULL) {
+            gb_engine_delay_restarts(node->engine);
+        }
         gb_node_secure_engine(node);
         gb_engine_set_strict_scope(node->engine, node->network.strict_scope);
         if (node->store != NULL) {

@@ -32,6 +32,17 @@ static void on_own_record(gb_engine *e, gb_peer *peer, const gb_record *after)
     (void)after;
 }
 
+static void report_record_after_restart(gb_engine *e, gb_peer *peer)
+{
+    if (!e->reports_restart_early) {
+        peer_notify(e, peer, GB_CHANGE_RESTARTED);
+    }
+    /* A host may take the new address from this event only. */
+    if (!e->reports_restart_alone) {
+        peer_notify(e, peer, GB_CHANGE_UPDATED);
+    }
+}
+
 static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
                            const gb_record *after)
 {
@@ -87,7 +98,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
         peer->departed_at = GB_NO_TIME; /* it refuted */
     }
     if (is_restart && peer_is_live(peer)) {
-        peer_notify(e, peer, GB_CHANGE_RESTARTED);
+        report_record_after_restart(e, peer);
         return;
     }
     announce(e, peer, is_changed);
@@ -104,6 +115,15 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
     }
 }
 
+static bool reports_tags_of(const gb_engine *e, const gb_peer *peer, const gb_event *event)
+{
+    return event != NULL && event->kind == GB_EVENT_MEMBER &&
+           (event->change == GB_CHANGE_UPDATED || event->change == GB_CHANGE_RESTARTED ||
+            (event->change == GB_CHANGE_JOINED && !peer_is_self(e, peer))) &&
+           !gb_member_is_provisional(event->flags, event->status) &&
+           gb_slice_equal(event->name, peer_name(e, peer));
+}
+
 /* One event covers all tags of a frame, since the host cannot have seen it yet. */
 static void on_tag(gb_engine *e, gb_peer *peer)
 {
@@ -111,15 +131,15 @@ static void on_tag(gb_engine *e, gb_peer *peer)
     if (!peer->has_record && !peer_is_self(e, peer)) {
         return; /* the member is reported when its record comes, which has its address */
     }
-    gb_event *last = e->output.effect_count > e->output.effect_head
-                         ? e->output.effects[e->output.effect_count - 1].event
-                         : NULL;
-    bool is_reported = last != NULL && last->kind == GB_EVENT_MEMBER &&
-                       (last->change == GB_CHANGE_UPDATED || last->change == GB_CHANGE_RESTARTED ||
-                        (last->change == GB_CHANGE_JOINED && !peer_is_self(e, peer))) &&
-                       gb_slice_equal(last->name, peer_name(e, peer));
-    if (is_reported) {
+    bool is_reported = false;
+    /* A restart can end the queue with two events about the member. */
+    for (size_t i = e->output.effect_count; i > e->output.effect_head; i--) {
+        gb_event *last = e->output.effects[i - 1].event;
+        if (!reports_tags_of(e, peer, last)) {
+            break;
+        }
         last->flags |= GB_MEMBER_MAY_HAVE_TAGS;
+        is_reported = true;
     }
     if (peer->is_announced && !is_reported) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);

@@ -137,7 +137,7 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
     e->retention.departed_check_at =
         earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
     if (peer->is_announced) {
-        peer_notify(e, peer, GB_CHANGE_UPDATED); /* the restart is reported with its record */
+        peer_notify(e, peer, e->reports_restart_early ? GB_CHANGE_RESTARTED : GB_CHANGE_UPDATED);
     }
     return GB_OK;
 }

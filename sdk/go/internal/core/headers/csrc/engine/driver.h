@@ -26,6 +26,9 @@ void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *
                            uint32_t count);
 /* Marks the present seeds as stored addresses, which never merge two unnamed clusters. */
 void gb_engine_mark_seeds_stored(gb_engine *engine);
+/* For a driver that runs the detector itself and hides provisional events from its host:
+ * GB_CHANGE_RESTARTED waits for the member's node record. */
+void gb_engine_delay_restarts(gb_engine *engine);
 
 /* The first half of gb_engine_leave, for a driver that has work to do between the two. Call
  * gb_engine_leave when gb_engine_is_drained is true after a flush. */

@@ -118,6 +118,9 @@ typedef struct gb_engine_options {
 
 /* join_flags: start a cluster once each seed has failed, instead of trying them for ever. */
 #define GB_JOIN_IS_SEED 0x01u
+/* join_flags: report a restart in one GB_CHANGE_RESTARTED, which has the new address and tags. The
+ * host's own detector learns of the generation earlier, from a provisional GB_CHANGE_UPDATED. */
+#define GB_JOIN_LATE_RESTARTS 0x02u
 
 /* Errors: GB_EINVAL (with a sentence in `info`), GB_ENAME, GB_ENOMEM. On error `out` is unchanged.
  */

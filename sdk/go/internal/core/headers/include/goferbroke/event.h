@@ -146,7 +146,9 @@ enum {
 /* gb_event.change of GB_EVENT_MEMBER */
 enum {
     GB_CHANGE_JOINED = 1,    /* its record is here for the first time */
-    GB_CHANGE_RESTARTED = 2, /* a later generation of a known name, with its address and tags */
+    GB_CHANGE_RESTARTED = 2, /* a later generation of a known name. It has the new address and tags
+                                unless it is provisional (see below). GB_CHANGE_UPDATED follows with
+                                them, except with GB_JOIN_LATE_RESTARTS */
     GB_CHANGE_UPDATED = 3,   /* addresses, flags or incarnation */
     GB_CHANGE_STATUS = 4,    /* status */
     GB_CHANGE_FORGOTTEN = 5, /* its time as dead or left is over: no longer a member */
@@ -163,15 +165,16 @@ enum {
 #define GB_MEMBER_IS_RELAYED 0x80u    /* this node's link to it goes through another member */
 /* If this is clear, the member has no tags, and a reader need not list its membership lane. */
 #define GB_MEMBER_MAY_HAVE_TAGS 0x100u
-/* A restarted member whose record and tags have not arrived yet. GB_CHANGE_RESTARTED follows,
- * unless the member has left or is dead by then. */
+/* A restarted member whose record and tags have not arrived yet. Another GB_EVENT_MEMBER follows
+ * when they have. */
 #define GB_MEMBER_AWAITS_RECORD 0x200u
 /* It has a detector, but keeps no cluster configuration; see gb_engine_keep_no_config. */
 #define GB_MEMBER_KEEPS_NO_CONFIG 0x400u
 
 /* Whether a member or its GB_EVENT_MEMBER is provisional: a live new generation that may still
  * have its former address and tags. Only hosts with a failure detector of their own get such
- * events. They are meant for the detector, and not for the application. */
+ * events. The first is GB_CHANGE_RESTARTED, or GB_CHANGE_UPDATED with GB_JOIN_LATE_RESTARTS, and it
+ * precedes all facts about that generation. */
 static inline bool gb_member_is_provisional(uint32_t flags, uint8_t status)
 {
     return (flags & GB_MEMBER_AWAITS_RECORD) != 0 && status < GB_STATUS_DEAD;

@@ -130,8 +130,10 @@ struct gb_engine {
     uint64_t instance;
     bool has_detector;
     bool keeps_no_config;
-    uint64_t features;        /* GB_FEATURE_… that this node offers */
-    _Atomic uint64_t watched; /* gb_watch_bit of what GB_EVENT_DELTA is told of; any thread */
+    bool reports_restart_early; /* with the new generation, and not with its node record */
+    bool reports_restart_alone; /* without GB_CHANGE_UPDATED after it */
+    uint64_t features;          /* GB_FEATURE_… that this node offers */
+    _Atomic uint64_t watched;   /* gb_watch_bit of what GB_EVENT_DELTA is told of; any thread */
     uint32_t link_count_max;
     gb_engine_settings settings;
     gb_address *addresses;
