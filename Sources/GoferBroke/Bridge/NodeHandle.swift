@@ -177,6 +177,7 @@ final class NodeHandle: @unchecked Sendable {
             c.data_directory = try pool.copy(directory, of: operation)
         }
         c.has_detector = true
+        c.join_flags = GB_JOIN_LATE_RESTARTS
         c.participant_count_max = options.participantCountMax
         c.link_count_max = options.linkCountMax
         c.minimum_members = options.minimumMembers

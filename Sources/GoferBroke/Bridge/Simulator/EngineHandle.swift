@@ -117,6 +117,7 @@ package final class EngineHandle {
         c.instance = options.instance
         c.seed = options.seed
         c.has_detector = options.hasDetector
+        c.join_flags = GB_JOIN_LATE_RESTARTS
         c.participant_count_max = options.participantCountMax
         c.settings = options.settings.c
         var info = gb_err_info()
