@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Commands notice a frozen node and outlast idle timeouts. A served name can be drained, or taken from a frozen client."""
+"""Streams notice a frozen node, and commands outlast idle timeouts. A served name can be drained, or taken from a frozen client."""
 
 import contextlib
 import json
@@ -12,9 +12,9 @@ import time
 import unittest
 
 from client import Client, StreamClient
-from support import GOFER, PATIENCE, Case, wait_until
+from support import GOFER, PATIENCE, Case, interrupt, wait_until
 
-# A command gives up after 4 to 5 intervals.
+# A stream ends after 4 to 5 intervals.
 INTERVAL = 0.25
 
 
@@ -40,37 +40,51 @@ class HeartbeatTests(Case):
         self.addCleanup(process.kill)
         return process
 
-    def test_every_waiting_command_ends_when_the_node_freezes(self):
+    def test_streams_end_when_the_node_freezes_and_requests_wait_for_their_timeout(self):
         lonely = self.place.found("lonely", "--minimum-members", "2")
         synced = self.command("wait", "--synced", "--timeout", "1h", node=lonely.socket)
         server = self.enterContext(StreamClient(self.node.socket))
         calls = server.send({"verb": "serve", "name": "work"})
         server.item(calls)
         streams = [self.command(*words, "--json") for words in (["watch"], ["events"], ["events", "--user"], ["monitor"])]
-        batch = self.command("set", "--batch", "--json", "--timeout", "1h")
-        batch.say('{"group":"g","key":"k","value":"second"}')
+        idle, writing = batches = [self.command("set", "--batch", "--json", "--timeout", "1h") for _ in range(2)]
+        for batch in batches:
+            batch.say('{"group":"g","key":"k","value":"second"}')
         waiting = [self.command("request", "n1", "work", "--timeout", "1h"), self.command("query", "work", "--timeout", "1h")]
-        server.item(calls), server.item(calls)
-        for process in [*streams, batch]:
+        asked = [server.item(calls) for _ in waiting]
+        for process in [*streams, *batches]:
             process.expect("{")
         # The command's first connection is brief, so one that outlasts other commands is the one that waits.
         wait_until(lambda: set.intersection(*(sockets(synced) for _ in range(3) if lonely.ask("info"))), "the wait has begun")
         for node in (self.node, lonely):
             node.send(signal.SIGSTOP)
-        late = self.command("request", "n1", "work", "--timeout", "1h")
-        for process in [*streams, batch, *waiting, synced]:
+        late = self.command("get", "n1", "g", "k", "--timeout", "1h")
+        writing.say(json.dumps({"group": "g", "key": "large", "value": "x" * 400_000}))
+        for process in streams:
             self.assertEqual(process.end(), 69, process.text)
             self.assertIn("has not answered heartbeats for 1000 ms", process.text)
-        self.assertIn("line 2 and those after it", batch.text)
-        self.assertEqual(late.end(), 69, late.text)
+        self.assert_exit(self.node.ask("members", "--timeout", f"{4 * INTERVAL * 1000:.0f}ms"), 69)
+        for node in (self.node, lonely):
+            node.send(signal.SIGCONT)
+        self.place.join("second", lonely)
+        for call in asked:
+            server.ask(verb="answer", call=call["call"], payload="done")
+        idle.say('{"group":"g","key":"other","value":"third"}')
+        for batch in batches:
+            batch.popen.stdin.close()
+        for process in [*batches, *waiting, synced, late]:
+            self.assertEqual(process.end(), 0, process.text)
 
-    def test_a_write_that_makes_no_progress_ends(self):
-        batch = self.command("set", "--batch", "--json", "--timeout", "1h")
-        batch.say('{"group":"g","key":"k","value":"second"}')
-        batch.expect("second")
-        self.node.send(signal.SIGSTOP)
-        batch.say(json.dumps({"group": "g", "key": "k", "value": "x" * 400_000}))
-        self.assertEqual(batch.end(), 69, batch.text)
+    def test_a_batch_reports_a_lost_node_only_for_a_line_that_it_cannot_set(self):
+        done, unfinished = batches = [self.command("set", "--batch", "--json") for _ in range(2)]
+        for batch in batches:
+            batch.say('{"group":"g","key":"k","value":"second"}')
+            batch.expect("second")
+        interrupt(self.node)
+        done.popen.stdin.close()
+        unfinished.say('{"group":"g","key":"k","value":"third"}')
+        self.assertEqual((done.end(), unfinished.end()), (0, 69), done.text + unfinished.text)
+        self.assertIn("line 2 and those after it", unfinished.text)
 
     @unittest.skipUnless(shutil.which("haproxy"), "needs haproxy")
     def test_quiet_busy_paused_and_blocked_commands_go_on(self):

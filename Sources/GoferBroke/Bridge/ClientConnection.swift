@@ -34,8 +34,6 @@ package final class ClientConnection {
     private let client: OpaquePointer
     private var lastRequestID: UInt32 = 0
     private var heartbeat: ClientHeartbeat
-    /// Whether the connection has failed because the node stopped answering heartbeats.
-    package private(set) var isSilent = false
 
     /// Connects and says who asks.
     ///
@@ -43,14 +41,13 @@ package final class ClientConnection {
     ///   - door: `HOST:PORT`, `[IPv6]:PORT`, or the path of a socket: anything with a `/`.
     ///   - timeout: How long that may take.
     ///   - security: The credentials for a client port. A socket needs none and ignores them.
-    ///   - heartbeat: Applies whenever the connection waits.
+    ///   - heartbeat: Sends PING whenever the connection waits, and ends a wait that has no timeout.
     package init(
         door: String,
         timeout: Duration,
         security: SecurityOptions = SecurityOptions(),
         heartbeat: ClientHeartbeat = ClientHeartbeat(interval: ClientHeartbeat.defaultInterval)
     ) throws(GoferBrokeError) {
-        let timeout = min(timeout, heartbeat.patience)
         guard !door.utf8.contains(0) else {
             throw GoferBrokeError(code: .invalidArgument, operation: "connect", reason: "the address contains a NUL byte")
         }
@@ -73,10 +70,6 @@ package final class ClientConnection {
         self.cluster = gb_client_cluster(client).text
         self.node = gb_client_node(client).text
         self.heartbeat = heartbeat
-        // The core ends a write that makes no progress for this long.
-        let (seconds, microseconds) = heartbeat.patience.clampedMicroseconds.quotientAndRemainder(dividingBy: 1_000_000)
-        var stall = timeval(tv_sec: .init(clamping: seconds), tv_usec: .init(clamping: microseconds))
-        _ = setsockopt(gb_client_fd(client), SOL_SOCKET, SO_SNDTIMEO, &stall, socklen_t(MemoryLayout<timeval>.size))
     }
 
     deinit {
@@ -120,36 +113,44 @@ package final class ClientConnection {
 
     /// The next answer; nil where none came in time. `timeout` nil waits as long as the node answers heartbeats.
     package func receive(timeout: Duration?) throws(GoferBrokeError) -> Answer? {
-        try self.receive(within: timeout, orUntil: -1, has: 0)
+        try self.receive(within: timeout, needsPongs: timeout == nil, orUntil: -1, has: 0)
     }
 
     /// The next answer; nil when nobody reads `output`, a pipe or socket, any more.
     package func receive(unlessUnread output: Int32) throws(GoferBrokeError) -> Answer? {
         // Linux always reports a hang-up, and macOS only on request.
-        try self.receive(within: nil, orUntil: output, has: POLLHUP)
+        try self.receive(within: nil, needsPongs: true, orUntil: output, has: POLLHUP)
     }
 
-    /// Exchanges heartbeats until `input` can be read. No request may be open.
-    package func idle(untilReadable input: Int32) throws(GoferBrokeError) {
-        while try self.receive(within: nil, orUntil: input, has: POLLIN) != nil {}
+    /// Exchanges heartbeats until `input` can be read or the connection fails, which the next request reports. No request may be open.
+    package func idle(untilReadable input: Int32) {
+        while (try? self.receive(within: nil, needsPongs: false, orUntil: input, has: POLLIN)) != nil {}
     }
 
     /// Sends heartbeats until `output` has room, so that a proxy keeps the connection of a slow reader open.
-    package func idle(untilWritable output: Int32) throws(GoferBrokeError) {
+    package func idle(untilWritable output: Int32) {
         while !self.wait(until: self.heartbeat.due, forNode: false, or: output, has: POLLOUT) {
-            try self.pingIfDue()
             // The answers are not being read, so their absence means nothing.
             self.heartbeat.noteInput()
+            _ = self.pingIfDue()
         }
     }
 
     /// Returns nil after the timeout, and when `other` has one of `events` or an error. A negative `other` is ignored.
-    private func receive(within timeout: Duration?, orUntil other: Int32, has events: Int32) throws(GoferBrokeError) -> Answer? {
+    private func receive(
+        within timeout: Duration?,
+        needsPongs: Bool,
+        orUntil other: Int32,
+        has events: Int32
+    ) throws(GoferBrokeError) -> Answer? {
         var deadline: ContinuousClock.Instant?
         while true {
             let answer = try self.takeAnswer()
             // A busy stream sends them too, because a proxy may time each direction separately.
-            try self.pingIfDue()
+            if !self.pingIfDue(), needsPongs {
+                let silence = "\(self.door) has not answered heartbeats for \(self.heartbeat.patience.wholeMilliseconds) ms"
+                throw GoferBrokeError(code: .timedOut, operation: "", reason: "\(silence); the node is frozen or unreachable")
+            }
             if let answer { return answer }
             // Most answers of a stream have arrived already, so the clock is read only now.
             deadline = deadline ?? timeout.map { .now + $0 }
@@ -175,17 +176,16 @@ package final class ClientConnection {
         }
     }
 
-    private func pingIfDue() throws(GoferBrokeError) {
-        guard self.heartbeat.due <= .now else { return }
-        let patience = self.heartbeat.patience
-        guard !self.heartbeat.isExhausted else {
-            self.isSilent = true
-            let silence = "\(self.door) has not answered heartbeats for \(patience.wholeMilliseconds) ms"
-            throw GoferBrokeError(code: .timedOut, operation: "", reason: "\(silence); the node is frozen or unreachable")
-        }
+    /// Returns false if one is due and the node is silent. It then sends nothing, so that PINGs never fill the socket.
+    private func pingIfDue() -> Bool {
+        guard self.heartbeat.due <= .now else { return true }
+        let isSilent = self.heartbeat.isExhausted
         self.heartbeat.notePing()
+        guard !isSilent else { return false }
+        let timeout = self.heartbeat.patience.clampedMicroseconds
         // If this fails, the next read reports why the connection has ended.
-        _ = gb_client_send(self.client, UInt8(truncatingIfNeeded: GB_FRAME_PING), 1, gb_slice(), patience.clampedMicroseconds)
+        _ = gb_client_send(self.client, UInt8(truncatingIfNeeded: GB_FRAME_PING), 1, gb_slice(), timeout)
+        return true
     }
 
     /// Returns whether `other` is ready. It may return early.

@@ -5,7 +5,7 @@
 ///
 /// It counts unanswered PINGs instead of measuring time, so a pause of the client itself counts as one interval at most.
 package struct ClientHeartbeat: Sendable {
-    /// With this interval, a client gives up 20 to 25 s after the node's last byte.
+    /// With this interval, a stream ends 20 to 25 s after the node's last byte.
     package static let defaultInterval = Duration.seconds(5)
     private static let unansweredMax = 4
 
@@ -20,10 +20,10 @@ package struct ClientHeartbeat: Sendable {
         self.due = .now + interval
     }
 
-    /// How long the first unanswered PING may wait. It also limits a handshake, and a write that makes no progress.
+    /// How long the first unanswered PING may wait.
     package var patience: Duration { self.interval * Self.unansweredMax }
 
-    /// Whether the client must give up instead of sending the next PING.
+    /// Whether the node counts as silent when the next PING is due.
     var isExhausted: Bool { self.unansweredCount >= Self.unansweredMax }
 
     /// Any bytes count, because a PONG may wait behind a large frame.

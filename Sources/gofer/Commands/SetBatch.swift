@@ -33,11 +33,11 @@ struct SetBatch {
     /// Returns at the end of the input. It throws if any line has failed.
     mutating func run(_ input: LineReader) throws(CommandFailure) {
         // Lines are sent as soon as they are read, so that the input may be a pipe that stays open.
-        try self.wait(for: input)
+        self.wait(for: input)
         while let lines = try input.nextLines() {
             for index in lines.indices { try self.add(lines[index], before: lines[(index + 1)...], input) }
             try self.send()
-            try self.wait(for: input)
+            self.wait(for: input)
         }
         let count = InfoText.count(self.setCount, self.isShared ? "shared value" : "value")
         let done = self.isShared ? "set \(count)" : "set \(count) on \(self.session.node.shown())"
@@ -51,13 +51,8 @@ struct SetBatch {
         if !self.isJSON { try Console.write(line: done) }
     }
 
-    private func wait(for input: LineReader) throws(CommandFailure) {
-        guard let descriptor = input.awaited else { return }
-        do {
-            try self.session.idle(untilReadable: descriptor)
-        } catch {
-            throw Self.interrupted(error, atLine: input.nextNumber)
-        }
+    private func wait(for input: LineReader) {
+        if let descriptor = input.awaited { self.session.idle(untilReadable: descriptor) }
     }
 
     private static func interrupted(_ failure: CommandFailure, atLine line: Int) -> CommandFailure {

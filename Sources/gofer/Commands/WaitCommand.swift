@@ -92,13 +92,11 @@ struct WaitCommand: AsyncParsableCommand {
         let timeout = min(timeout, ClientRequestMessage.callTimeoutMax)
         var message = ClientRequestMessage(.waitSynced)
         message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
-        var session: NodeSession?
         do {
-            session = try self.client.session(timeout: timeout + .seconds(1))
-            let isSynced = try session?.ask(message, SyncedAnswer.self).answer.synced == true
+            let session = try self.client.session(timeout: timeout + .seconds(1))
+            let isSynced = try session.ask(message, SyncedAnswer.self).answer.synced == true
             return isSynced ? nil : "it has not caught up with its peers"
         } catch {
-            if session?.isSilent == true { throw error }
             // The node may be restarting.
             guard error.status == .noNode || [.timedOut, .closed].contains(error.failure.code) else { throw error }
             return String(error.failure.message.trimmingPrefix("wait until the node is synced: "))

@@ -32,9 +32,6 @@ struct NodeSession {
     /// The node's name.
     var node: String { self.connection.node }
 
-    /// Whether the node has stopped answering heartbeats.
-    var isSilent: Bool { self.connection.isSilent }
-
     private static func heartbeat() throws(CommandFailure) -> ClientHeartbeat {
         let name = "GOFER_HEARTBEAT_INTERVAL"
         guard let text = Environment.all[name], !text.isEmpty else { return ClientHeartbeat(interval: ClientHeartbeat.defaultInterval) }
@@ -43,13 +40,9 @@ struct NodeSession {
         return ClientHeartbeat(interval: .milliseconds(milliseconds))
     }
 
-    /// Waits until `input` can be read, and throws if the node is lost meanwhile.
-    func idle(untilReadable input: Int32) throws(CommandFailure) {
-        do {
-            try self.connection.idle(untilReadable: input)
-        } catch {
-            throw NodeSession.lost(error)
-        }
+    /// Keeps the connection open until `input` can be read. If the node is lost meanwhile, the next request reports that.
+    func idle(untilReadable input: Int32) {
+        self.connection.idle(untilReadable: input)
     }
 
     /// Asks and waits for the one answer.
@@ -185,7 +178,7 @@ struct NodeSession {
             do throws(GoferBrokeError) {
                 guard let next = try self.connection.receive(unlessUnread: output ?? -1) else { Console.endUnread() }
                 frame = next
-                if let output, !frame.isLast { try self.connection.idle(untilWritable: output) }
+                if let output, !frame.isLast { self.connection.idle(untilWritable: output) }
             } catch {
                 throw NodeSession.lost(error)
             }
@@ -207,7 +200,7 @@ struct NodeSession {
             do {
                 guard try self.connection.receive(timeout: clock.now.duration(to: deadline)) != nil else { return false }
             } catch {
-                return !self.isSilent
+                return true
             }
         }
         return false

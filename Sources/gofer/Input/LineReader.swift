@@ -51,9 +51,6 @@ final class LineReader {
     /// The descriptor that ``nextLines()`` would wait for; nil if it would not wait.
     var awaited: Int32? { self.hasEnded || !self.ahead.isEmpty ? nil : self.descriptor.rawValue }
 
-    /// The number of the first line that has not been returned yet.
-    var nextNumber: Int { self.ahead.first?.number ?? self.current.number }
-
     /// Waits for input, and returns the lines that it completes, which may be none. Returns nil after the end.
     func nextLines() throws(CommandFailure) -> [Line]? {
         defer { self.ahead = [] }

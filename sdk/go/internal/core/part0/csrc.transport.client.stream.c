@@ -11,7 +11,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <sys/socket.h>
-#include <sys/time.h>
 #include <unistd.h>
 
 void gb_stream_init(gb_stream *stream, const gb_allocator *allocator)
@@ -29,18 +28,6 @@ void gb_stream_deinit(gb_stream *stream)
     gb_out_deinit(&stream->wire);
 }
 
-/* SO_SNDTIMEO limits each wait for room, as it would on a blocking socket. That ends a write to a
- * frozen node early, without limiting a large write on a slow path. */
-static uint64_t stall_deadline(int fd, uint64_t deadline)
-{
-    struct timeval limit = {0};
-    socklen_t size = sizeof limit;
-    (void)getsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, &size);
-    uint64_t limit_us = (uint64_t)limit.tv_sec * 1000000 + (uint64_t)limit.tv_usec;
-    uint64_t stalled = limit_us == 0 ? deadline : gb_deadline_after(limit_us);
-    return stalled < deadline ? stalled : deadline;
-}
-
 static gb_err send_all(int fd, gb_slice bytes, uint64_t deadline)
 {
     while (bytes.len > 0) {
@@ -49,7 +36,7 @@ static gb_err send_all(int fd, gb_slice bytes, uint64_t deadline)
             bytes.base += sent;
             bytes.len -= (size_t)sent;
         } else if (errno == EAGAIN || errno == EWOULDBLOCK) {
-            gb_err err = gb_socket_wait(fd, POLLOUT, stall_deadline(fd, deadline));
+            gb_err err = gb_socket_wait(fd, POLLOUT, deadline);
             if (err != GB_OK) {
                 return err;
             }
