@@ -46,10 +46,13 @@ struct SecurityCommandTests {
         #expect(failure?.status == .configuration)
     }
 
-    @Test func aMissingSecretIsATemporaryFailure() throws {
+    @Test(arguments: [false, true])
+    func aMissingSecretIsATemporaryFailureIfItMayComeLate(isLate: Bool) throws {
         let settings = try self.settings(["--cluster-key-file", "/nonexistent/key"])
-        let failure = #expect(throws: CommandFailure.self) { try NodeCommand.makeNode(settings, logger: self.sink().logger(label: "x")) }
-        #expect(failure?.status == .temporary)
+        let failure = #expect(throws: CommandFailure.self) {
+            try NodeCommand.makeNode(settings, hasLateCredentials: isLate, logger: self.sink().logger(label: "x"))
+        }
+        #expect(failure?.status == (isLate ? .temporary : .configuration))
     }
 
     @Test func aReloadAppliesAllSecurityKeysOrNone() async throws {

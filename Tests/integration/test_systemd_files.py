@@ -30,8 +30,11 @@ class ConfigurationTests(Case):
 
     def test_the_unit_waits_for_the_clock_and_for_credentials(self):
         unit = dict(re.findall(r"(?m)^(\w+)=(.*)$", (FOLDER / "gofer.service").read_text()))
-        status = self.place.gofer("node", "--node-port", "0", "--cluster-key-file", str(self.place.folder / "unmounted")).code
-        self.assertNotIn(str(status), ["0", *unit["RestartPreventExitStatus"].split()])
+        self.place.environment["HOSTNAME"] = "host-1"
+        command = unit["ExecStart"].replace("/etc/gofer", str(FOLDER)).split()[1:]
+        unmounted = ("--cluster-key-file", str(self.place.folder / "unmounted"), "--data-directory", str(self.place.folder / "data"))
+        self.assert_exit(self.place.gofer(*command, "--node-port", "0", *unmounted), 75, "unmounted")
+        self.assertNotIn("75", unit["RestartPreventExitStatus"].split())
         self.assertEqual((unit["Restart"], unit["StartLimitIntervalSec"]), ("on-failure", "0"))
         self.assertIn("time-sync.target", unit["After"].split())
 

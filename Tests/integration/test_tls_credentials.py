@@ -115,7 +115,9 @@ class StartTests(TLSCase):
             (["--client-token-file", str(self.folder / "unmounted/tokens")], "unmounted/tokens"),
         ):
             with self.subTest(cause=cause):
-                self.assert_exit(self.place.gofer("node", "--name", "n1", "--cluster", "test", "--node-port", "0", *flags), 75, cause)
+                command = ("node", "--name", "n1", "--cluster", "test", "--node-port", "0", *flags)
+                self.assert_exit(self.place.gofer(*command), 75 if "not yet valid" in cause else 78, cause)
+                self.assert_exit(self.place.gofer(*command, "--late-credentials"), 75, cause)
 
     def test_expiry_is_a_problem_in_the_last_fifth_of_the_lifetime(self):
         old_ca = Authority(self.folder, "Old CA", validity=(-90 * DAY, 10 * DAY))

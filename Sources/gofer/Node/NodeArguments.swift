@@ -14,7 +14,7 @@ enum NodeArguments {
         "check-tls-ca", "dns", "dns-domain", "dns-ttl",
     ]
     /// The options of `gofer node` that take no value.
-    static let switches = ["no-relay", "http-tls", "no-check-tls-verify", "show-config", "json", "help"]
+    static let switches = ["no-relay", "http-tls", "no-check-tls-verify", "late-credentials", "show-config", "json", "help"]
     /// The flags of the Go program and of Serf that have another name here.
     private static let renamed = ["routes": "seed", "nodeconfig": "config", "eventhandler": "handler"]
 

@@ -28,6 +28,7 @@ extension NodeCommand {
         (security.tlsCa, security.tlsCert, security.tlsKey) = (last("tls-ca"), last("tls-cert"), last("tls-key"))
         (security.tlsKeyPasswordFile, security.tlsCrl) = (last("tls-key-password-file"), last("tls-crl"))
         (security.tlsIdentity, security.clientTokenFile) = (last("tls-identity"), last("client-token-file"))
+        security.lateCredentials = has("late-credentials")
 
         self.init()
         (self.go, self.services, self.security) = (go, services, security)

@@ -210,7 +210,7 @@ struct NodeCommand: AsyncParsableCommand {
         let start = try NodeServices.Start(settings.node.configuration)
         var tagged = settings
         tagged.node.configuration.tags = start.tags
-        let node = try NodeCommand.makeNode(tagged, logger: logger)
+        let node = try NodeCommand.makeNode(tagged, hasLateCredentials: self.security.lateCredentials, logger: logger)
         tracing?.start(on: node)
         let services: NodeServices
         do {
@@ -272,13 +272,11 @@ struct NodeCommand: AsyncParsableCommand {
         return explained
     }
 
-    /// A credential file is missing or empty, or a certificate is not yet valid. See `gb_security_check`.
-    private static let temporaryCodes: Set<Int32> = [-ENOENT, -ENODATA, -EAGAIN]
-
     /// A node that listens, or why not.
     static func makeNode(
         _ settings: NodeSettings,
         folder: SocketFolder = SocketFolder(),
+        hasLateCredentials: Bool = false,
         logger: Logger
     ) throws(CommandFailure) -> GossipNode {
         if case .automatic = settings.node.configuration.clientSocket { try folder.prepare() }
@@ -286,8 +284,10 @@ struct NodeCommand: AsyncParsableCommand {
         do {
             return try GossipNode(configuration: configuration, logger: logger)
         } catch {
+            // See `gb_security_check`. Time cures an early certificate, but a missing or empty file may be a mistake.
+            let temporaryCodes: [Int32?] = hasLateCredentials ? [-EAGAIN, -ENOENT, -ENODATA] : [-EAGAIN]
             switch error.code {
-            case .tls where NodeCommand.temporaryCodes.contains(error.systemCode ?? 0):
+            case .tls where temporaryCodes.contains(error.systemCode):
                 throw CommandFailure(.temporary, .configuration, error.description)
             case .configuration, .tls: throw CommandFailure(.configuration, .configuration, error.description)
             case .invalidArgument where (try? SecurityOptions(settings.node.configuration).check()) == nil:
