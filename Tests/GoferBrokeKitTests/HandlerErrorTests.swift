@@ -24,7 +24,7 @@ private struct Text: Error, CustomStringConvertible { let description: String }
 
 @Suite struct HandlerErrorTests {
     private func received(_ error: any Error) -> GoferBrokeError {
-        let message = EncodedError.message(for: error)
+        let message = EncodedError.message(for: error, isTyped: true)
         #expect(message.utf8.count <= 1_024)
         return GoferBrokeError(handlerMessage: message)
     }
@@ -50,13 +50,14 @@ private struct Text: Error, CustomStringConvertible { let description: String }
     }
 
     @Test func theMessageIsReadableAndStable() {
-        #expect(EncodedError.message(for: Order.Failure.soldOut) == #"soldOut [error@7 Order.Failure {"soldOut":{}}]"#)
-        #expect(EncodedError.message(for: Text(description: "no disk")) == "no disk")
+        #expect(EncodedError.message(for: Order.Failure.soldOut, isTyped: true) == #"soldOut [error@7 Order.Failure {"soldOut":{}}]"#)
+        #expect(EncodedError.message(for: Text(description: "no disk"), isTyped: true) == "no disk")
+        #expect(EncodedError.message(for: Order.Failure.soldOut, isTyped: false) == "soldOut")
         #expect(EncodedError.name(of: Wrapped<[String: Order.Failure]>.self) == "Wrapped<Dictionary<String,Order.Failure>>")
     }
 
     @Test func quotedTextIsNeverTakenForAnError() {
-        let message = EncodedError.message(for: Order.Failure.soldOut)
+        let message = EncodedError.message(for: Order.Failure.soldOut, isTyped: true)
         #expect(self.received(Text(description: message)).handlerErrorTypeName == nil)
         #expect(GoferBrokeError(handlerMessage: "request buy: \(message)").handlerErrorTypeName == nil)
         #expect(self.received(Order.Failure.invalid(message)).handlerError(as: Order.Failure.self) == .invalid(message))

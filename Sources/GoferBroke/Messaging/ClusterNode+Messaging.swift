@@ -15,7 +15,7 @@ extension ClusterNode {
     /// To refuse a call before doing any work, make and throw a ``GoferBrokeError`` with the code `noHandler` or `overloaded`; the
     /// caller gets that code and may retry. For any other error, including those of the handler's own calls, and for a payload that is
     /// not an `Input`, the caller gets `handlerFailed` with the first 1,024 bytes of the description. A `Codable` error also
-    /// travels as JSON, within those bytes; see ``GoferBrokeError/handlerError(as:)``.
+    /// travels to Swift callers as JSON, within those bytes; see ``GoferBrokeError/handlerError(as:)``.
     ///
     /// - Throws: ``GoferBrokeError``: `invalidName`, `busy` if the name has a handler, `queueFull` beyond 256 names, `closed`.
     ///   A ``GossipNode`` answers `gofer.inspect` itself, so that name is `busy`.

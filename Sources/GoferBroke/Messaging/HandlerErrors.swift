@@ -44,9 +44,12 @@ extension ClusterNode {
 
 /// A `Codable` error as it travels after its description: `soldOut [error@7 OrderError {"soldOut":{}}]`.
 ///
-/// The message stays readable text for callers that do not know this form. The number is the description's size in bytes. It no longer
-/// fits once another handler has quoted the message in an error of its own, so that error is not taken for this one.
+/// The number is the description's size in bytes. It no longer fits once another handler has quoted the message in an error of its own,
+/// so that error is not taken for this one.
 struct EncodedError: Sendable, Hashable {
+    /// The first line of a call's context if the caller reads this form. Other callers would show it to their users.
+    static let acceptance = Array("typed=1\n".utf8)
+
     /// The lowest `Cluster.MaxValueSize`, so a message fits in every cluster.
     private static let messageSizeMax = 1_024
     /// For the name and the JSON together. It leaves about 100 bytes for the description.
@@ -57,11 +60,11 @@ struct EncodedError: Sendable, Hashable {
     let typeName: String
     let json: String
 
-    /// The message that the caller gets for a handler's error.
-    static func message(for error: any Error) -> String {
+    /// The message that the caller gets for a handler's error. `isTyped` says that the caller reads this form.
+    static func message(for error: any Error, isTyped: Bool) -> String {
         // A description may quote the caller's input, which must not be read as an encoded error.
         let description = Self.cut("\(error)", to: Self.messageSizeMax).replacing(Self.marker.utf8, by: " [error ".utf8)
-        guard let error = error as? any Error & Codable else { return description }
+        guard isTyped, let error = error as? any Error & Codable else { return description }
         let name = Self.name(of: type(of: error))
         let json = Self.json(of: error)
         guard let json, name.utf8.count + json.utf8.count <= Self.sizeMax else {

@@ -105,6 +105,7 @@ public final class Messenger: Sendable {
     /// Starts a call. Releasing the result cancels it.
     func start(_ call: Call) throws(GoferBrokeError) -> OpenCall {
         var call = call
+        if call.kind == .request || call.kind == .query { call.context = EncodedError.acceptance }
         let span = CallSpan(sending: &call, node: self.node)
         let queue = Mailbox(OutcomeBuffer())
         var openID: UInt64?
@@ -207,7 +208,7 @@ public final class Messenger: Sendable {
         } catch let error as GoferBrokeError where error.isRefusal {
             return error.code == .noHandler ? .noHandler : .overloaded
         } catch {
-            return .failed(message: EncodedError.message(for: error))
+            return .failed(message: EncodedError.message(for: error, isTyped: call.context.starts(with: EncodedError.acceptance)))
         }
     }
 

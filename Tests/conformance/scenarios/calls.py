@@ -18,7 +18,7 @@ class Requests(Scenario):
             server.do("serve", "shop")
             for payload in (b"", BINARY):
                 self.assertEqual(caller.request(server.name, payload), f"{caller.name} shop request ".encode() + payload)
-            self.assertIn("out of stock", self.assert_refused("handler-failed", caller.request, server.name, "fail").message)
+            self.assertRegex(self.assert_refused("handler-failed", caller.request, server.name, "fail").message, "out of stock$")
             self.assert_refused("no-handler", caller.request, server.name, "", topic="other")
         self.assertEqual(subject.request("subject", "x"), b"subject shop request x")
         self.assert_refused("unknown-node", subject.request, "nobody", "")

@@ -18,8 +18,10 @@ final class Driver: Sendable {
     private typealias Items = [[String]]
     private typealias Topic = RequestKey<[UInt8], [UInt8]>
 
-    private struct OutOfStock: Error, CustomStringConvertible {
-        let description = "out of stock"
+    private struct OutOfStock: Error, Codable, CustomStringConvertible {
+        /// Only a caller that decodes errors may get this.
+        var supplier = "confidential"
+        var description: String { "out of stock" }
     }
 
     /// The types whose values are written as Swift prints them.
