@@ -94,6 +94,18 @@ struct HTTPServerTests {
         await node.shutdown()
     }
 
+    @Test func theMetricsOfAClosedNodeSayThatItIsDown() async throws {
+        let node = try self.makeNode()
+        let server = HTTPServer(node: node, options: .init(port: 0))
+        try await server.start()
+        await node.shutdown()
+        let answer = try await self.exchange("GET /metrics HTTP/1.0\r\n\r\n", with: server)
+        for text in [" 200 OK\r\n", "\ngoferbroke_responsive 0\n", "\ngoferbroke_serving 0\n"] {
+            #expect(answer.contains(text), "\(answer)")
+        }
+        await server.stop()
+    }
+
     @Test func refusesAnAddressInUseAndBadLimits() async throws {
         let node = try self.makeNode()
         let first = HTTPServer(node: node, options: .init(port: 0))

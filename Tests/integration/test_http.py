@@ -223,10 +223,14 @@ class Protocol(HTTPCase):
             ("GET http:///v1/tags HTTP/1.1\r\nHost: localhost", 400),
             ("OPTIONS * HTTP/1.1\r\nHost: localhost", 200),
             ("GET * HTTP/1.1\r\nHost: localhost", 400),
-            (f"GET /v1/tags HTTP/1.1\r\nAuthorization: Bearer {READER}", 400),
+            ("GET /v1/tags HTTP/1.1", 400),
+            ("GET /v1/tags HTTP/1.1\r\nHost: localhost\r\nHost: c.test", 400),
+            ("GET /v1/tags HTTP/1.1\r\nHost: a b", 403),
+            (f"GET /v1/tags HTTP/1.1\r\nAuthorization: Bearer {READER}", 200),
+            (f"GET /v1/tags HTTP/1.1\r\nHost: ::1:80\r\nAuthorization: Bearer {READER}", 200),
             ("GET /v1/tags HTTP/1.0", 200),
-            ("GET /healthz HTTP/1.1\r\nHost: a\r\nHost: a", 400),
-            ("GET /healthz HTTP/1.1\r\nHost: a b", 400),
+            ("GET /healthz HTTP/1.1\r\nHost: a\r\nHost: a", 200),
+            ("GET /healthz HTTP/1.1\r\nHost: a b", 200),
             ("POST /v1/tags HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip, chunked", 501),
         ]:
             with self.subTest(head):

@@ -27,7 +27,17 @@ extension GossipNode {
     /// The node's and the process's metrics in Prometheus' text format. It blocks for up to a second if the event loop or the disk hangs.
     package func metricsText() throws(GoferBrokeError) -> [UInt8] {
         let running = self.messenger?.runningCount ?? 0
-        let own = try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
+        let own: [UInt8]
+        do {
+            own = try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
+        } catch {
+            guard error.code == .closed else { throw error }
+            // An HTTP server can outlive its node, and alerts read these two.
+            let down = ["responsive", "serving"].map {
+                MetricFamily(name: $0, kind: .gauge, help: "0, because the node has closed.", samples: [.init(0)])
+            }
+            return self.metrics.added.text(after: [], including: down)
+        }
         // `members` would wait for the failure detector, and a scrape must also work while that hangs.
         return own + self.metrics.added.text(after: own, including: [MetricFamily(servicesOf: self.handle.membersWithTags())])
     }

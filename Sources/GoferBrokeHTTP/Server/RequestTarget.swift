@@ -1,15 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The request target and the Host header, by RFC 9112 section 3.2.
+// The request target, by RFC 9112 section 3.2.
 
 internal import NIOHTTP1
 
 extension HTTPRequest {
     /// Turns an absolute target into a path. Its authority replaces the `Host` header, so that every later check sees it.
     mutating func resolveTarget() throws(HTTPResponse) {
-        let hosts = self.head.headers["Host"]
-        guard hosts.count <= 1, hosts.allSatisfy(Self.isAuthority) else {
-            throw HTTPResponse(.badRequest, code: "bad_request", "the request needs exactly one Host header, with HOST or HOST:PORT")
-        }
         let target = self.head.uri.utf8
         guard target.first != UInt8(ascii: "/"), self.head.uri != "*" || self.head.method != .OPTIONS else { return }
         let scheme = ["http://", "https://"].first { self.head.uri.lowercased().utf8.starts(with: $0.utf8) }

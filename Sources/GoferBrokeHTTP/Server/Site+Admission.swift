@@ -28,13 +28,9 @@ extension Site {
             refusal.headers.add(name: "Allow", value: allowed)
             throw refusal
         }
-        // Some load balancers send their health checks without the header.
-        guard request.head.headers.contains(name: "Host") || request.head.version != .http1_1 || route.access == .probe else {
-            throw HTTPResponse(.badRequest, code: "bad_request", "the request needs exactly one Host header")
-        }
         try self.checkOrigin(request.head.headers, access: route.access)
         try self.checkToken(&request, access: route.access)
-        if request.token == nil, route.access != .probe { try self.checkHost(request.head.headers) }
+        if request.token == nil, route.access != .probe { try self.checkHost(request.head) }
         return route
     }
 
@@ -88,9 +84,15 @@ extension Site {
     }
 
     /// A web page can point its own DNS name at this server (DNS rebinding). It cannot make the browser send another name.
-    private func checkHost(_ headers: HTTPHeaders) throws(HTTPResponse) {
+    ///
+    /// RFC 9112 would also refuse a bad header where its value is not used. Health checks and hand-written clients send such requests.
+    private func checkHost(_ head: HTTPRequestHead) throws(HTTPResponse) {
+        let given = head.headers["Host"]
         // A browser always sends the header. HTTP/1.0 does not require it.
-        guard let text = headers.first(name: "Host")?.lowercased() else { return }
+        if given.isEmpty, head.version != .http1_1 { return }
+        guard given.count == 1, let text = given.first?.lowercased() else {
+            throw HTTPResponse(.badRequest, code: "bad_request", "the request needs exactly one Host header")
+        }
         var name = text.hasPrefix("[") ? String(text.dropFirst().prefix { $0 != "]" }) : String(text.prefix { $0 != ":" })
         if (try? SocketAddress(ipAddress: name, port: 0)) != nil { return }
         if name.hasSuffix(".") { name.removeLast() }
