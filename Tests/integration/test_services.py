@@ -50,7 +50,7 @@ class CommandTests(ServiceCase):
         self.assert_exit(a.ask("services", "remove", "db"), 0, "returns at the next start")
         interrupt(b)
         self.expect(a, {("mail", "a"): (25, "healthy"), ("web", "a"): (8000, "healthy")})
-        self.assertEqual(a.members()["b"]["tags"], {"offline.web": "8001 draining"})
+        self.assertEqual(a.members()["b"]["tags"], {"service.web": "8001"})
 
     def test_mistakes_are_refused_with_their_cause(self):
         for arguments, code, words in (
@@ -153,6 +153,15 @@ class RestartTests(ServiceCase):
         refused = self.place.launch("a", "--node-port", "0", "--seed", a.address, *arguments)
         self.assertEqual(refused.end(), 1)
         self.assertIn("newer release", refused.text)
+
+    def test_a_leave_withdraws_services_but_changes_no_tag_of_the_user(self):
+        a = self.place.found("a")
+        b = self.place.join("b", a, arguments=("--tag", "service.web=8001", "--service", "db=5432"))
+        self.expect(a, {("db", "b"): (5432, "healthy"), ("web", "b"): (8001, "healthy")})
+        interrupt(b)
+        wait_until(lambda: a.status_of("b") == "left", "b has left")
+        self.assertEqual(a.members()["b"]["tags"], {"service.web": "8001", "offline.db": "5432 draining"})
+        self.assertEqual(health(a), {})
 
     def test_a_reload_applies_services_and_checks_together(self):
         path = self.place.file("node.conf", "Services { api = 9000, old = 1 }\n")

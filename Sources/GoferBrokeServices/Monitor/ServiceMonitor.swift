@@ -81,7 +81,8 @@ package final class ServiceMonitor: Sendable {
             state.isLeaving = true
             // Only a copy is drained, because the next process must not find this drain in the data directory.
             var table = state.table
-            for name in table.entries.keys { table.drain(name) }
+            // Handlers of the leave may read a tag that the user has set.
+            for (name, entry) in table.entries where entry.origin != .tag { table.drain(name) }
             // The leave withdraws them in any case.
             try? self.publish(table, replacing: state.table, present: tags)
         }
