@@ -19,7 +19,7 @@
 /* File times can be as coarse as the interval. A stamp is therefore trusted only after the content
  * was unchanged in this many polls with that stamp. */
 #define STAMP_PROOF_POLLS 3
-/* Every so many polls read the content anyway, because a network file system may cache metadata. */
+/* Every so many polls read the content anyway, in case a file system reports stale metadata. */
 #define READ_POLLS 15
 /* A change counts only if the files are the same after this time. */
 #define SETTLE_MS 100

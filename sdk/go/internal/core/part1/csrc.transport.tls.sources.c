@@ -378,13 +378,26 @@ bool gb_sources_have_files(const gb_sources *sources)
     return false;
 }
 
+/* A network file system answers stat() from its cache, but asks its server when a file is opened.
+ */
+static bool read_status(const char *path, struct stat *status)
+{
+    int file = gb_fd_open(AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+    if (file < 0) {
+        return false;
+    }
+    bool is_read = fstat(file, status) == 0;
+    (void)gb_fd_close(file);
+    return is_read;
+}
+
 uint64_t gb_sources_stamp(const gb_sources *sources)
 {
     uint64_t stamp = 0;
     for (size_t id = 0; id < GB_SOURCE_COUNT; id++) {
         const gb_source_content *item = &sources->items[id];
         struct stat status;
-        if (item->path == NULL || item->is_stream || stat(item->path, &status) != 0) {
+        if (item->path == NULL || item->is_stream || !read_status(item->path, &status)) {
             continue;
         }
         const uint64_t facts[] = {id,
