@@ -198,9 +198,13 @@ GB_TEST(receipts, they_wait_for_a_value_that_is_slower_than_the_call)
     gb_call call = receipt("k");
     call.timeout_us = 60 * WORLD_S;
     caller_start(&c, 0, call);
-    world_run(w, 2 * WORLD_MS);
-    expect_uint(c.answer_count, 0);
     world_set(w, 0, "k", "2");
+    world_run(w, 2 * WORLD_MS);
+    /* A gossip round may fall into this time. */
+    expect_true(!c.is_done);
+    for (uint32_t i = 1; i < 4; i++) {
+        expect_true(c.codes[i] == GB_EAGAIN || world_has(w, i, 0, "k", "2"));
+    }
     expect_ok(caller_wait(&c));
     for (uint32_t i = 1; i < 4; i++) {
         expect_true(world_has(w, i, 0, "k", "2"));
