@@ -9,8 +9,8 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 swift_scratch="$root/.build"
 # The package and the Swift example share it; a cached manifest would be that of whichever was built last.
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
-# Debug information and the index take time to build, and no test reads them. Stack traces still have function names.
-swift_options+=(-debug-info-format none --disable-index-store)
+# Debug information takes time to build, and no test reads it. Stack traces still have function names.
+swift_options+=(-debug-info-format none)
 tested_swift=6.3
 c_scratch="$root/.build-c"
 lint_scratch="$root/.build-lint"

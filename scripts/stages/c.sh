@@ -41,8 +41,8 @@ build_user() {
     env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR="${GOFERBROKE_WARNINGS_AS_ERRORS:?}" && cmake --build "$c_scratch/user" -j "$jobs" "${targets[@]}"
 }
 
-# Builds ahead for the next three stages. Their tests depend on real time and run alone, but the builds can overlap with other work.
-stage_c-build() { build_asan && build_tsan && build_user; }
+# Builds ahead for c-asan and c-install. Their tests depend on real time and run alone, but the builds can overlap with other work.
+stage_c-build() { build_asan && build_user; }
 
 stage_c-asan() {
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1

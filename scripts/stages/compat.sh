@@ -167,11 +167,12 @@ stage_compat() {
     rm -rf "$compat_scratch"
     install_library "$root" "$c_scratch/user" "$today" && git_works || return 1
 
-    check_release 0.1 || status=1
     check_release 0.2 || status=1
     check "C program that defines link_open" run_c_name_clash || status=1
     check "Swift program that defines link_open" \
         run_swift_program Tests/Compatibility/name-clash/swift NameClash 'name clash ok' || status=1
+    # Last, because its Swift program turns on a trait of swift-configuration, and each switch compiles that package again.
+    check_release 0.1 || status=1
     [ ! -x "$releases/0.1/node" ] || released_node=$releases/0.1/node
     RELEASED_C_NODE=$released_node timeout 600 python3 Tests/integration/run.py test_compatibility || status=1
     return $status

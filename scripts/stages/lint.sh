@@ -48,8 +48,8 @@ check_exempt_list() {
 # A header is checked as a file of its own. So clang-tidy needs no header filter, and it stays silent about exempt headers.
 # A caller may set the array tidy_options.
 lint_c() {
-    # The gate runs every check, but its static analyser follows fewer calls and paths, in a quarter of the time.
-    local depth=(-Xclang -analyzer-config -Xclang mode=shallow)
+    # The gate runs every check, but stops the static analyser earlier in each function, which takes a quarter of the time.
+    local depth=(-Xclang -analyzer-config -Xclang max-nodes=15000)
     [ "${is_long:?}" = no ] || depth=()
     printf '%s\0' "$@" | xargs -0 -r -P "$(nproc)" -I FILE clang-tidy --quiet "${tidy_options[@]}" FILE -- -x c -std=gnu11 "${depth[@]}" \
         -D_GNU_SOURCE -I include -I csrc -I Tests/c -I Sources/CGoferBrokeBench -I Sources/CGoferBrokeBench/include -DGB_VECTORS_DIR='""'

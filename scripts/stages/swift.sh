@@ -39,7 +39,10 @@ swift_tests() {
     return $status
 }
 
-stage_swift-build() { swift build --build-tests -j "$jobs" "${swift_options[@]}"; }
+# The compiler is about a tenth faster with the allocator that `gofer` needs anyway.
+build_swift() { LD_PRELOAD=libmimalloc.so swift build "$@" -j "$jobs" "${swift_options[@]}"; }
+
+stage_swift-build() { build_swift --build-tests; }
 
 stage_swift-test() {
     local status=0 large=(--skip sixtyFourNodes) computing='GoferBrokeSimulationTests|GoferBrokeMembershipTests|GoferBrokeConfigurationTests'
@@ -64,4 +67,4 @@ stage_swift-tsan() {
     swift build --build-tests "${options[@]}" && swift_tests "${options[@]}" --skip-build --filter GoferBrokeTests --skip sixtyFourNodes
 }
 
-stage_gofer() { swift build -c release --product gofer -j "$jobs" "${swift_options[@]}"; }
+stage_gofer() { build_swift -c release --product gofer; }
