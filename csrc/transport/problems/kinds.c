@@ -67,15 +67,23 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
         {
             .code = "data_directory_incomplete",
             .severity = GB_SEVERITY_WARNING,
-            .message = "the data directory had no journal; stored values may be lost",
+            .message = "some or all of this node's stored values may be lost",
             .advice = "set this node's values again, or stop it and restore the journal",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_STORED_FILE_IGNORED] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a damaged file was ignored",
+            .advice = "check the disk, and that this node has rejoined its cluster",
             .quiet_us = SECONDS(3600),
         },
     [GB_PROBLEM_SHARED_FILE_LOST] =
         {
             .code = "data_directory_incomplete",
             .severity = GB_SEVERITY_WARNING,
-            .message = "the data directory had lost its file of shared values",
+            .message = "the data directory had lost some or all of its shared values",
             .advice = "other members send them again; if none has them, stop this node and restore "
                       "the file \"shared\"",
             .quiet_us = SECONDS(3600),

@@ -198,6 +198,11 @@ gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind)
     return store->journals[kind].loss;
 }
 
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind)
+{
+    return store->journals[kind].is_damaged;
+}
+
 const char *gb_store_warning(const gb_store *store)
 {
     return store->warning;
@@ -347,7 +352,8 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     /* No change may follow one that was left out. */
     journal->is_behind = journal->is_behind || is_first ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
-    journal->should_shrink = journal->should_shrink || gb_write_view(record).type == GB_WRITE_PURGE;
+    journal->should_rewrite =
+        journal->should_rewrite || gb_write_view(record).type == GB_WRITE_PURGE;
     journal->change_count++;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }

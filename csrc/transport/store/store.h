@@ -4,6 +4,7 @@
  *   lock        held by flock while a node uses the directory
  *   generation  the last one used, with the names that it belongs to; on disk before it is used
  *   journal     own user deltas (journal.h)
+ *   has-journal empty; shows that `journal` has stated its length, so a bare header is damage
  *   shared      the cluster's shared values (journal.h); absent until there is one
  *   has-shared  empty; shows that `shared` has existed, so that its loss is noticed
  *   addresses   where members were last seen: additional seeds. Hints: a damaged file is warned of
@@ -52,6 +53,9 @@ void gb_store_forget_loaded(gb_store *store);
  * the store's life. */
 const char *gb_store_warning(const gb_store *store);
 gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
+/* Whether a part of the file was missing at the start, and it has not been rewritten since. That
+ * happens as soon as the loop runs. Until then a damaged `shared` takes no other write. */
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
 /* Known addresses, lent; false: no more. */
 bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
 

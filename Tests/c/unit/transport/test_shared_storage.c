@@ -263,6 +263,7 @@ static void store_two(kit *k)
     gb_node *a = open_stored(k, "a", NULL);
     expect_ok(shared_set(a, "first", "v"));
     expect_ok(gb_node_sync_shared(a, NULL));
+    shell(k, "cp a/shared before-second");
     expect_ok(shared_set(a, "second", "v"));
     expect_ok(gb_node_close(a));
 }
@@ -285,8 +286,11 @@ GB_TEST(shared_storage, a_torn_end_is_cut_off)
     kit_open(&k, t);
     store_two(&k);
     expect_int(truncate(path_of(&k, "a/shared").text, size_of(&k, "a/shared") - 40), 0);
+    /* A crash during an append leaves the earlier bytes as they were. */
+    shell(&k, "dd if=before-second of=a/shared conv=notrunc 2>/dev/null");
     gb_node *a = open_stored(&k, "a", NULL);
     expect_warning(&k, a, "bytes of an incomplete write were discarded");
+    expect_false(shared_has_problem(a, "data_directory_incomplete"));
     expect_ok(shared_set(a, "third", "v"));
     expect_ok(gb_node_close(a));
     a = open_stored(&k, "a", NULL);
@@ -317,8 +321,8 @@ GB_TEST(shared_storage, damage_stops_the_node_and_the_advice_works)
     kit k;
     kit_open(&k, t);
     store_two(&k);
-    shell(&k, "printf X | dd of=a/shared bs=1 seek=47 conv=notrunc 2>/dev/null");
-    expect_refusal(&k, "shared: damaged at byte 12: wrong checksum; restore this file from a "
+    shell(&k, "printf X | dd of=a/shared bs=1 seek=80 conv=notrunc 2>/dev/null");
+    expect_refusal(&k, "shared: damaged at byte 45: wrong checksum; restore this file from a "
                        "backup, or remove it");
     shell(&k, "cp a/journal a/shared");
     expect_refusal(&k, "shared: damaged at byte 0");
