@@ -29,6 +29,14 @@ static gb_err out_of_memory(gb_err_info *info)
 static gb_err read_block(void *user, const gb_pem_block *block, gb_err_info *info)
 {
     reader *r = user;
+    /* OpenSSL's own CA files may hold lists, so an operator may expect this one to apply. */
+    if (block->kind == GB_PEM_CRL && !r->sources->settings.is_client &&
+        !r->sources->items[GB_SOURCE_CRL].is_given) {
+        return gb_err_info_set(
+            info, GB_ETLS, 0,
+            "the CRL at line %u has no effect here; give it as the CRL file, or remove it",
+            block->line);
+    }
     if (block->kind != r->wanted) {
         return GB_OK;
     }
@@ -89,8 +97,18 @@ static gb_err take_certificate(reader *r, const gb_pem_block *block, BIO *text, 
 
 static gb_err take_crl(reader *r, const gb_pem_block *block, BIO *text, gb_err_info *info)
 {
-    X509_CRL *crl = PEM_read_bio_X509_CRL(text, NULL, give_password, r);
-    if (crl == NULL) {
+    unsigned char *der = NULL;
+    long size = 0;
+    if (PEM_bytes_read_bio(&der, &size, NULL, PEM_STRING_X509_CRL, text, give_password, r) != 1) {
+        return gb_pem_fail_damaged(block, info);
+    }
+    const unsigned char *end = der;
+    X509_CRL *crl = d2i_X509_CRL(NULL, &end, size);
+    /* PEM_read_bio_X509_CRL would ignore a second list in the same block. */
+    bool has_rest = end != der + size;
+    OPENSSL_free(der);
+    if (crl == NULL || has_rest) {
+        X509_CRL_free(crl);
         return gb_pem_fail_damaged(block, info);
     }
     /* The first lookup would sort the entries, when threads already share the list. */

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -60,10 +61,14 @@ func scanPEM(text, kind string) ([]*pem.Block, error) {
 		lines[i] = strings.Trim(lines[i], pemSpaces)
 	}
 	var blocks []*pem.Block
+	var unreadable error
 	for i, count := 0, 0; i < len(lines); i++ {
 		first, line := i, lines[i]
 		if strings.HasPrefix(line, pemEnd) || (i == len(lines)-1 && line != "" && strings.HasPrefix(pemBegin, line)) {
 			return nil, incompletePEM(first)
+		}
+		if what := findUnreadable(line, i == len(lines)-1); what != "" && unreadable == nil {
+			unreadable = fmt.Errorf("line %d has %s; convert that part to PEM with openssl, or remove it", i+1, what)
 		}
 		if !strings.HasPrefix(line, pemBegin) {
 			continue
@@ -94,7 +99,24 @@ func scanPEM(text, kind string) ([]*pem.Block, error) {
 	if len(blocks) == 0 {
 		return nil, missingPEM(text, kind)
 	}
-	return blocks, nil
+	return blocks, unreadable
+}
+
+// encodedData matches a long run of base64 that begins as DER or PEM does.
+var encodedData = regexp.MustCompile(`(^|\\.|[^A-Za-z0-9+/\\])(M[A-I][A-Za-z0-9+/]{12}|LS0tLS1CRUdJTi)[A-Za-z0-9+/]{46}`)
+
+// findUnreadable says what a line outside a block holds, if that may be a credential in another format.
+func findUnreadable(line string, isLast bool) string {
+	isComment := strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") || strings.HasPrefix(line, ";")
+	switch {
+	case strings.IndexFunc(line, func(r rune) bool { return r < '\t' }) >= 0 && !(isLast && line == "\x00"):
+		return "binary data, such as DER or UTF-16"
+	case strings.HasPrefix(line, pemBegin+"PKCS"), strings.HasPrefix(line, pemBegin+"CMS"):
+		return "a PKCS#7 or PKCS#12 bundle"
+	case !isComment && encodedData.MatchString(line):
+		return "base64 outside a PEM block"
+	}
+	return ""
 }
 
 func incompletePEM(index int) error {

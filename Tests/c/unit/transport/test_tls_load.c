@@ -42,6 +42,44 @@ static const char *write_key(gb_test *t, EVP_PKEY *key, bool is_pkcs8, const cha
     return pki_take_text(t, bio);
 }
 
+/* Returns one block that holds the content of `pem` `count` times. */
+static const char *repack(gb_test *t, const char *pem, const char *label, int count)
+{
+    BIO *bio = BIO_new(BIO_s_mem());
+    expect_true(BIO_puts(bio, pem) > 0);
+    X509_CRL *crl = PEM_read_bio_X509_CRL(bio, NULL, NULL, NULL);
+    unsigned char der[2048];
+    unsigned char *end = der;
+    for (int i = 0; i < count; i++) {
+        expect_true(i2d_X509_CRL(crl, &end) > 0);
+    }
+    X509_CRL_free(crl);
+    expect_true(PEM_write_bio(bio, label, "", der, end - der) > 0);
+    return pki_take_text(t, bio);
+}
+
+GB_TEST(tls_load, no_part_of_a_file_is_skipped_if_it_may_be_a_credential)
+{
+    const pki_certificate *ca = pki_ca(t, "ca");
+    const char *crl = pki_crl_due(t, ca, NULL, 600);
+    gb_security_options options = pki_options(ca, leaf_of(t, ca));
+    options.ca = pki_source(pki_join(t, ca->pem, crl));
+    expect_refused(t, options, GB_ETLS, "has no effect here");
+    options.crl = pki_source(repack(t, crl, "X509 CRL", 2));
+    expect_refused(t, options, GB_ETLS, "the CRL at line 1 is damaged");
+    options.crl = pki_source(pki_join(t, repack(t, crl, "CERTIFICATE REVOCATION LIST", 1), crl));
+    expect_refused(t, options, GB_ETLS, "the CRL at line 1 is damaged");
+    options.crl = pki_source(repack(t, crl, "X509 CRL", 1));
+    (void)expect_loads(t, options);
+    gb_source *sources[] = {&options.crl, &options.ca, &options.certificate, &options.key};
+    for (size_t i = 0; i < 4; i++) {
+        const gb_source whole = *sources[i];
+        *sources[i] = pki_source(pki_join(t, (const char *)whole.bytes.base, "\x30\x82\x01\x02"));
+        expect_refused(t, options, GB_ETLS, "has binary data");
+        *sources[i] = whole;
+    }
+}
+
 GB_TEST(tls_load, every_key_format_is_read)
 {
     const pki_certificate *ca = pki_ca(t, "ca");

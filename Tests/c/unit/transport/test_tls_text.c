@@ -177,6 +177,45 @@ GB_TEST(tls_text, a_role_in_a_comment_does_not_give_write_access)
     expect_false(is_token(t, HEX, " # Read-Only for dashboards", GB_TOKENS_IN_LIST));
     expect_true(is_token(t, HEX, " read-write # read-only until May", GB_TOKENS_IN_LIST));
     expect_true(is_token(t, HEX, " # for deployments", GB_TOKENS_IN_LIST));
+    expect_true(is_token(t, HEX, " # Rob's zero-downtime job, one thread only", GB_TOKENS_IN_LIST));
+    static const char *const comments[] = {
+        " # grafana, read-only",
+        " # (read-only)",
+        " ## role: READ_ONLY.",
+        " # read only",
+        " # readonly",
+        " # read\xE2\x80\x91only",
+        " # grafanaReadOnly",
+        " # grafana-ro",
+        " # R/O",
+        " # was read-write, now read-only",
+    };
+    for (size_t i = 0; i < sizeof comments / sizeof comments[0]; i++) {
+        expect_false(is_token(t, HEX, comments[i], GB_TOKENS_CHOSEN));
+        expect_true(is_token(t, HEX, comments[i], GB_TOKENS_OF_CLIENT));
+    }
+}
+
+GB_TEST(tls_text, a_role_in_a_comment_above_does_not_give_write_access)
+{
+    gb_tokens tokens;
+    gb_err_info info;
+    expect_err(gb_tokens_parse(t->allocator, gb_slice_from_str("# Read-only:\n\n# grafana\n" HEX),
+                               GB_TOKENS_CHOSEN, &tokens, &info),
+               GB_ETLS);
+    expect_not_null(strstr(info.text, "line 4 has its role only in a comment above"));
+    static const char *const clear[] = {
+        "# TOKEN [read-only|read-write]\n" HEX,
+        "# " BASE64 " read-only\n" HEX,
+        "# read-only\n" BASE64 " read-only\n" HEX,
+        "# read-only\n# read-write\n" HEX,
+    };
+    for (size_t i = 0; i < sizeof clear / sizeof clear[0]; i++) {
+        expect_ok(gb_tokens_parse(t->allocator, gb_slice_from_str(clear[i]), GB_TOKENS_IN_LIST,
+                                  &tokens, NULL));
+        expect_int(gb_tokens_check(&tokens, gb_slice_from_str(HEX)), GB_ACCESS_READ_WRITE);
+        gb_tokens_deinit(t->allocator, &tokens);
+    }
 }
 
 GB_TEST(tls_text, a_chosen_token_may_consist_of_words)
@@ -251,6 +290,20 @@ GB_TEST(tls_text, pem_is_normalized_to_the_strict_layout)
     expect_err(gb_security_normalize_pem(text, NULL, 0, &size, NULL), GB_EINVAL);
 }
 
+GB_TEST(tls_text, notes_disabled_blocks_and_a_terminator_are_skipped)
+{
+    static const char text[] = "SHA-256: " HEX "\nZ\xFCrich\f\n# MIIB" HEX "\n" BLOCK("QUJD") "\0";
+    uint8_t out[512];
+    size_t size = 0;
+    expect_ok(gb_security_normalize_pem(gb_slice_make(text, sizeof text - 1), out, sizeof out,
+                                        &size, NULL));
+    expect_slice(gb_slice_make(out, size), gb_slice_from_str(BLOCK("QUJD")));
+    /* A crash can leave zeros in place of a block. */
+    expect_err(
+        gb_security_normalize_pem(gb_slice_make(text, sizeof text), out, sizeof out, &size, NULL),
+        GB_ETLS);
+}
+
 GB_TEST(tls_text, another_format_than_pem_is_named)
 {
     static const char *const cases[][2] = {
@@ -265,6 +318,12 @@ GB_TEST(tls_text, another_format_than_pem_is_named)
         {"-----BEGIN CERTIFICATE----- QUJD -----END CERTIFICATE-----", "line breaks"},
         {BLOCK("QUJD") BLOCK("QU*D"), "line 4 is damaged"},
         {BLOCK("QUJ"), "line 1 is damaged"},
+        {BLOCK("QUJD") "\x30\x82\x01", "line 4 has binary"},
+        {"# root\x30\x82\x01\n" BLOCK("QUJD"), "line 1 has binary"},
+        {BLOCK("QUJD") "MIIB" HEX, "line 4 has base64"},
+        {BLOCK("QUJD") "crl: LS0tLS1CRUdJTi" HEX, "line 4 has base64"},
+        {BLOCK("QUJD") "\"-----BEGIN X509 CRL-----\\nMIIB" HEX, "line 4 has base64"},
+        {BLOCK("QUJD") "-----BEGIN PKCS7-----\nQUJD\n-----END PKCS7-----", "line 4 has a PKCS#7"},
     };
     uint8_t out[512];
     size_t size = 0;

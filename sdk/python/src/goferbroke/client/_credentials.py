@@ -17,6 +17,8 @@ _FILE_MAX = 4 << 20
 _BLOCKS_MAX = 1024
 _SPACES = " \t\u00a0\u200b\ufeff"
 _BEGIN, _END, _DASHES = "-----BEGIN ", "-----END ", "-----"
+# A long run of base64 that begins as DER or PEM does.
+_ENCODED_DATA = r"(^|\\.|[^A-Za-z0-9+/\\])(M[A-I][A-Za-z0-9+/]{12}|LS0tLS1CRUdJTi)[A-Za-z0-9+/]{46}"
 _OTHER_CONTENTS = {
     "-----BEGIN PKCS7": "it is a PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs`",
     "CERTIFICATE REQUEST-----": "it is a certificate request (CSR); give the certificate that the CA issued for it",
@@ -92,12 +94,14 @@ class CredentialFile:
 
     def blocks(self, kind: str) -> list[Block]:
         """The PEM blocks whose label ends with `kind`. OpenSSL alone skips an indented block, which would silently drop a CA."""
-        blocks, count = [], 0
+        blocks, count, unreadable = [], 0, ""
         lines = enumerate(self._lines, 1)
         for number, line in lines:
             incomplete = f"the PEM block at line {number} is incomplete; copy the whole file again, with its line breaks"
             if line.startswith(_END) or (number == len(self._lines) and line and _BEGIN.startswith(line)):
                 raise self.refusal(incomplete)
+            if not unreadable and (what := _find_unreadable(line, is_last=number == len(self._lines))):
+                unreadable = f"line {number} has {what}; convert that part to PEM with openssl, or remove it"
             if not line.startswith(_BEGIN):
                 continue
             if (count := count + 1) > _BLOCKS_MAX:
@@ -111,6 +115,8 @@ class CredentialFile:
                 blocks.append(self._decode(number, label.removesuffix(_DASHES), body))
         if not blocks:
             raise self.refusal(self._explain_missing(kind))
+        if unreadable:
+            raise self.refusal(unreadable)
         return blocks
 
     def _decode(self, number: int, label: str, lines: list[str]) -> Block:
@@ -135,6 +141,17 @@ class CredentialFile:
         if _BEGIN in text and kind + _DASHES not in text:
             return f"found other PEM blocks but no {kind.lower()}; check whether the files are swapped"
         return f'no {kind.lower()} found; it must be PEM, with a line that starts with "-----BEGIN"'
+
+
+def _find_unreadable(line: str, *, is_last: bool) -> str | None:
+    """What a line outside a block holds, if that may be a credential in another format."""
+    if re.search(r"[\x00-\x08]", line) and not (is_last and line == "\0"):
+        return "binary data, such as DER or UTF-16"
+    if line.startswith((_BEGIN + "PKCS", _BEGIN + "CMS")):
+        return "a PKCS#7 or PKCS#12 bundle"
+    if not line.startswith(("#", "//", ";")) and re.search(_ENCODED_DATA, line):
+        return "base64 outside a PEM block"
+    return None
 
 
 def _sequence_size(der: bytes) -> int:
