@@ -189,9 +189,11 @@ class FullDiskTests(StoredCase):
         self.assertEqual([self.put(node, key, "--sync") for key in "abc"], [0] * 3)
         node.kill()
         # The header after the first step of removing "a": the gap is its entry.
-        header = b"\2" + (12).to_bytes(5, "big") + (12 + 35 + SIZE).to_bytes(5, "big")
+        header = b"\2" + (45).to_bytes(5, "big") + (45 + 35 + SIZE).to_bytes(5, "big")
         with (self.disk / "data/journal").open("r+b") as journal:
-            journal.write(header + bytes([crc32c(header) & 255]) + b"overwritten")
+            journal.write(header + bytes([crc32c(header) & 255]))
+            journal.seek(45)
+            journal.write(b"overwritten")
         self.fill()
         node = self.start()
         self.assertEqual(self.put(node, "d", "--sync", size=SIZE // 2), 0)

@@ -16,6 +16,7 @@ typedef struct history {
     gb_buf journal;
     gb_record *synced[KEY_COUNT]; /* NULL: never set, or the deletion was synced */
     bool is_deleted[KEY_COUNT];   /* only in memory */
+    bool states_length;           /* false: as releases up to 0.3 write it */
     gb_rng rng;
 } history;
 
@@ -89,6 +90,7 @@ static void load(gb_test *t, const gb_buf *bytes, gb_journal_content *content)
     expect_ok(err);
     expect_uint(content->torn_size, 0);
     expect_uint(content->size, bytes->len);
+    expect_true(content->stated_size <= bytes->len);
 }
 
 /* Each key has its synced value. Only a key that was deleted since may be missing. */
@@ -140,7 +142,8 @@ static int disk_write(void *user, uint64_t at, gb_slice bytes)
     expect_true(at + bytes.len <= d->cache.len); /* the disk is full */
     bool fails = step_fails(d);
     /* A write that fails ends early, but not inside the header's sector. */
-    memcpy(d->cache.base + at, bytes.base, !fails ? bytes.len : at == 0 ? 0 : bytes.len / 2);
+    bool is_header = at == 0 || (at == GB_JOURNAL_HEADER_SIZE && d->history->states_length);
+    memcpy(d->cache.base + at, bytes.base, !fails ? bytes.len : is_header ? 0 : bytes.len / 2);
     gb_journal_gap gap;
     d->deletion_steps +=
         gb_journal_decode_gap(d->cache.base, d->cache.len, &gap) && gap.has_deletion;
@@ -273,6 +276,7 @@ static outcome compact(history *h, unsigned failing_step)
     gb_journal_content content;
     load(t, &d.stable, &content);
     expect_synced(h, &content);
+    expect_uint(content.stated_size, h->states_length ? d.stable.len : 0);
     outcome result = {d.stable.len, (size_t)content.live_size, d.steps, d.deletion_steps};
     gb_journal_content_deinit(t->allocator, &content);
     disk_close(&d);
@@ -305,6 +309,23 @@ GB_TEST(compact, random_journals_keep_what_was_synced_at_every_step)
         h.is_deleted[0] = h.is_deleted[gb_rng_below(&h.rng, KEY_COUNT)] = true;
         outcome result = compact_with_every_fault(&h);
         expect_uint(result.size, GB_JOURNAL_HEADER_SIZE + result.live_size);
+        history_close(&h);
+    }
+}
+
+GB_TEST(compact, the_file_is_never_shorter_than_it_states)
+{
+    for (int i = 0; i < 2; i++) {
+        history h;
+        history_open(&h, t, 1);
+        h.states_length = true;
+        gb_journal_append_seal(&h.journal, h.journal.len);
+        set_synced(&h, 0, i == 0 ? 700 : LARGE);
+        set_synced(&h, 1, 900);
+        set_synced(&h, 0, 1);
+        gb_journal_encode_length(h.journal.base + GB_JOURNAL_HEADER_SIZE, h.journal.len);
+        outcome result = compact_with_every_fault(&h);
+        expect_uint(result.size, GB_JOURNAL_EMPTY_SIZE + result.live_size);
         history_close(&h);
     }
 }
