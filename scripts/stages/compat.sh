@@ -6,16 +6,16 @@
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}" "${swift_scratch:?}" "${swift_options:?}"
 
-declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a)
+declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1)
 # The sources and builds of each release. They never change, so they are made once.
 readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
 # Today's library has a prefix of its own, which is rebuilt on each run so that no stale file is tested.
 readonly today=$compat_scratch/installed
 
-# install_library SOURCE BUILD PREFIX: builds with the system's compiler, so that abidiff compares like with like.
+# install_library SOURCE BUILD PREFIX [CMAKE-OPTION…]: builds with the system's compiler, so that abidiff compares like with like.
 install_library() {
-    env -u CC cmake -S "$1/cmake" -B "$2" &&
+    env -u CC cmake -S "$1/cmake" -B "$2" "${@:4}" &&
         cmake --build "$2" -j "$(nproc)" --target goferbroke goferbroke_static &&
         cmake --install "$2" --prefix "$3"
 }
@@ -39,7 +39,8 @@ build_release() {
     local sources=("$released/source/Examples/c/node.c")
     [ "$version" != 0.1 ] || sources+=("$released/source/Examples/c/detector.c")
     [ ! -e "$released/complete" ] || return 0
-    unpack_release && install_library "$released/source" "$released/build" "$released/installed" || return 1
+    # Without optimisation, which would double the time and does not change the ABI.
+    unpack_release && install_library "$released/source" "$released/build" "$released/installed" -DCMAKE_BUILD_TYPE=Debug || return 1
     # Linked statically, so that the node cannot pick up today's library by accident.
     gcc -std=c11 -I "$released/installed/include" "${sources[@]}" \
         "$(library_folder "$released/installed")/libgoferbroke.a" -luv -lcares -lssl -lcrypto -pthread -o "$released/node" &&
@@ -129,6 +130,17 @@ run_go_program() {
 
 run_python_program() { (use_sdk_library && prints ok "${sdk_scratch:?}/venv/bin/python" "Tests/Compatibility/$version/python/compat.py"); }
 
+# A stored directory has the addresses of former members, and the node must not reach another test's node there.
+check_data_directory() {
+    local folder=$compat_scratch/data-directory-$version isolated=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
+    cp -R "Tests/Compatibility/$version/data-directory" "$folder" || return 1
+    if ! "${isolated[@]}" true 2>/dev/null; then
+        isolated=()
+        rm -f "$folder"/*/addresses
+    fi
+    "${isolated[@]}" timeout 120 python3 "$folder/check"
+}
+
 check_release() {
     local version=$1 released=$releases/$1 status=0
     if has_history; then
@@ -145,7 +157,7 @@ check_release() {
     [ "$version" != 0.1 ] || return $status
     check "$version: Go program" run_go_program || status=1
     check "$version: Python program" run_python_program || status=1
-    check "$version: data directory" timeout 120 python3 "Tests/Compatibility/$version/data-directory/check" || status=1
+    check "$version: data directory" check_data_directory || status=1
     return $status
 }
 
@@ -167,6 +179,7 @@ stage_compat() {
     rm -rf "$compat_scratch"
     install_library "$root" "$c_scratch/user" "$today" && git_works || return 1
 
+    check_release 0.3 || status=1
     check_release 0.2 || status=1
     check "C program that defines link_open" run_c_name_clash || status=1
     check "Swift program that defines link_open" \
@@ -186,7 +199,7 @@ stage_mixed-releases() {
         has_history || die "commit ${release_commits[$version]} is missing; fetch the whole history"
         build_released_gofer || return 1
     done
-    export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer
+    export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
     integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests test_rolling_upgrade \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests || status=1
     build_asan && run_unit asan "test_transport key_updates." || status=1
