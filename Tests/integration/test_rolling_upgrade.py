@@ -1,12 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Upgrades five nodes in turn, under writes. UPGRADE_FROM_GOFER names the `gofer` to start from: a build of commit 6a68d4a."""
+"""Upgrades nodes in turn, under writes.
 
+UPGRADE_FROM_GOFER names a `gofer` of release 0.2 (commit 6a68d4a), and SHARED_VALUES_GOFER one of release 0.3 (commit 5a3caa1).
+"""
+
+import json
 import os
+import re
+import signal
 import unittest
 
+from client import Client
+from http_support import HTTP, fetch
 from rolling import RollingCase
+from support import GOFER, Case, interrupt, wait_until
 
 UPGRADE_FROM_GOFER = os.environ.get("UPGRADE_FROM_GOFER", "")
+SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
+HOUR_MS = 3_600_000
+TOMBSTONES_MAX = 8
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
@@ -34,3 +46,107 @@ class RollingUpgradeTests(RollingCase):
 
     def test_no_value_or_setting_is_lost_if_their_writer_goes_last(self):
         self.upgrade(reversed(NAMES))
+
+
+@unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class SharedValueUpgradeTests(Case):
+    """The first member by name purges first, so the order of the upgrade decides which release purges in the mixed cluster."""
+
+    released = os.path.abspath(SHARED_VALUES_GOFER)
+    names = NAMES[:3]
+
+    def setUp(self):
+        super().setUp()
+        self.nodes, self.stored, self.round = {}, (), 0
+        # (value, whether it has a TTL) by key.
+        self.expected = {}
+
+    def start(self, name, executable):
+        arguments = [*HTTP, "--data-directory", str(self.place.folder / name)] if name in self.stored else [*HTTP]
+        if self.nodes:
+            seeds = [word for node in self.nodes.values() for word in ("--seed", node.address)]
+            node = self.place.launch(name, "--node-port", "0", *seeds, *arguments, executable=executable)
+        else:
+            settings = f"Cluster {{\nMaxSharedTombstones = {TOMBSTONES_MAX}\nGossipInterval = 100ms\nHeartbeatInterval = 200ms\n}}\n"
+            node = self.place.found(name, "--cluster-config", self.place.file("cluster.conf", settings), *arguments, executable=executable)
+        self.nodes[name] = node
+        node.expect("node started")
+        self.assert_exit(node.ask("wait", "--synced"), 0)
+        self.assertEqual([problem for problem in node.ask("info", "--json").json["problems"] if "data_directory" in problem["code"]], [])
+
+    def stop(self, name):
+        node = self.nodes.pop(name)
+        self.assertEqual(interrupt(node, signal.SIGTERM), 0, node.text)
+
+    def differences(self, node):
+        answer = node.ask("shared", "list", "--json")
+        self.assert_exit(answer, 0)
+        lines = map(json.loads, answer.output.splitlines())
+        found = {line["key"]: (line["value"], HOUR_MS / 2 < line.get("ttl_ms", 0) <= HOUR_MS) for line in lines}
+        return sorted(found.items() ^ self.expected.items())[:10]
+
+    def expect_values(self):
+        def wrong():
+            return {name: found for name, node in self.nodes.items() if (found := self.differences(node))}
+
+        wait_until(lambda: not wrong(), lambda: f"every node has exactly the expected values: {wrong()}")
+
+    def purged_until(self):
+        pattern = r"^goferbroke_shared_purged_until_timestamp_seconds\S* (\S+)"
+        return [float(re.search(pattern, fetch(node, "/metrics").text, re.MULTILINE)[1]) for node in self.nodes.values()]
+
+    def write_and_purge(self):
+        """Each node adds values, and replaces and deletes some of the previous writer's."""
+        before = max(self.purged_until())
+        for node in self.nodes.values():
+            self.round += 1
+            with Client(node.socket) as client:
+                for number in range(30):
+                    key, has_ttl = f"{self.round - (number >= 25)}/{number % 25}", number % 2 == 0
+                    ttl = {"ttl_ms": HOUR_MS} if has_ttl else {}
+                    self.assertNotIn("error", client.ask(verb="shared_set", group="g", key=key, value=str(self.round), **ttl))
+                    self.expected[key] = (str(self.round), has_ttl)
+                self.assertNotIn("error", client.ask(verb="shared_set", group="g", key=f"{self.round - 1}/5", value="brief", ttl_ms=100))
+                self.expected.pop(f"{self.round - 1}/5", None)
+                for number in range(TOMBSTONES_MAX + 1):
+                    key = f"{self.round - 1}/{10 + number}"
+                    self.assertNotIn("error", client.ask(verb="shared_delete", group="g", key=key))
+                    self.expected.pop(key, None)
+            self.expect_values()
+        wait_until(lambda: min(self.purged_until()) > before, lambda: f"every node has a purge after {before}: {self.purged_until()}")
+        self.expect_values()
+
+    def roll(self, order, executable):
+        for name in order:
+            self.stop(name)
+            self.write_and_purge()
+            self.start(name, executable)
+            self.expect_values()
+            self.write_and_purge()
+
+    def upgrade(self, order, stored):
+        self.stored = stored
+        for name in self.names:
+            self.start(name, self.released)
+        self.write_and_purge()
+        self.roll(order, GOFER)
+
+    def test_without_directories_if_an_upgraded_node_purges(self):
+        self.upgrade(self.names, stored=())
+
+    def test_without_directories_if_a_released_node_purges(self):
+        self.upgrade(reversed(self.names), stored=())
+
+    def test_with_directories_if_a_released_node_purges(self):
+        self.upgrade(reversed(self.names), stored=self.names)
+        for name in self.names:
+            self.stop(name)
+        for executable in (GOFER, self.released, GOFER):
+            self.start("n3", executable)
+            self.expect_values()
+            self.stop("n3")
+
+    def test_with_directories_through_a_rollback_and_a_second_upgrade(self):
+        self.upgrade(self.names, stored=self.names)
+        self.roll(self.names, self.released)
+        self.roll(self.names, GOFER)
