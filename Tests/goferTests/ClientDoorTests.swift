@@ -213,6 +213,7 @@ struct ClientDoorTests {
             #"{"verb":"request","node":"n","name":"q"}"#, #"{"verb":"event","name":"e"}"#, #"{"verb":"serve","name":"q"}"#,
             #"{"verb":"answer","call":1}"#, #"{"verb":"trace"}"#, #"{"verb":"serve_update","name":"q"}"#,
             #"{"verb":"shared_set","group":"g","key":"k","value":"v"}"#, #"{"verb":"shared_delete","group":"g","key":"k"}"#,
+            #"{"verb":"shared_delete_many","group":"g","all":true}"#, #"{"verb":"sync"}"#, #"{"verb":"shared_sync"}"#,
         ]
         #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {

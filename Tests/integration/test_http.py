@@ -310,7 +310,7 @@ class Description(HTTPCase):
 
     @unittest.skipUnless(jsonschema, "needs python3-jsonschema")
     def test_real_answers_fit_it(self):
-        node = self.start()
+        node = self.start("--data-directory", str(self.place.folder / "data"))
         other = self.place.join("n2", node)
         wait_until(lambda: alive(node) == 2, "n2 has joined")
         components = fetch(node, "/v1/openapi.json").json["components"]
@@ -345,6 +345,10 @@ class Description(HTTPCase):
         ask("shared_list")
         ask("info")
         check("shared_watch", next(streams["shared_watch"]))
+        ask("shared_set", group="g", key="k", value="another type")
+        ask("shared_delete_many", group="g", prefix="k", wait="all")
+        ask("sync")
+        ask("shared_sync")
         ask("shared_delete", group="g", key="k")
         ask("explain", node="n2")
         ask("survey", check=True)

@@ -31,6 +31,8 @@ package final class ClientConnection {
     package let cluster: String
     /// The node's name, as it said it.
     package let node: String
+    /// The text of the node's BYE, once that has been read.
+    package private(set) var byeText: String?
     private let client: OpaquePointer
     private var lastRequestID: UInt32 = 0
     private var heartbeat: ClientHeartbeat
@@ -169,6 +171,10 @@ package final class ClientConnection {
             if err == GB_ETIMEDOUT { return nil }
             try GoferBrokeError.check(err, "read the response from \(self.door)")
             self.heartbeat.noteInput()
+            if Int(frame.type) == Int(GB_FRAME_BYE) {
+                var notice = gb_notice()
+                if gb_notice_decode(frame.payload, &notice) == GB_OK { self.byeText = notice.text.text }
+            }
             let isLast = Int(frame.type) == Int(GB_FRAME_CLIENT_RESPONSE)
             // The other frames are PONG, and those of a later protocol.
             guard isLast || Int(frame.type) == Int(GB_FRAME_CLIENT_ITEM) else { continue }

@@ -122,6 +122,8 @@ package struct DeltaAnswer: Codable, Sendable, Hashable {
     package var ownerStatus: String?
     /// The members that have the change, in the answer to a `set` with `wait`.
     package var receipt: ReceiptAnswer?
+    /// In the answer to a `set` that replaced a value of another type.
+    package var typeChange: TypeChangeAnswer?
 
     /// A delta as JSON.
     package init(_ delta: Delta, owner: Member? = nil) {
@@ -140,6 +142,7 @@ package struct DeltaAnswer: Codable, Sendable, Hashable {
         case node, group, key, type, value, version, generation, receipt
         case ttlMilliseconds = "ttl_ms"
         case ownerStatus = "owner_status"
+        case typeChange = "type_change"
     }
 }
 

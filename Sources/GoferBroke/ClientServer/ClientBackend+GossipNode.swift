@@ -26,6 +26,7 @@ extension GossipNode: ClientBackend {
         // From before the change is made, so that nothing is missed.
         let news = self.hub.subscribeToNews(of: ChangeFilter(group: group, key: key))
         defer { self.hub.unsubscribe(news.id) }
+        let oldType = self.handle.ownType(otherThan: type, group: group, key: key)
         do {
             if isOrdered {
                 try await self.setOrdered(group: group, key: key, type: type, bytes: bytes, expiresAfter: timeToLive)
@@ -36,9 +37,11 @@ extension GossipNode: ClientBackend {
             throw ClientFailure(error)
         }
         let versioned = await self.ownDelta(group: group, key: key, news: news.mailbox) { $0.type == type && $0.bytes == bytes }
-        return DeltaAnswer(
+        var answer = DeltaAnswer(
             versioned ?? self.handle.unversionedDelta(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
         )
+        answer.typeChange = TypeChangeAnswer(from: oldType, to: type)
+        return answer
     }
 
     /// For how long a client that sets waits for the version. It is given on the loop, as a rule within a millisecond; while
@@ -101,6 +104,7 @@ extension GossipNode: ClientBackend {
         answer.network = NetworkAnswer(network)
         answer.clusterID = self.handle.clusterID
         answer.shared = (try? self.sharedStatistics()).flatMap(SharedInfoAnswer.init)
+        answer.shared?.stored = self.clientHasDataDirectory
         return answer
     }
 

@@ -83,12 +83,41 @@ extension ReceiptAnswer {
             missing: receipt.missing.mapValues { ClientFailure.Code($0).rawValue }
         )
     }
+
+    /// The receipt for both this change and earlier ones. A member is confirmed only if it has confirmed all of them.
+    package func combined(with earlier: ReceiptAnswer?) -> ReceiptAnswer {
+        guard let earlier, earlier != self else { return self }
+        return ReceiptAnswer(
+            complete: self.complete && earlier.complete,
+            confirmed: Set(self.confirmed).intersection(earlier.confirmed).sorted(),
+            tooOld: Set(self.tooOld).union(earlier.tooOld).sorted(),
+            missing: earlier.missing.merging(self.missing) { first, _ in first }
+        )
+    }
+}
+
+/// The types of a key before and after a `set`.
+package struct TypeChangeAnswer: Codable, Sendable, Hashable {
+    package var from: String
+    package var to: String
+
+    init?(from: DeltaValueType?, to: DeltaValueType?) {
+        guard let from, let to else { return nil }
+        (self.from, self.to) = (from.description, to.description)
+    }
 }
 
 /// The answer to `set` or `delete`.
 package protocol ChangeAnswer: Codable, Sendable {
     /// Present if the request had `wait`.
     var receipt: ReceiptAnswer? { get set }
+    /// Present if a value of another type was replaced.
+    var typeChange: TypeChangeAnswer? { get }
+}
+
+extension ChangeAnswer {
+    /// A deletion changes no type.
+    package var typeChange: TypeChangeAnswer? { nil }
 }
 
 extension DeltaAnswer: ChangeAnswer {}

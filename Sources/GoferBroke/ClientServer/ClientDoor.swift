@@ -261,11 +261,14 @@ package final class ClientDoor: Sendable {
         case .sharedGet:
             let (group, key) = try message.groupAndKey()
             return try ClientJSON.encode(try backend.clientMessaging.sharedValue(SharedName(group: group, key: key)))
-        case .set, .delete, .sharedSet, .sharedDelete:
+        case .set, .delete, .sharedSet, .sharedDelete, .sharedDeleteMany:
             guard message.timeoutMilliseconds == nil else {
                 throw ClientFailure(.badRequest, "\(message.verb.rawValue) takes \"timeout_ms\" only together with \"wait\"")
             }
             return try ClientJSON.encode(try await ClientDoor.change(message, on: backend))
+        case .sync, .sharedSync:
+            try await backend.clientMessaging.sync(isShared: message.verb.isShared)
+            return try ClientJSON.encode(["stored": true])
         case .tags: return try ClientJSON.encode(try backend.clientMessaging.tags())
         case .tagsSet: return try ClientJSON.encode(try await backend.clientMessaging.setTags(message.tags ?? [:]))
         case .tagsDelete: return try ClientJSON.encode(try await backend.clientMessaging.deleteTags(message.keys ?? []))
@@ -294,12 +297,13 @@ package final class ClientDoor: Sendable {
         }
     }
 
-    /// Serves the verbs that set and delete, apart from their field `wait`.
+    /// Serves the verbs that set and delete, apart from the field `wait` of those that change one key.
     private static func change(_ message: ClientRequestMessage, on backend: any ClientBackend) async throws(ClientFailure)
         -> any ChangeAnswer
     {
-        let (group, key) = try message.groupAndKey()
         try self.checkSync(message, on: backend)
+        if message.verb == .sharedDeleteMany { return try await backend.clientMessaging.deleteShared(message) }
+        let (group, key) = try message.groupAndKey()
         if message.verb.isShared {
             var write = SharedWrite(SharedName(group: group, key: key), value: nil)
             if message.verb == .sharedSet { write.value = (try message.valueType(), try message.valueBytes()) }
@@ -369,8 +373,9 @@ package final class ClientDoor: Sendable {
         let messaging = backend.clientMessaging
         let timeout = try message.callTimeout()
         guard let wait = message.wait else { return { () throws(ClientFailure) in try await messaging.call(message, timeout: timeout) } }
-        let (group, key) = try message.groupAndKey()
         let change = try await self.change(message, on: backend)
+        guard change.receipt == nil else { return { () throws(ClientFailure) in change } }
+        let (group, key) = try message.groupAndKey()
         return { () throws(ClientFailure) in
             var answer = change
             answer.receipt = try await messaging.receipt(of: message.verb, group: group, key: key, wait: wait, timeout: timeout)

@@ -42,6 +42,7 @@ final class ClientFastPath: LoopServing {
 
     private func answer(_ set: PlainSet) -> [UInt8]? {
         guard self.inForce.withLock({ $0.limits }).allowsSet(group: set.group, keySize: set.key.count, valueSize: set.value.count),
+            self.handle.ownType(otherThan: .string, group: set.group, key: set.key) == nil,
             let version = self.handle.writeOnLoop(set)
         else { return nil }
         return set.answer(node: self.handle.name, generation: self.handle.generation, version: version)
@@ -58,7 +59,8 @@ final class ClientFastPath: LoopServing {
         case .sharedSet where !isReadOnly:
             let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
             guard let bytes = try? message.value?.bytes(of: type) else { return nil }
-            return self.write(SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time))
+            let write = SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time)
+            return self.handle.sharedType(changedBy: write) == nil ? self.write(write) : nil
         case .sharedDelete where !isReadOnly: return self.write(SharedWrite(SharedName(group: group, key: key), value: nil))
         default: return nil
         }
@@ -90,6 +92,7 @@ final class ClientFastPath: LoopServing {
         let type = message.type ?? .string
         guard let bytes = try? message.value?.bytes(of: type),
             let timeToLive = try? limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time),
+            self.handle.ownType(otherThan: type, group: group, key: key) == nil,
             let version = self.handle.writeOnLoop(group: group, key: key, value: (type, bytes, timeToLive))
         else { return nil }
         var delta = self.handle.unversionedDelta(group: group, key: key, type: type, bytes: bytes, timeToLive: time)

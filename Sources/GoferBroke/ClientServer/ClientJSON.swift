@@ -13,10 +13,10 @@ internal import GoferBrokeConfiguration
 package enum ClientJSON {
     /// The JSON of a message, keys sorted.
     package static func encode(_ message: some Encodable) throws(ClientFailure) -> [UInt8] {
-        if let answer = message as? DeltaAnswer, answer.receipt == nil { return answer.json() }
+        if let answer = message as? DeltaAnswer, answer.receipt == nil, answer.typeChange == nil { return answer.json() }
         if let answer = message as? KeyAnswer, answer.receipt == nil { return answer.json() }
         if let answer = message as? SharedValueAnswer { return answer.json() }
-        if let answer = message as? SharedKeyAnswer, answer.receipt == nil { return answer.json() }
+        if let answer = message as? SharedKeyAnswer, answer.receipt == nil, answer.typeChange == nil { return answer.json() }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {

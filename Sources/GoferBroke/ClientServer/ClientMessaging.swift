@@ -22,6 +22,19 @@ package struct ClientMessaging: Sendable {
         return node
     }
 
+    /// Waits until all earlier changes of own values, or of shared values, are on disk.
+    func sync(isShared: Bool) async throws(ClientFailure) {
+        let node = try self.node()
+        guard node.clientHasDataDirectory else {
+            throw ClientFailure(.dataDirectory, "sync needs a data directory; start the node with --data-directory")
+        }
+        do {
+            if isShared { try await node.syncShared() } else { try await node.sync() }
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+
     // MARK: Tags
 
     func tags() throws(ClientFailure) -> TagsAnswer {

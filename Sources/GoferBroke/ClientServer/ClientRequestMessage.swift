@@ -71,6 +71,12 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case sharedDelete = "shared_delete"
     /// A stream of changes of shared values.
     case sharedWatch = "shared_watch"
+    /// Delete the shared values of a group or of a key prefix.
+    case sharedDeleteMany = "shared_delete_many"
+    /// Wait until the node's own values are on disk.
+    case sync
+    /// Wait until the shared values are on the node's disk.
+    case sharedSync = "shared_sync"
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
     package static let readOnly: Set<Self> = [
@@ -84,7 +90,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     }
 
     /// Whether the verb is about shared values.
-    package var isShared: Bool { [.sharedGet, .sharedList, .sharedSet, .sharedDelete, .sharedWatch].contains(self) }
+    package var isShared: Bool { self.rawValue.hasPrefix("shared_") }
 
     /// The name without the prefix `shared_`, for a sentence.
     package var action: String { self.isShared ? String(self.rawValue.dropFirst("shared_".count)) : self.rawValue }
@@ -93,13 +99,14 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     package var fields: [(name: String, isRequired: Bool)] {
         let change = [("sync", false), ("wait", false), ("timeout_ms", false)]
         switch self {
-        case .members, .events, .info, .configShow, .leave, .security, .tags: return []
+        case .members, .events, .info, .configShow, .leave, .security, .tags, .sync, .sharedSync: return []
         case .get: return [("node", false), ("group", true), ("key", true)]
         case .set:
             return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("ordered", false)] + change
         case .sharedGet: return [("group", true), ("key", true)]
         case .sharedSet: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false)] + change
         case .delete, .sharedDelete: return [("group", true), ("key", true)] + change
+        case .sharedDeleteMany: return [("group", true), ("prefix", false), ("all", false)] + change
         case .watch, .sharedList, .sharedWatch: return [("group", false), ("key", false)]
         case .list: return [("node", false), ("group", false), ("key", false)]
         case .join: return [("addresses", true), ("timeout_ms", false)]
@@ -172,6 +179,10 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var leaseMilliseconds: UInt64?
     /// Whether a `serve` stream gets no further calls.
     package var drain: Bool?
+    /// The beginning of the keys to delete.
+    package var prefix: ClientLabel?
+    /// Whether all keys of the group are deleted.
+    package var all: Bool?
 
     /// Makes a request.
     package init(
@@ -254,6 +265,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.check = try container.field("check", "true or false")
         self.leaseMilliseconds = try container.field("lease_ms", "a number of milliseconds")
         self.drain = try container.field("drain", "true or false")
+        self.prefix = try container.field("prefix", "a string or {\"base64\": …}")
+        self.all = try container.field("all", "true or false")
         if self.verb.isStream, self.key != nil, self.group == nil {
             throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes a key only together with a group")
         }
@@ -307,6 +320,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.check, forKey: Field(stringValue: "check"))
         try container.encodeIfPresent(self.leaseMilliseconds, forKey: Field(stringValue: "lease_ms"))
         try container.encodeIfPresent(self.drain, forKey: Field(stringValue: "drain"))
+        try container.encodeIfPresent(self.prefix, forKey: Field(stringValue: "prefix"))
+        try container.encodeIfPresent(self.all, forKey: Field(stringValue: "all"))
     }
 
     /// The type of the value, by its name.

@@ -46,10 +46,24 @@ package struct SharedKeyAnswer: ChangeAnswer, Hashable {
     /// The key.
     package var key: ClientLabel
     package var receipt: ReceiptAnswer?
+    package var typeChange: TypeChangeAnswer?
 
     init(group: DeltaLabel, key: DeltaLabel) {
         (self.group, self.key) = (ClientLabel(group), ClientLabel(key))
     }
+
+    private enum CodingKeys: String, CodingKey {
+        case group, key, receipt
+        case typeChange = "type_change"
+    }
+}
+
+/// The answer to `shared_delete_many`.
+package struct SharedDeletionAnswer: ChangeAnswer, Hashable {
+    package var group: ClientLabel
+    /// The number of values.
+    package var deleted = 0
+    package var receipt: ReceiptAnswer?
 }
 
 /// The field `shared` of `info`.
@@ -64,9 +78,11 @@ package struct SharedInfoAnswer: Codable, Sendable, Hashable {
     package var bytesMax: UInt64
     /// The deletions that the node remembers.
     package var tombstones: UInt64
+    /// Whether the node has a data directory. Nodes of release 0.3 do not send it.
+    package var stored: Bool?
 
     private enum CodingKeys: String, CodingKey {
-        case keys, bytes, tombstones
+        case keys, bytes, tombstones, stored
         case keysMax = "max_keys"
         case bytesMax = "max_bytes"
     }

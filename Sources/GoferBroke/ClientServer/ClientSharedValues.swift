@@ -18,6 +18,7 @@ extension ClientMessaging {
     /// Serves `shared_set` and `shared_delete`, apart from their field `wait`.
     func change(_ write: SharedWrite, sync: Bool) async throws(ClientFailure) -> SharedKeyAnswer {
         let node = try self.node()
+        let oldType = node.handle.sharedType(changedBy: write)
         do {
             try await node.writeShared(write)
         } catch {
@@ -28,7 +29,9 @@ extension ClientMessaging {
         } catch {
             throw ClientFailure(notStored: error)
         }
-        return SharedKeyAnswer(group: write.name.group, key: write.name.key)
+        var answer = SharedKeyAnswer(group: write.name.group, key: write.name.key)
+        answer.typeChange = TypeChangeAnswer(from: oldType, to: write.value?.type)
+        return answer
     }
 
     func sharedList(group: DeltaLabel?, key: DeltaLabel?) throws(ClientFailure) -> ClientItems {
@@ -59,7 +62,7 @@ extension ClientMessaging {
         }
     }
 
-    private static func notSynced(_ node: String, so consequence: String) -> ClientFailure {
+    static func notSynced(_ node: String, so consequence: String) -> ClientFailure {
         ClientFailure(
             .notSynced,
             "\(node.clientQuoted) is not synced with its cluster yet, so \(consequence); try gofer wait --synced first"

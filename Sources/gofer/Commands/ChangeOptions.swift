@@ -32,8 +32,20 @@ struct ChangeOptions: ParsableArguments {
             message.wait == nil
             ? try client.session(defaultTimeout: .seconds(self.sync ? 30 : 5))
             : try client.session(forCall: &message, margin: .seconds(self.sync ? 30 : 5))
-        let (answer, payload) = try self.ask(message, Answer.self, in: session)
+        // The time for many deletions depends on their number. With --wait, the node applies the timeout to each of them.
+        let isMany = message.verb == .sharedDeleteMany
+        let isTimed = !isMany || (client.timeout != nil && message.wait == nil)
+        let (answer, payload) = try self.ask(message, Answer.self, in: session, isTimed: isTimed)
+        if isMany, let wait = message.wait, let receipt = answer.receipt {
+            try client.print(payload) { _ in done(answer) + ReceiptText.lines(ofMany: receipt, wait: wait) }
+            if receipt.complete { return }
+            throw CommandFailure(.failed, .notVisible, ReceiptText.shortfall(ofMany: receipt, wait: wait))
+        }
         try client.print(payload) { _ in done(answer) + (answer.receipt.map { ReceiptText.lines($0, tooOld: "too old to confirm") } ?? "") }
+        if let change = answer.typeChange, !client.json {
+            let advice = "if that was not intended, set it again with --type \(change.from)"
+            Console.complain("gofer: warning: the key's type changed from \(change.from) to \(change.to); \(advice)".shown())
+        }
         guard let wait = message.wait, answer.receipt?.complete != true else { return }
         guard let receipt = answer.receipt else {
             throw CommandFailure(.failed, .badAnswer, "the change is in effect, but the node did not report which members have it")
@@ -48,11 +60,11 @@ struct ChangeOptions: ParsableArguments {
         )
     }
 
-    private func ask<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type, in session: NodeSession)
+    private func ask<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type, in session: NodeSession, isTimed: Bool)
         throws(CommandFailure) -> (answer: Answer, payload: [UInt8])
     {
         do {
-            return try session.ask(message, type)
+            return try session.ask(message, type, isTimed: isTimed)
         } catch {
             // The node has accepted the connection, so the request may have taken effect.
             guard error.status == .noNode, self.sync || self.wait != nil else { throw error }
@@ -83,6 +95,21 @@ enum ReceiptText {
         let count = confirmed.count
         let first = "confirmed by \(count) \(count == 1 ? "member" : "members")\(count == 0 ? "" : ": \(self.list(confirmed))")\n"
         return first + (tooOld.isEmpty ? "" : "\(label): \(self.list(tooOld))\n")
+    }
+
+    /// The confirmation of many changes; empty if it is incomplete. With a count, different members may have confirmed each change.
+    static func lines(ofMany receipt: ReceiptAnswer, wait: ClientWait) -> String {
+        guard receipt.complete else { return "" }
+        guard case .count(let count) = wait else { return self.lines(receipt, tooOld: "too old to confirm") }
+        return "each confirmed by at least \(InfoText.count(count, "member"))\n"
+    }
+
+    /// Why the receipt of many changes is incomplete.
+    static func shortfall(ofMany receipt: ReceiptAnswer, wait: ClientWait) -> String {
+        var required = "every other member"
+        if case .count(let count) = wait { required = InfoText.count(count, "other member") }
+        let cause = receipt.missing.isEmpty ? "too few members can confirm" : "missing: \(self.missing(receipt))"
+        return "the changes are in effect, but not all were confirmed by \(required); \(cause)"
     }
 
     /// Each member that has not confirmed, with the reason.

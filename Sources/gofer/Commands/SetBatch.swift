@@ -5,7 +5,8 @@ internal import GoferBroke
 
 /// Sends the lines of a batch to a node, and reports each line that fails. Such a line does not stop the others.
 struct SetBatch {
-    private let session: NodeSession
+    private var sender: BatchSender
+    private var session: NodeSession { self.sender.session }
     private let isShared: Bool
     private let isJSON: Bool
     /// The requests that have not been sent yet, with their line numbers.
@@ -13,25 +14,31 @@ struct SetBatch {
     private var windowSize = 0
     private var setCount = 0
     private var failedCount = 0
+    /// The lines that failed with each of ``summarizedCodes``.
+    private var repeats: [ClientFailure.Code: (first: Int, last: Int, count: Int)] = [:]
+    private var typeChanges = BatchTypeChanges()
 
     private var owners: BatchOwners
     private var hasListedOwnValues = false
     /// The values that lines have replaced while the batch seemed to have one owner.
     private var replacedCount = 0
 
+    /// The cause of these failures is not in the line, so they may hit every further line.
+    private static let summarizedCodes = ["too_many_keys", "data_directory", "disk_full"]
     private static let windowSizeMax = 1 << 20
     /// How long the batch waits for the end of a listing, to see if it has a second owner. The input may never end.
     private static let lookAheadTime = Duration.seconds(2)
 
-    init(session: NodeSession, isShared: Bool, isJSON: Bool) {
+    init(sender: BatchSender, isShared: Bool, isJSON: Bool) {
         self.isShared = isShared
-        self.session = session
+        self.sender = sender
         self.isJSON = isJSON
-        self.owners = BatchOwners(node: session.node)
+        self.owners = BatchOwners(node: sender.session.node)
     }
 
     /// Returns at the end of the input. It throws if any line has failed.
     mutating func run(_ input: LineReader) throws(CommandFailure) {
+        defer { self.typeChanges.warn() }
         // Lines are sent as soon as they are read, so that the input may be a pipe that stays open.
         self.wait(for: input)
         while let lines = try input.nextLines() {
@@ -40,15 +47,21 @@ struct SetBatch {
             self.wait(for: input)
         }
         let count = InfoText.count(self.setCount, self.isShared ? "shared value" : "value")
-        let done = self.isShared ? "set \(count)" : "set \(count) on \(self.session.node.shown())"
+        var done = self.isShared ? "set \(count)" : "set \(count) on \(self.session.node.shown())"
+        if let shortfall = self.sender.shortfall { done += "; \(shortfall)" }
         if self.owners.hasSeveral, self.replacedCount > 0 {
             let replaced = "\(self.replacedCount) of them replaced the node's own values before a second owner appeared in the input"
             throw CommandFailure(.failed, .failed, "\(done); \(replaced)")
         }
         guard self.failedCount == 0 else {
-            throw CommandFailure(.failed, .failed, "\(done); \(self.failedCount) \(self.failedCount == 1 ? "line" : "lines") failed")
+            done += "; \(InfoText.count(self.failedCount, "line")) failed"
+            for lines in self.repeats.values.sorted(by: { $0.first < $1.first }) where lines.count > 1 {
+                done += ", \(lines.count) of them for the same reason as line \(lines.first) (the last was line \(lines.last))"
+            }
+            throw CommandFailure(.failed, .failed, done)
         }
-        if !self.isJSON { try Console.write(line: done) }
+        guard self.sender.shortfall == nil else { throw CommandFailure(.failed, .notVisible, done) }
+        if !self.isJSON { try Console.write(done + "\n" + self.sender.confirmation) }
     }
 
     private func wait(for input: LineReader) {
@@ -58,6 +71,10 @@ struct SetBatch {
     private static func interrupted(_ failure: CommandFailure, atLine line: Int) -> CommandFailure {
         var failure = failure
         failure.failure.message += "; line \(line) and those after it may not be set"
+        guard !self.summarizedCodes.contains(failure.failure.code.rawValue) else {
+            failure.failure.message += " or not stored"
+            return failure
+        }
         failure.failure.message += ", and a node that crashed has also lost the earlier values that were not on disk yet"
         return failure
     }
@@ -67,7 +84,7 @@ struct SetBatch {
         let line: BatchLine
         do throws(ClientFailure) {
             guard let bytes = raw.bytes else { throw ClientFailure(.valueSize, "the line is longer than \(LineReader.lineSizeMax) bytes") }
-            guard let parsed = try BatchLine(bytes, isShared: self.isShared) else { return }
+            guard let parsed = try BatchLine(bytes, isShared: self.isShared, options: self.sender.options) else { return }
             line = parsed
         } catch {
             return try self.refuse(error, line: raw.number)
@@ -122,7 +139,7 @@ struct SetBatch {
         guard let first = self.window.first else { return }
         let answers: [[UInt8]]
         do {
-            answers = try self.session.askAll(self.window.map(\.line.request))
+            answers = try self.sender.send(self.window.map(\.line.request))
         } catch {
             throw Self.interrupted(error, atLine: first.number)
         }
@@ -132,12 +149,15 @@ struct SetBatch {
                 // Every line would fail in the same way.
                 if failure.code == .forbidden { throw CommandFailure(failure) }
                 if failure.code == .unknownVerb { throw NodeSession.oldRelease(self.session.node, lacks: "shared set", code: failure.code) }
+                if self.sender.options.keys.contains(where: { failure.message.hasPrefix("unknown field \"\($0)\"") }) {
+                    throw NodeSession.oldRelease(self.session.node, lacks: "set --wait|--sync", code: failure.code)
+                }
                 self.report(failure, line: request.number)
                 self.owners.forget(request.line)
                 continue
             }
             self.setCount += 1
-            if self.isJSON { output += ShownJSON.line(answer) + "\n" }
+            if self.isJSON { output += ShownJSON.line(answer) + "\n" } else { self.typeChanges.add(answer, line: request.number) }
         }
         self.window.removeAll(keepingCapacity: true)
         self.windowSize = 0
@@ -146,6 +166,12 @@ struct SetBatch {
 
     private mutating func report(_ failure: ClientFailure, line: Int) {
         self.failedCount += 1
+        // A program that reads JSON may wait for the outcome of each line.
+        if !self.isJSON, Self.summarizedCodes.contains(failure.code.rawValue) {
+            let earlier = self.repeats[failure.code]
+            self.repeats[failure.code] = (earlier?.first ?? line, line, (earlier?.count ?? 0) + 1)
+            if earlier != nil { return }
+        }
         Console.complain(CommandFailure(.failed, failure.code, "line \(line): \(failure.message)").line(isJSON: self.isJSON))
     }
 }

@@ -33,14 +33,15 @@ struct SharedCommand: ParsableCommand {
 
                 With --batch, each line of standard input or of --file is one JSON object with the fields group, key and value, and \
                 optionally type, ttl_ms and sync. It takes the output of gofer shared list --json. Each line is a new write, and \
-                keys that the input lacks stay as they are. A line that fails is reported and skipped, and the exit status is then 1.
+                keys that the input lacks stay as they are. A line that fails is reported and skipped, and the exit status is then 1. \
+                --wait and --sync apply to every line.
 
                 Examples:
 
                   gofer shared set flags checkout true --type bool
                   gofer shared set blocked 203.0.113.7 "too many logins" --ttl 1h
                   gofer shared set routes table --file routes.json --wait all --sync
-                  gofer shared set --batch < backup.jsonl
+                  gofer shared set --batch --wait all < backup.jsonl
                 """
         )
 
@@ -106,26 +107,51 @@ struct SharedCommand: ParsableCommand {
     struct Delete: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete",
-            abstract: "Deletes a shared value.",
+            abstract: "Deletes a shared value, or those of a group or of a key prefix.",
             discussion: """
                 It also succeeds if the node knows no such key, because a value may be on its way from another member.
+
+                --all and --prefix delete the values that the node has now, one by one. A node that has not caught up with the \
+                cluster deletes nothing, and the exit status is 75. If no value matches, --wait has nothing to confirm and exits with 2.
 
                 Examples:
 
                   gofer shared delete flags checkout
                   gofer shared delete blocked 203.0.113.7 --wait all
+                  gofer shared delete blocked --prefix 203.0.113.
+                  gofer shared delete blocked --all --wait all --sync
                 """
         )
 
         @Argument(help: "The key group.") var group: String
-        @Argument(help: "The key.") var key: String
+        @Argument(help: "The key.") var key: String?
+        @Option(name: .long, help: "Instead of KEY: delete the keys of the group that begin with this. It must not be empty.")
+        var prefix: String?
+        @Flag(name: .long, help: "Instead of KEY: delete all keys of the group.") var all = false
         @OptionGroup var change: ChangeOptions
         @OptionGroup var labels: LabelOptions
         @OptionGroup var client: ClientOptions
 
         func run() throws {
+            guard [self.key != nil, self.prefix != nil, self.all].filter({ $0 }).count == 1 else {
+                throw CommandFailure.usage("give exactly one of KEY, --prefix and --all after the group")
+            }
+            guard self.key != nil else { return try self.deleteMany() }
             try self.change.apply(try self.labels.request(.sharedDelete, group: self.group, key: self.key), through: self.client) {
                 SharedCommand.done("deleted", $0)
+            }
+        }
+
+        private func deleteMany() throws(CommandFailure) {
+            guard !self.group.isEmpty else { throw .usage("GROUP is empty; name the group whose values are to be deleted") }
+            var message = try self.labels.request(.sharedDeleteMany, group: self.group, key: nil)
+            if let prefix {
+                guard !prefix.isEmpty else { throw .usage("--prefix is empty; to delete the whole group, use --all") }
+                message.prefix = ClientLabel(try ValueInput.label(prefix, isHex: self.labels.hexKeys, "prefix"))
+            }
+            message.all = self.all ? true : nil
+            try self.change.apply(message, through: self.client) { (answer: SharedDeletionAnswer) in
+                "deleted \(InfoText.count(answer.deleted, "shared value")) in group \(DeltaText.label(answer.group))\n"
             }
         }
     }

@@ -66,13 +66,12 @@ struct ValueOptions: ParsableArguments {
         guard self.group == nil else {
             throw .usage("--batch takes no GROUP, KEY or VALUE; it reads standard input, or the file of --file")
         }
-        guard change.wait == nil else { throw .usage("--wait cannot be combined with --batch") }
-        guard self.type == nil, self.ttl == nil, !self.hex, !isOrdered, !change.sync, !labels.hexKeys else {
-            let fields = verb.isShared ? "type, ttl_ms and sync" : "type, ttl_ms, ordered and sync"
+        guard self.type == nil, self.ttl == nil, !self.hex, !isOrdered, !labels.hexKeys else {
+            let fields = verb.isShared ? "type and ttl_ms" : "type, ttl_ms and ordered"
             throw .usage("with --batch, give the fields \(fields) in each line instead of options, and bytes as base64")
         }
         let input = try LineReader(file: self.file ?? "-")
-        var batch = SetBatch(session: try client.session(defaultTimeout: .seconds(30)), isShared: verb.isShared, isJSON: client.json)
+        var batch = SetBatch(sender: try BatchSender(verb, change: change, client: client), isShared: verb.isShared, isJSON: client.json)
         try batch.run(input)
     }
 

@@ -52,6 +52,14 @@ struct Diagnosis {
         }
     }
 
+    /// Facts that may be intended, so that the cluster still counts as healthy.
+    var notes: [Finding] {
+        // A member that is silent, dead or of an earlier release may have a data directory.
+        let shared = self.members.values.filter { $0.status != "left" }.map { self.reports[$0.name]?.info.shared }
+        guard shared.allSatisfy({ $0?.stored == false }), shared.contains(where: { $0?.keys != 0 }) else { return [] }
+        return [Finding.sharedNotStored.about(self.reports.keys.sorted())]
+    }
+
     private func isLive(_ name: String) -> Bool {
         let status = self.members[name]?.status
         return status == "alive" || status == "suspect"

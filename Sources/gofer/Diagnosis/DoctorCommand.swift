@@ -15,7 +15,8 @@ struct DoctorCommand: ParsableCommand {
             that differ, and connections that fail in one or both directions. Each node opens a test connection to at most 20 others. \
             Nothing is changed, so a read-only client may run it.
 
-            Members whose release is too old to report are listed as not checked.
+            Members whose release is too old to report are listed as not checked. A note says if no member stores the shared \
+            values on disk.
 
             The check has two rounds, and --timeout applies to each. The exit status is 1 if a finding is critical, and 0 if there \
             are only warnings.
@@ -38,11 +39,13 @@ struct DoctorCommand: ParsableCommand {
             let delta: DeltaAnswer = try NodeSession.decode(payload)
             if case .text(let version) = delta.value { versions[delta.node] = version }
         }
+        let diagnosis = Diagnosis(survey: survey, members: members, versions: versions, security: security)
         let result = DoctorResult(
             cluster: members.cluster,
             checked: survey.reports.count,
             notChecked: survey.unsupported,
-            findings: Diagnosis(survey: survey, members: members, versions: versions, security: security).findings
+            findings: diagnosis.findings,
+            notes: diagnosis.notes
         )
         try self.client.print(try ClientJSON.encode(result), result.text)
         let critical = result.findings.filter { $0.severity == .critical }.map(\.code)
@@ -59,15 +62,16 @@ struct DoctorResult: Encodable {
     var checked: Int
     var notChecked: [NoReplyAnswer]
     var findings: [Finding]
+    var notes: [Finding] = []
 
     private enum CodingKeys: String, CodingKey {
-        case cluster, checked, findings
+        case cluster, checked, findings, notes
         case notChecked = "not_checked"
     }
 
     func text(for terminal: Terminal) -> String {
         var text = ""
-        for finding in self.findings {
+        for finding in self.findings + self.notes {
             text += terminal.styled(finding.severity.rawValue.uppercased(), finding.severity == .critical ? .bad : .doubtful)
             text += " \(finding.code): \(SurveyText.names(finding.nodes))".shown() + "\n"
             var lines = [finding.summary] + finding.details.prefix(Self.detailCountMax).map { "- \($0)" }

@@ -4,7 +4,7 @@
 /// One kind of fault, with all nodes that have it.
 struct Finding: Encodable, Equatable {
     enum Severity: String, Encodable {
-        case critical, warning
+        case critical, warning, note
     }
 
     /// A stable name: one of those below, or the code of a node's problem.
@@ -158,6 +158,12 @@ struct Finding: Encodable, Equatable {
         summary: "a member is dead or does not answer, and TLS does not allow connections with it",
         advice: "correct the key, certificate or TLS mode that is named, and a member that still runs returns by itself; "
             + "if it is meant to stay out, stop it and run `gofer forget NAME`"
+    )
+    static let sharedNotStored = Finding(
+        code: "shared_not_stored",
+        severity: .note,
+        summary: "no running member stores the shared values on disk, so they are lost if all members stop",
+        advice: "give some members a data directory (--data-directory), or keep a backup from `gofer shared list --json`"
     )
     static let dialFailed = Finding(
         code: "dial_failed",

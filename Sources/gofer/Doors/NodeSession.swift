@@ -31,6 +31,8 @@ struct NodeSession {
     var door: String { self.connection.door }
     /// The node's name.
     var node: String { self.connection.node }
+    /// What the node said when it closed the connection.
+    var byeText: String? { self.connection.byeText }
 
     private static func heartbeat() throws(CommandFailure) -> ClientHeartbeat {
         let name = "GOFER_HEARTBEAT_INTERVAL"
@@ -45,15 +47,16 @@ struct NodeSession {
         self.connection.idle(untilReadable: input)
     }
 
-    /// Asks and waits for the one answer.
+    /// Asks and waits for the one answer. Unless `isTimed`, it waits as long as the node answers heartbeats.
     func ask<Answer: Decodable>(
         _ message: ClientRequestMessage,
-        _ type: Answer.Type = Answer.self
+        _ type: Answer.Type = Answer.self,
+        isTimed: Bool = true
     ) throws(CommandFailure) -> (answer: Answer, payload: [UInt8]) {
         let requestID = try self.send(message)
         while true {
-            let frame = try self.receiveInTime()
-            guard frame.requestID == requestID, frame.isLast else { continue }
+            let frame: ClientConnection.Answer? = try isTimed ? self.receiveInTime() : self.receive(within: nil)
+            guard let frame, frame.requestID == requestID, frame.isLast else { continue }
             return (try self.decodeLast(frame.payload, of: message), frame.payload)
         }
     }
@@ -154,7 +157,7 @@ struct NodeSession {
     /// The commands that are not named after their verb.
     private static let commands: [ClientVerb: String] = [
         .security: "cert status", .tagsSet: "tags set", .tagsDelete: "tags delete", .waitSynced: "wait --synced",
-        .userEvents: "events --user",
+        .userEvents: "events --user", .sharedDeleteMany: "shared delete --all|--prefix",
     ]
 
     /// The failure of a command that the node's release does not support.
@@ -216,7 +219,7 @@ struct NodeSession {
         return try self.post(payload)
     }
 
-    private func receive(within limit: Duration) throws(CommandFailure) -> ClientConnection.Answer? {
+    private func receive(within limit: Duration?) throws(CommandFailure) -> ClientConnection.Answer? {
         do {
             return try self.connection.receive(timeout: limit)
         } catch {

@@ -23,18 +23,19 @@ struct BatchLine {
     private(set) var request: [UInt8]
     private var given: [(name: String, text: ArraySlice<UInt8>)] = []
 
-    /// Nil if the line is blank.
-    init?(_ bytes: [UInt8], isShared: Bool = false) throws(ClientFailure) {
+    /// Nil if the line is blank. `options` are fields with their JSON text, which replace those of the line.
+    init?(_ bytes: [UInt8], isShared: Bool = false, options: [String: String] = [:]) throws(ClientFailure) {
         self.isShared = isShared
         self.request = Array((isShared ? #"{"verb":"shared_set""# : #"{"verb":"set""#).utf8)
         self.bytes = try ClientJSON.utf8(bytes, named: "the line")
         guard self.peek() != nil else { return nil }
         self.given = try self.object()
-        for (name, text) in self.given {
+        for (name, text) in self.given where options[name] == nil {
             guard let text = try self.checked(text, of: name) else { continue }
             self.request += ",\"\(name)\":".utf8
             self.request += text
         }
+        for (name, text) in options { self.request += ",\"\(name)\":\(text)".utf8 }
         self.request.append(UInt8(ascii: "}"))
     }
 

@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Commands report what happened to the data: batches, mass deletions, type changes, leaves and the doctor's note."""
+
+import json
+import os
+import signal
+import unittest
+
+from http_support import HTTP, READER, WRITER, fetch, token_arguments
+from support import wait_until
+from test_shared import SharedCase, lines_of
+
+GOFER_0_3 = os.environ.get("GOFER_0_3", "")
+KINDS = ((), ("shared",))
+
+
+def batch(count, **fields):
+    return "".join(json.dumps({"group": "g", "key": f"k{n}", "value": "v", **fields}) + "\n" for n in range(count)).encode()
+
+
+def count_of(node, *kind):
+    return len(lines_of(node.ask(*kind, "list", "g", "--json")))
+
+
+class BatchTests(SharedCase):
+    def test_confirmed_lines_outlive_their_writer(self):
+        for kind in KINDS:
+            a = self.place.found(f"a{len(kind)}")
+            b = self.place.join(f"b{len(kind)}", a)
+            self.assert_exit(b.ask("wait", "--members", "2", "--synced"), 0)
+            answers = lines_of(b.ask(*kind, "set", "--batch", "--wait", "1", "--json", data=batch(70)))
+            self.assertEqual([answer["receipt"]["confirmed"] for answer in answers], [[a.name]] * 70)
+            self.assert_exit(b.ask(*kind, "set", "--batch", "--wait", "2", data=batch(2)), 1, "2 other members", "too few")
+            done = b.ask(*kind, "set", "--batch", "--wait", "all", data=batch(300))
+            b.kill()
+            self.assertEqual((done.code, done.output.splitlines()[1:]), (0, [f"confirmed by 1 member: {a.name}"]), done)
+            self.assertEqual(count_of(a, *kind), 300)
+
+    def test_a_silent_member_fails_the_wait_once_and_all_changes_are_made(self):
+        self.place.detect_only_crashes()
+        a, b, c = self.place.cluster(3)
+        c.send(signal.SIGSTOP)
+        wait = ("--wait", "all", "--timeout", "300ms")
+        self.assert_exit(a.ask("set", "--batch", *wait, data=batch(200)), 1, "set 200 values", "n3 (timed out)")
+        failed = a.ask("shared", "set", "--batch", "--json", *wait, data=batch(200))
+        self.assertEqual((failed.code, failed.error_json["code"], count_of(a, "shared")), (1, "not_visible", 200))
+        self.assertLessEqual(failed.output.count("receipt"), 64)
+        self.assertIn("each confirmed by at least 1 member", self.shared(a, "set", "--batch", "--wait", "1", data=batch(2)).output)
+        self.assert_exit(a.ask("shared", "delete", "g", "--all", *wait), 1, "n3 (timed out)")
+        self.assert_exit(a.ask("shared", "delete", "g", "--all", *wait), 2, "no member has confirmed")
+        self.expect_values(b, {})
+
+    def test_stored_lines_outlive_a_crash_even_if_the_last_line_fails(self):
+        seed = self.place.found("seed")
+        for kind in KINDS:
+            self.assert_exit(seed.ask(*kind, "set", "--batch", "--sync", data=batch(3)), 1, "nothing was changed", "--data-directory")
+            self.assertEqual(count_of(seed, *kind), 0)
+            name = f"n{len(kind)}"
+            node = self.place.found(name, *self.directory(name))
+            done = node.ask(*kind, "set", "--batch", "--sync", data=batch(200, sync=False) + batch(1, value=5))
+            node.kill()
+            self.assertIn("1 line failed", done.error)
+            self.assertEqual(count_of(self.place.found(name, *self.directory(name)), *kind), 200)
+
+    def test_a_limit_is_reported_once(self):
+        node = self.place.found("n1")
+        self.assert_exit(node.ask("config", "set", "Cluster.MaxSharedKeys", "10"), 0)
+        done = node.ask("shared", "set", "--batch", data=batch(200) + batch(1, value="fits"))
+        cause, summary = done.error.splitlines()
+        self.assertRegex(cause, "line 11: .*Cluster.MaxSharedKeys")
+        self.assertRegex(summary, "set 11 shared values; 190 lines failed.*as line 11.*line 200")
+        self.assertEqual((done.code, self.shared(node, "get", "g", "k0").output), (1, "fits\n"))
+
+    def test_a_change_of_type_names_both_types(self):
+        node = self.place.found("n1")
+        for kind in KINDS:
+            for _ in range(2):
+                self.assertEqual(node.ask(*kind, "set", "--batch", data=batch(100, type="bool", value=True)).error, "")
+            self.assert_exit(node.ask(*kind, "set", "g", "k0", "false"), 0, "from bool to string", "--type bool")
+            self.assertEqual(node.ask(*kind, "set", "g", "k0", "again").error, "")
+            done = node.ask(*kind, "set", "g", "k1", "5", "--type", "int", "--json")
+            self.assertEqual((done.json["type_change"], done.error), ({"from": "bool", "to": "int"}, ""))
+            self.assert_exit(node.ask(*kind, "delete", "g", "k2"), 0)
+            (warning,) = node.ask(*kind, "set", "--batch", data=batch(100)).error.splitlines()
+            self.assertIn("from int to string in 1 line, first in line 2; from bool to string in 97 lines, first in line 4", warning)
+
+
+class DeletionTests(SharedCase):
+    def test_a_prefix_and_a_group(self):
+        a = self.place.found("a", *self.directory("a"))
+        b = self.place.join("b", a)
+        self.shared(a, "set", "--batch", data=batch(200) + batch(1, group="g2", key="k1-other"))
+        wait_until(lambda: len(self.values(b)) == 201, "b has the values")
+        done = self.shared(b, "delete", "g", "--prefix", "k1", "--wait", "all")
+        self.assertEqual(done.output, "deleted 111 shared values in group g\nconfirmed by 1 member: a\n")
+        self.assertEqual(count_of(a, "shared"), 89)
+        self.assertEqual(self.shared(a, "delete", "67", "--prefix", "6b32", "--hex-keys", "--json").json["deleted"], 11)
+        for count in (78, 0):
+            self.assertEqual(self.shared(a, "delete", "g", "--all", "--sync", "--json").json, {"group": "g", "deleted": count})
+        self.expect_values(b, {"k1-other": "v"})
+
+    def test_a_slip_deletes_nothing(self):
+        node = self.place.found("n1", *HTTP, *token_arguments(self.place))
+        self.shared(node, "set", "g", "k", "v")
+        for words in ("g", "g,--prefix,", "g,--prefix", "--prefix,g", ",--all", "--all", "g,k,--all", "g,,--all", "g,--all,--prefix,k"):
+            self.assertEqual(node.ask("shared", "delete", *words.split(",")).code, 64, words)
+        self.shared(node, "delete", "g", "")
+        self.assert_exit(node.ask("shared", "delete", "g", "--all", "--sync"), 1, "nothing was changed")
+        for fields in ({}, {"prefix": ""}, {"all": False}, {"all": True, "prefix": "k"}, {"all": True, "group": ""}):
+            self.assertEqual(fetch(node, "/v1/shared_delete_many", {"group": "g", **fields}, token=WRITER).status, 400, fields)
+        self.assertEqual(fetch(node, "/v1/shared_delete_many", {"group": "g", "all": True}, token=READER).status, 403)
+        self.assertEqual(self.shared(node, "get", "g", "k").output, "v\n")
+
+    def test_a_node_that_is_not_synced_refuses(self):
+        frozen = self.place.found("frozen")
+        frozen.send(signal.SIGSTOP)
+        node = self.place.launch("late", "--node-port", "0", "--seed", frozen.address)
+        node.expect("node listens")
+        self.shared(node, "set", "g", "k", "v")
+        self.assert_exit(node.ask("shared", "delete", "g", "--all"), 75, "nothing was deleted")
+        self.assertEqual(count_of(node, "shared"), 1)
+
+
+class LeaveTests(SharedCase):
+    def test_a_leave_that_nobody_confirms_warns(self):
+        self.place.environment["GOFERBROKE_LEAVE_TIMEOUT"] = "300ms"
+        a, b = self.place.cluster(2)
+        a.send(signal.SIGSTOP)
+        done = b.ask("leave", "--json")
+        self.assertEqual((done.code, done.error, done.json["outcome"]), (0, "", "unconfirmed"))
+        self.assertIn("no member confirmed", done.json["warning"])
+
+    def test_only_the_last_holder_warns(self):
+        a, b = self.place.cluster(2)
+        self.shared(b, "set", "g", "k", "v")
+        self.assertEqual(b.ask("leave", "--json").json, {"node": "n2", "leaving": True, "outcome": "confirmed"})
+        done = a.ask("leave")
+        self.assert_exit(done, 0, "warning")
+        self.assertEqual(done.output, "n1 has left\n")
+
+    def test_a_lone_node_that_loses_nothing_does_not_warn(self):
+        empty, stored = self.place.found("empty"), self.place.found("stored", *self.directory("stored"))
+        self.shared(stored, "set", "g", "k", "v")
+        for node in (empty, stored):
+            self.assertEqual(node.ask("leave", "--json").json, {"node": node.name, "leaving": True, "outcome": "alone"})
+
+
+class DoctorTests(SharedCase):
+    def test_it_mentions_values_that_no_member_stores(self):
+        a, _ = self.place.cluster(2)
+        self.assertEqual(a.ask("doctor", "--json").json["notes"], [])
+        self.shared(a, "set", "g", "k", "v", "--wait", "all")
+        done = a.ask("doctor")
+        self.assert_exit(done, 0)
+        self.assertRegex(done.output, "(?s)NOTE shared_not_stored: n1, n2.*is healthy")
+        self.expect_values(self.place.join("n3", a, arguments=self.directory("n3")), {"k": "v"})
+        self.assertEqual(a.ask("doctor", "--json").json["notes"], [])
+
+
+@unittest.skipUnless(GOFER_0_3, "GOFER_0_3 does not name the gofer of release 0.3")
+class ReleasedTests(SharedCase):
+    def test_new_commands_on_a_released_node(self):
+        old = self.place.found("old", *self.directory("old"), executable=GOFER_0_3)
+        new = self.place.join("new", old)
+        self.assert_exit(old.ask("wait", "--members", "2"), 0)
+        for kind in KINDS:
+            self.assert_exit(old.ask(*kind, "set", "--batch", "--wait", "all", "--sync", data=batch(70, sync=False)), 0)
+            self.assertEqual(count_of(new, *kind), 70)
+        self.assert_exit(old.ask("shared", "delete", "g", "--all"), 1, "older release")
+        for node in (old, new):
+            self.assertEqual(node.ask("doctor", "--json").json["notes"], [])
+        self.shared(new, "delete", "g", "--all", "--wait", "1")
+        self.assertEqual(self.values(old), {})
+        self.assertEqual(old.ask("leave", "--json").json, {"node": "old", "leaving": True, "outcome": "unknown"})
+
+    def test_released_commands_on_a_new_node(self):
+        node = self.place.found("n1")
+        for words in ("set g k 1 --type int", "set g k v", "shared set g k 1 --type int", "shared set g k v", "info", "doctor", "leave"):
+            command = self.place.run([GOFER_0_3, *words.split(), "--node", node.socket])
+            self.assertEqual(command.end(), 0, command.text)
+        self.assertEqual(command.text, "n1 has left")
