@@ -62,6 +62,10 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var isSeed = false
     /// The node is not synced, and so not ready, until this many members including itself were once alive together.
     public var minimumMembers = 1
+    /// Whether a `gofer node` that starts a cluster gives former members up to 3 seconds to find it before it is synced.
+    ///
+    /// An embedded node ignores it.
+    public var awaitsFormerMembers = true
     /// More addresses to try in order to join, before those of the cluster document.
     public var seeds: [Endpoint] = []
     /// Files and commands that list more seeds. They are part of the key `Seeds`; at most ``SeedSource/countMax``.
@@ -197,6 +201,12 @@ public struct NodeConfiguration: KeyedConfiguration {
             1...16_384,
             .restart,
             "The node is not ready until it has once seen this many members alive, including itself"
+        ),
+        .boolean(
+            "AwaitFormerMembers",
+            \.awaitsFormerMembers,
+            .restart,
+            "If true, a `gofer node` that starts a cluster gives former members up to 3 s to find it before it is synced"
         ),
         .seeds("Seeds", "Addresses to join through, tried before SeedServers; also `file=PATH` and `exec=COMMAND`"),
         .endpoints(

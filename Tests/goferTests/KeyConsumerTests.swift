@@ -17,7 +17,9 @@ struct KeyConsumerTests {
 
     /// What the core is opened with.
     private static let options: Consumer = { cluster, node in
-        var options = try GossipNode.Configuration(cluster: cluster, node: node).options()
+        var configuration = GossipNode.Configuration(cluster: cluster, node: node)
+        configuration.isStandalone = true
+        var options = try configuration.options()
         options.engine = EngineSettings()
         return String(describing: options)
     }
@@ -146,6 +148,7 @@ struct KeyConsumerTests {
         "node NetworkType": network,
         "node IsSeed": founding,
         "node MinimumMembers": options,
+        "node AwaitFormerMembers": options,
         "node Seeds": seeds,
         "node Tags": options,
         "node AdvertiseAddresses": options,

@@ -148,7 +148,9 @@ class Node(Process):
         self.name = name
         self.socket = socket
         self.place = place
-        super().__init__([*within, executable, "node", "--name", name, *arguments], place.environment)
+        # Otherwise the first node of each test would take 3 s to sync. Earlier releases warn of the variable.
+        quick = {"GOFERBROKE_AWAIT_FORMER_MEMBERS": "false"} if executable == GOFER and not place.awaits_former_members else {}
+        super().__init__([*within, executable, "node", "--name", name, *arguments], quick | place.environment)
 
     @property
     def address(self):
@@ -171,6 +173,8 @@ class Node(Process):
 
 class Place:
     """A folder with the processes of a test; all of them end with it."""
+
+    awaits_former_members = False
 
     def __init__(self):
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="gb-"))

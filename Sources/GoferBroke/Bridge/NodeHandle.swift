@@ -23,6 +23,7 @@ struct NodeOptions: Sendable {
     var participantCountMax: UInt32 = 0
     var linkCountMax: UInt32 = 0
     var minimumMembers: UInt32 = 0
+    var awaitsFormerMembers = false
     /// Events that may wait for the pump; 0: the core's default.
     var eventCountMax: UInt32 = 0
     var engine = EngineSettings()
@@ -177,7 +178,7 @@ final class NodeHandle: @unchecked Sendable {
             c.data_directory = try pool.copy(directory, of: operation)
         }
         c.has_detector = true
-        c.join_flags = GB_JOIN_LATE_RESTARTS
+        c.join_flags = GB_JOIN_LATE_RESTARTS | (options.awaitsFormerMembers ? GB_JOIN_AWAITS_FORMER_MEMBERS : 0)
         c.participant_count_max = options.participantCountMax
         c.link_count_max = options.linkCountMax
         c.minimum_members = options.minimumMembers

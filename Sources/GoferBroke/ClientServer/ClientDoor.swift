@@ -260,7 +260,7 @@ package final class ClientDoor: Sendable {
             return try ClientJSON.encode(try backend.clientValue(node: message.node, group: group, key: key))
         case .sharedGet:
             let (group, key) = try message.groupAndKey()
-            return try ClientJSON.encode(try backend.clientMessaging.sharedValue(SharedName(group: group, key: key)))
+            return try ClientJSON.encode(try await backend.clientMessaging.sharedValue(SharedName(group: group, key: key)))
         case .set, .delete, .sharedSet, .sharedDelete, .sharedDeleteMany:
             guard message.timeoutMilliseconds == nil else {
                 throw ClientFailure(.badRequest, "\(message.verb.rawValue) takes \"timeout_ms\" only together with \"wait\"")
@@ -460,6 +460,7 @@ package final class ClientDoor: Sendable {
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
         case .serve: try await self.services.serve(message.name ?? "", link: stream?.link ?? 0, on: messaging, send: send)
         default:
+            if message.verb == .sharedList { try await messaging.node().waitForFormerMembers() }
             guard let items = try self.items(for: message, stream: stream) else { return false }
             while !Task.isCancelled, let item = try await items() {
                 guard try await send(item) else { return false }

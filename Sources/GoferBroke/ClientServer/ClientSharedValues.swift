@@ -2,8 +2,9 @@
 // How a node serves the verbs for shared values.
 
 extension ClientMessaging {
-    func sharedValue(_ name: SharedName) throws(ClientFailure) -> SharedValueAnswer {
+    func sharedValue(_ name: SharedName) async throws(ClientFailure) -> SharedValueAnswer {
         let node = try self.node()
+        if node.formerMemberWait != nil, (try? node.readShared(name)) == nil { await node.waitForFormerMembers() }
         let entry: SharedEntry?
         do {
             entry = try node.readShared(name)

@@ -44,6 +44,8 @@ extension GossipNode {
         /// configuration.detector = { PlainPhiDetector(name: $0, generation: $1, settings: $2, seed: $3) }
         /// ```
         public var detector: DetectorFactory = { PhiAccrualDetector(name: $0, generation: $1, settings: $2, seed: $3) }
+        /// Whether this is a `gofer node`, to which `AwaitFormerMembers` applies.
+        package var isStandalone = false
         /// Events that may wait between the core and the node; 0: the core's default. For tests.
         var eventCountMax: UInt32 = 0
         /// Replaces the standard socket folder. For tests.
@@ -112,6 +114,8 @@ extension GossipNode {
             )
             options.tags = self.node.tags
             options.minimumMembers = UInt32(clamping: self.node.minimumMembers)
+            // A higher minimum keeps a lone node from being synced anyway.
+            options.awaitsFormerMembers = self.isStandalone && self.node.awaitsFormerMembers && self.node.minimumMembers == 1
             options.sharedEntries = self.givenCluster.sharedEntries
             options.advertised = self.node.advertiseAddresses
             options.network = NetworkOptions(node: self.node, cluster: cluster)

@@ -62,6 +62,9 @@ public final class GossipNode: Service {
     let ended = Mailbox(Once<NodeLifetime.End>())
     let joined = Mailbox(Once<Result<Void, GoferBrokeError>>())
     let settled = Mailbox(Once<Void>())
+    let awaitsFormerMembers: Bool
+    /// When the node started a cluster, if it awaits former members.
+    let foundedAt = Mutex<ContinuousClock.Instant?>(nil)
 
     /// Makes a node, which listens at once and talks to nobody yet.
     ///
@@ -69,6 +72,7 @@ public final class GossipNode: Service {
     ///   can't be used, credentials that can't be used. Nothing is left behind then.
     public init(configuration: Configuration, logger: Logger) throws(GoferBrokeError) {
         let options = try configuration.options()
+        self.awaitsFormerMembers = options.awaitsFormerMembers
         let loop: LoopHandle
         if let own = configuration.loop {
             loop = own.handle

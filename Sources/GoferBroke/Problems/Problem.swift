@@ -66,6 +66,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let linkStalls = Self(rawValue: "link_stalls")
         /// A `file=` or `exec=` seed failed, so its last good addresses stay in use.
         public static let discoveryFailed = Self(rawValue: "discovery_failed")
+        /// In the last minute, a connection was refused because one side has shared values from another cluster's data directory.
+        public static let foreignDataDirectory = Self(rawValue: "foreign_data_directory")
         /// The node has joined, but has waited for `MinimumMembers` for at least 10 seconds and is not ready.
         public static let tooFewMembers = Self(rawValue: "too_few_members")
         /// A member's latest write of a shared value is dated more than 5 minutes ahead of this node's clock.

@@ -191,6 +191,13 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
             let (request, node, loop) = (exchange.request, self.pool.site.node, self.channel.eventLoop)
             switch try exchange.route.get().handler {
             case .immediate(let handler): self.send(handler(request))
+            case .readiness:
+                let health = self.pool.site.health
+                if node.formerMemberWait == nil || self.pool.isBehind {
+                    self.send(health.readiness)
+                } else {
+                    self.task = self.pool.spawn(on: loop) { await self.respond(await health.awaitedReadiness(), access: .probe) }
+                }
             case _ where self.pool.isBehind: throw HTTPResponse(ClientFailure(.busy, "too many requests are running; try again later"))
             case .task(let handler):
                 let access = try exchange.route.get().access

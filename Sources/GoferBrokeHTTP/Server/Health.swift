@@ -25,6 +25,11 @@ final class Health: Sendable {
         return HTTPResponse(.ok, line: "ok")
     }
 
+    func awaitedReadiness() async -> HTTPResponse {
+        if await self.node.waitForFormerMembers() { self.obstacle.withLock { $0 = nil } }
+        return self.readiness
+    }
+
     /// Returns when the node has synced, or the task is cancelled.
     func watchSync() async {
         while true {

@@ -22,6 +22,8 @@ struct Route: Sendable {
         /// Runs in a task, which is cancelled if the connection closes.
         case task(@Sendable (HTTPRequest) async -> HTTPResponse)
         case verb(ClientVerb)
+        /// Like `immediate`, except while the node waits for former members.
+        case readiness
     }
 
     let access: Access
@@ -48,7 +50,7 @@ struct Site: Sendable {
         let health = Health(node: node)
         var routes = Page.routes
         routes["/healthz"] = Route(.probe, .immediate { _ in health.liveness })
-        routes["/readyz"] = Route(.probe, .immediate { _ in health.readiness })
+        routes["/readyz"] = Route(.probe, .readiness)
         routes["*"] = Route(.probe, .immediate { _ in Self.capabilities }, methods: [.OPTIONS])
         let metrics = MetricsExporter(node: node)
         routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })

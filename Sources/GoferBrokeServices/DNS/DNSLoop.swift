@@ -13,7 +13,7 @@ internal import GoferBroke
 
 /// It shares no lock with the node's threads, so a flood of queries takes one core at most and delays no gossip.
 ///
-/// `@unchecked Sendable`: after ``start()``, only its thread uses the mutable state.
+/// `@unchecked Sendable`: after ``start(shouldWait:)``, only its thread uses the mutable state.
 final class DNSLoop: @unchecked Sendable {
     private static let datagramsPerTurn = 64
     private static let connectionsPerTurn = 8
@@ -28,6 +28,7 @@ final class DNSLoop: @unchecked Sendable {
     private var connections: [DNSConnection] = []
     /// The listener stays readable while the process has no free descriptor, so it is left alone until then.
     private var acceptsAt = Duration.zero
+    private var shouldWait: @Sendable () -> Bool = { false }
 
     private let query = UnsafeMutableRawBufferPointer.allocate(byteCount: DNSQuery.sizeMax, alignment: 16)
     private let control = UnsafeMutableRawBufferPointer.allocate(byteCount: 128, alignment: 16)
@@ -52,7 +53,9 @@ final class DNSLoop: @unchecked Sendable {
         self.vector.deallocate()
     }
 
-    func start() throws(DNSSocket.Failure) {
+    /// Queries stay in the sockets' buffers while `shouldWait` returns true.
+    func start(shouldWait: @escaping @Sendable () -> Bool) throws(DNSSocket.Failure) {
+        self.shouldWait = shouldWait
         #if canImport(Glibc)
             var thread = pthread_t()
         #else
@@ -97,6 +100,7 @@ final class DNSLoop: @unchecked Sendable {
             }
             let milliseconds: Int32 = isAccepting && self.connections.isEmpty ? -1 : 250
             if poll(&polled, nfds_t(polled.count), milliseconds) < 0, errno != EINTR { usleep(10_000) }
+            while polled[0].revents == 0, self.shouldWait() { _ = poll(&polled, 1, 10) }
             now = ContinuousClock.now - start
             if polled[0].revents != 0 { break }
             if polled[1].revents != 0 { self.serveDatagrams(now: now) }

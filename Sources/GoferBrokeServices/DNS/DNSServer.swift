@@ -54,7 +54,7 @@ package final class DNSServer: Sendable {
             let (udp, tcp, port) = try DNSSocket.listeners(at: address, port: endpoint.port)
             self.address = Endpoint(host: host, port: port)
             self.loop = try DNSLoop(udp: udp, tcp: tcp, responder: responder)
-            try self.loop.start()
+            try self.loop.start { [shared = self.index] in !shared.withLock({ $0.isSynced }) && node.formerMemberWait != nil }
         } catch {
             switch error.number {
             case EADDRINUSE: throw failure(.addressInUse, "the address is in use")

@@ -162,6 +162,7 @@ struct NodeSettings: Sendable {
     func configuration(folder: SocketFolder) throws(CommandFailure) -> GossipNode.Configuration {
         var configuration = GossipNode.Configuration(cluster: self.cluster, node: self.node.configuration)
         configuration.seeds = self.seeds
+        configuration.isStandalone = true
         if case .automatic = self.node.configuration.clientSocket {
             configuration.clientSocketPath = try folder.socketPath(
                 cluster: self.cluster.configuration.name,

@@ -17,6 +17,7 @@
 #include "engine/overlay/dial.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/send_queue.h"
+#include "engine/session/last_holder.h"
 #include "engine/session/lifecycle.h"
 #include "platform/list.h"
 #include "platform/planted.h"
@@ -288,7 +289,8 @@ gb_time_us leave_check(gb_engine *e)
     }
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
-    is_undelivered = is_undelivered || (acknowledged == 0 && may_be_cut_off(e));
+    is_undelivered = is_undelivered ||
+                     (acknowledged == 0 && (may_be_cut_off(e) || gb_last_holder_loses_data(e)));
     event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
     effect_notify(e, &event);
     report_to_clients(e, &event);

@@ -217,6 +217,10 @@ void gb_node_check_event(gb_node *node, const gb_event *event)
 void gb_node_run_checks(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
+    char peer[GB_NAME_SIZE_MAX + 1];
+    if (gb_engine_take_foreign_peer(node->engine, peer)) {
+        gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, "", peer);
+    }
     if (checks->are_addresses_due) {
         check_own_addresses(node);
     }

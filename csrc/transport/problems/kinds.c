@@ -48,6 +48,16 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "lower MinimumMembers",
             .delay_us = SECONDS(10),
         },
+    [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
+        {
+            .code = "foreign_data_directory",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "shared values from another cluster's data directory keep this node and a "
+                       "peer apart",
+            .advice = "stop the node that was moved and empty its data directory, or remove the "
+                      "files cluster-id and addresses there to merge the values",
+            .quiet_us = SECONDS(60),
+        },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =
         {
             .code = "data_directory_full",

@@ -364,9 +364,10 @@ void gb_store_sync(gb_store *store)
     store_schedule(store, 0);
 }
 
-void gb_store_add_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
 {
-    if (gb_cluster_ids_merge(&store->ids, ids)) {
+    if (ids->count > 0 && memcmp(store->ids.ids, ids->ids, sizeof ids->ids) != 0) {
+        store->ids = *ids;
         store->are_ids_unwritten = true;
         store_schedule(store, GB_JOURNAL_SYNC_MS);
     }

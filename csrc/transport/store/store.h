@@ -92,8 +92,8 @@ bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
 int gb_store_status(const gb_store *store);
 /* Any thread: describes such a result in `info`, and returns GB_OK or GB_ESTORE. */
 gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
-/* Adds these ids to the stored ones, and writes the file if that changes them. */
-void gb_store_add_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
+/* Replaces the stored ids, unless these are empty or the same. */
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
 /* Remember these addresses (encoded with gb_store_encode_address). */
 void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);

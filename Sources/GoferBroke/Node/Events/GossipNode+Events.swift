@@ -26,7 +26,9 @@ extension GossipNode: NodeEventSink {
     /// The part of an event that only a real process has: its log, metrics, seeds, clients and end. ``NodeLogic`` decides the rest.
     private func observe(_ event: NodeEvent) {
         switch event {
-        case .joined(let memberCount, let isNewCluster): self.seedKeeper.onJoined(memberCount: memberCount, isNewCluster: isNewCluster)
+        case .joined(let memberCount, let isNewCluster):
+            if self.awaitsFormerMembers, isNewCluster { self.foundedAt.withLock { $0 = ContinuousClock.now } }
+            self.seedKeeper.onJoined(memberCount: memberCount, isNewCluster: isNewCluster)
         case .seedFailed(let seed, let error, let areOthersUntried):
             let mayFound = !areOthersUntried && self.nodeConfiguration.isSeed
             self.seedKeeper.onSeedFailed(seed, error, mayFound: mayFound, cluster: self.configuration)

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes that come back: a restarted only seed, and the data directory of another cluster."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from dns_support import dig, dns_port
+from http_support import HTTP, fetch
+from support import Case, interrupt, wait_until
+
+
+def value(node):
+    answer = node.ask("shared", "get", "app", "database", "--json")
+    return answer.json["value"] if answer.code == 0 else None
+
+
+def stop(node):
+    interrupt(node)
+    node.end()
+
+
+class OnlySeed(Case):
+    def restart_seed(self):
+        seed, member = self.place.cluster(2)
+        self.assert_exit(member.ask("shared", "set", "app", "database", "kept"), 0)
+        self.assert_exit(member.ask("config", "set", "Cluster.MaxSharedKeys", "1234"), 0)
+        stop(seed)
+        seed = self.place.launch(seed.name, "--node-port", str(seed.port), "--seed", seed.address)
+        seed.expect(r"\bjoined .*members=")
+        return seed, member
+
+    def test_a_restarted_seed_answers_with_its_clusters_value(self):
+        self.place.awaits_former_members = True
+        seed, _ = self.restart_seed()
+        self.assertEqual(value(seed), "kept")
+
+    def test_the_last_holder_hands_over_to_a_restarted_seed(self):
+        seed, member = self.restart_seed()
+        stop(member)
+        self.assertEqual(value(seed), "kept")
+        wait_until(lambda: "1234" in seed.ask("config", "show").output, "the seed has the setting")
+
+    def test_requests_to_a_first_node_wait_and_get_their_usual_answers(self):
+        self.place.awaits_former_members = True
+        node = self.place.found("a", *HTTP, "--dns", "127.0.0.1:0")
+        requests = [
+            lambda: node.ask("shared", "get", "app", "other").code,
+            lambda: node.ask("shared", "list", "empty").code,
+            lambda: node.ask("wait", "--synced").code,
+            lambda: fetch(node, "/v1/shared_get?group=app&key=other").status,
+            lambda: fetch(node, "/readyz").status,
+            lambda: dig(dns_port(node), "web.service.gofer").status,
+            lambda: dig(dns_port(node), "web.service.gofer", "+tcp").status,
+        ]
+        with ThreadPoolExecutor(len(requests)) as pool:
+            answers = [pool.submit(request) for request in requests]
+            self.assert_exit(node.ask("shared", "set", "app", "database", "early"), 0)
+            self.assertEqual(value(node), "early")
+            self.assertEqual([answer.done() for answer in answers], [False] * len(requests))
+            self.assertEqual([answer.result() for answer in answers], [1, 0, 0, 404, 200, "NXDOMAIN", "NXDOMAIN"])
+
+
+class ForeignDirectory(Case):
+    def test_it_is_merged_only_after_its_id_is_removed(self):
+        folder = self.place.folder / "data"
+        stored = ("--data-directory", str(folder))
+        production = self.place.found("production", cluster="default")
+        staging = self.place.found("staging", *stored, cluster="default")
+        self.assert_exit(production.ask("shared", "set", "app", "database", "production"), 0)
+        self.assert_exit(staging.ask("shared", "set", "app", "database", "staging", "--sync"), 0)
+        staging.kill()
+
+        moved = self.place.launch("staging", "--node-port", "0", "--seed", production.address, *stored, cluster="default")
+        self.assertNotEqual(moved.end(), 0)
+        moved.expect("another cluster's data directory.*cluster-id and addresses to merge the values")
+        production.expect("foreign_data_directory")
+        self.assertEqual(value(production), "production")
+
+        (folder / "cluster-id").unlink()
+        self.place.join("staging", production, arguments=stored, cluster="default")
+        wait_until(lambda: value(production) == "staging", "the values are merged")

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* directory_guard.h: a seed merges unnamed clusters, but not if that would bring the shared values
+ * of one cluster's data directory into another (docs/ALGORITHM.md section 7). */
+#ifndef GB_ENGINE_SESSION_DIRECTORY_GUARD_H
+#define GB_ENGINE_SESSION_DIRECTORY_GUARD_H
+
+#include "codec/hello.h"
+#include "engine/core/context.h"
+
+/* Call when the ids and the shared values are restored, with the stored addresses. */
+void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count);
+/* Whether this node has shared values, but no ids because it has never had another member. */
+bool gb_guard_is_cluster_of_one(const gb_engine *e);
+/* Whether this node's cluster is just forming, or has no shared values to lose. */
+bool gb_guard_is_new(const gb_engine *e);
+/* The field gb_identity.former, in `memory`. */
+gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX]);
+/* Whether to refuse a node that has dialled this one as its seed, and has none of its ids. */
+bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs);
+
+#endif

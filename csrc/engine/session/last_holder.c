@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* last_holder.c: a seed that answers becomes a member, so the ordinary leave hands over to it. */
+#include "engine/session/last_holder.h"
+
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/messaging/drain.h"
+#include "engine/overlay/revive.h"
+#include "engine/overlay/seeds.h"
+#include "engine/shared/config.h"
+#include "engine/shared/values.h"
+#include "platform/limits.h"
+
+/* How long silent seeds delay the leave of the last member. It allows for one lost SYN. */
+#define LAST_PATIENCE (2 * ENGINE_S)
+/* Other members try too, because the rest of the cluster may be leaving at the same moment. */
+#define OTHERS_PATIENCE (250 * ENGINE_MS)
+
+/* Stamps 0 and 1 come from files, which a restarted seed reads again. */
+static bool has_changed_config(const gb_engine *e)
+{
+    return e->config != NULL && e->config->stamp_seen > 1;
+}
+
+void gb_last_holder_dial_seeds(gb_engine *e)
+{
+    e->drain.seeds_dialled_at = GB_NO_TIME;
+    if (e->is_stopped || !e->join.is_joining || !(e->shared.is_used || has_changed_config(e))) {
+        return;
+    }
+    for (uint32_t i = 0; i < e->join.seed_count && e->table.dial_count < GB_SEED_DIALS_MAX; i++) {
+        /* A dial that is under way may have begun while the seed's host was down. */
+        if (!e->join.seeds[i].is_self && gb_revive_is_missing(e, &e->join.seeds[i])) {
+            gb_seeds_dial(e, i);
+            e->drain.seeds_dialled_at = e->now;
+        }
+    }
+}
+
+static bool is_reaching_seed(const gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        const gb_link *link = link_find(e, seed->link);
+        bool is_pending =
+            link == NULL ? seed->sweep != NULL : !link_is_member(link) || !link->peer->has_record;
+        if (is_pending && !seed->is_hint && !seed->is_stored) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_time_us gb_leave_begins_at(const gb_engine *e)
+{
+    gb_time_us drained_at = gb_drain_ends_at(e);
+    if (e->drain.seeds_dialled_at == GB_NO_TIME || !is_reaching_seed(e)) {
+        return drained_at;
+    }
+    uint64_t patience = e->rings.alive_count == 0 ? LAST_PATIENCE : OTHERS_PATIENCE;
+    gb_time_us at = e->drain.seeds_dialled_at + earlier(patience, e->settings.leave_timeout_us / 2);
+    return at > drained_at ? at : drained_at;
+}
+
+bool gb_last_holder_loses_data(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    bool loses_values = v != NULL && v->key_count > 0 && !e->identity.has_directory;
+    if (e->drain.seeds_dialled_at != GB_NO_TIME) {
+        return loses_values || has_changed_config(e);
+    }
+    /* A node that has always been a cluster of one has nobody to hand over to. */
+    return loses_values && e->join.has_met_member;
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* last_holder.h: before a node leaves, it looks for a restarted seed to take the cluster's data. */
+#ifndef GB_ENGINE_SESSION_LAST_HOLDER_H
+#define GB_ENGINE_SESSION_LAST_HOLDER_H
+
+#include "engine/core/context.h"
+
+/* Call when the drain begins. Dials the missing seeds if there is anything to hand over. */
+void gb_last_holder_dial_seeds(gb_engine *e);
+/* When the calls are drained and those dials are over, unless something happens before. */
+gb_time_us gb_leave_begins_at(const gb_engine *e);
+/* Whether the cluster loses data if no member confirms this node's leave. */
+bool gb_last_holder_loses_data(const gb_engine *e);
+
+#endif
