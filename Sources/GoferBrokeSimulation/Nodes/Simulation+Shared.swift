@@ -19,6 +19,8 @@ struct SharedPlace {
     /// False for a process that plays a release without shared values.
     var isKept = true
     var directory = SharedDirectory()
+    /// Of the next or present process.
+    var sicknesses: Set<Sickness> = []
     var isSaveDue = false
     /// The engine's change number when a save was last considered.
     var changeNumber: UInt64 = 0

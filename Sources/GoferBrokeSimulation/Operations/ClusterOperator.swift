@@ -8,7 +8,7 @@ internal import GoferBrokeMembership
 /// It runs the simulation while it waits, so the scenario's faults happen in between. Every wait has a limit, after which it goes on.
 final class ClusterOperator {
     let application: Application
-    private let simulation: Simulation
+    let simulation: Simulation
     private let scenario: FaultScenario
     private var random: SimulationRandom
     /// The nodes that should run, oldest first.
@@ -91,6 +91,7 @@ final class ClusterOperator {
             self.waitForSync(of: self.fleet)
         case .restart: self.restartTogether(members, operation)
         case .coldStart: self.startCold(members, operation)
+        case .sick: self.runSick(members, operation)
         case .forget:
             for place in members where !place.isFrozen && !place.isLeaving {
                 self.simulation.forgetDepartedMembers(at: place)
@@ -160,7 +161,7 @@ final class ClusterOperator {
 
     // MARK: Processes
 
-    private var seeds: [NodePlace] {
+    var seeds: [NodePlace] {
         Array(self.fleet.prefix(self.scenario.operations.seedCount))
     }
 
@@ -169,7 +170,7 @@ final class ClusterOperator {
     }
 
     /// By default a node also gets two other members, so that a restarted seed does not begin a cluster of its own.
-    private func start(_ place: NodePlace, seeds: [NodePlace]? = nil, keepsData: Bool, isMoved: Bool) {
+    func start(_ place: NodePlace, seeds: [NodePlace]? = nil, keepsData: Bool, isMoved: Bool) {
         guard !place.isRunning else { return }
         let others = self.fleet.dropFirst(self.seeds.count).filter { $0 !== place && $0.isRunning }
         self.launch(place, seeds: seeds ?? self.seeds + self.random.sample(2, of: others), keepsData: keepsData, isMoved: isMoved)
@@ -201,7 +202,7 @@ final class ClusterOperator {
     }
 
     /// A process that is frozen, or does not end in time, is killed.
-    private func stop(_ places: [NodePlace], over time: Duration) {
+    func stop(_ places: [NodePlace], over time: Duration) {
         let processes = places.compactMap(self.application.process)
         self.spread(places, over: time) { place in
             guard let process = self.application.process(at: place), process.isStaying, !place.isFrozen else { return }
@@ -239,7 +240,7 @@ final class ClusterOperator {
 
     // MARK: Time
 
-    private func wait(_ time: Duration) {
+    func wait(_ time: Duration) {
         if self.simulation.violations.isEmpty { self.simulation.run(for: time) }
     }
 

@@ -24,6 +24,8 @@ struct ClusterOperation: Sendable, Hashable {
         case forget
         /// The nodes leave together. The first starts again without seeds, and the others start `time` later.
         case coldStart = "cold-start"
+        /// The nodes restart with their `sicknesses`, run apart from the others for `time`, and return.
+        case sick
     }
 
     var pause = Duration.zero
@@ -32,6 +34,7 @@ struct ClusterOperation: Sendable, Hashable {
     var time = Duration.zero
     var keepsData = false
     var isMoved = false
+    var sicknesses: Set<Sickness> = []
 }
 
 /// What an operator and an application do in a scenario.
@@ -70,7 +73,8 @@ struct OperationPlan: Sendable, Hashable {
         }
         for operation in self.operations {
             let nodes = operation.nodes.map { "\($0)" }.joined(separator: ",")
-            let flags = (operation.keepsData ? " with-data" : "") + (operation.isMoved ? " moved" : "")
+            var flags = (operation.keepsData ? " with-data" : "") + (operation.isMoved ? " moved" : "")
+            flags += operation.sicknesses.map { " \($0.rawValue)" }.sorted().joined()
             lines.append("operation \(operation.pause.text) \(operation.kind.rawValue) \(nodes) \(operation.time.text)\(flags)")
         }
         return lines
@@ -119,7 +123,9 @@ extension ClusterOperation {
             switch flag {
             case "with-data": self.keepsData = true
             case "moved": self.isMoved = true
-            default: return nil
+            default:
+                guard kind == .sick, let sickness = Sickness(rawValue: flag) else { return nil }
+                self.sicknesses.insert(sickness)
             }
         }
     }

@@ -64,12 +64,12 @@ extension SharedChecker {
             process.changeNumber = nil
             if let engine = process.place.engine { self.observe(process, engine) }
         }
-        let table = Set(first.table)
+        let (table, soon) = (Set(first.table), self.simulation.now + FaultScenario.calmBound.positiveMicros)
         for process in running {
             if let record = table.symmetricDifference(process.table).min(by: { $0.key < $1.key }) {
                 return (.convergence, process, "differs from \(first.place.name) in \(record.key)")
             }
-            let values = (Array(process.shown.values) + (process.watched ?? [:]).values).filter { $0.earliestEnd != nil }
+            let values = (Array(process.shown.values) + (process.watched ?? [:]).values).filter { $0.mayBeGone(at: soon) }
             if let write = values.min(by: { $0.number < $1.number }) { return (.convergence, process, "\(write) does not expire") }
         }
         // A cluster that a node without the file has founded has the default limit.
@@ -77,7 +77,22 @@ extension SharedChecker {
         if running.count > 1, hasLimit, case let count = table.count(where: { $0.kind == .deletion }), count > self.tombstoneLimit {
             return (.purge, first, "has \(count) deletions, but the limit is \(self.tombstoneLimit)")
         }
-        return self.wrongCopies(of: table, among: running)
+        return self.wrongCopies(of: table, among: running) ?? running.lazy.compactMap(self.wrongCost).first
+    }
+
+    /// With the checks of copies and purges, this bounds a node's memory by the table.
+    private func wrongCost(at process: SharedProcess) -> Failure? {
+        guard let engine = process.place.engine, !self.isCutOff(process) else { return nil }
+        for member in engine.members where member.status >= .dead {
+            let count = engine.sharedCopies(of: member.name).count
+            if count > 0 { return (.cost, process, "keeps \(count) copies of \(member.name), which is \(member.status)") }
+        }
+        return nil
+    }
+
+    /// Such a node lets the dead members' copies stand in for its own.
+    private func isCutOff(_ process: SharedProcess) -> Bool {
+        self.running.count == 1 && process.place.engine?.members.contains { $0.status == .dead } == true
     }
 
     private func wrongCopies(of table: Set<SharedRecord>, among running: [SharedProcess]) -> Failure? {
@@ -86,6 +101,11 @@ extension SharedChecker {
             for copy in process.place.engine?.sharedCopies(of: process.place.name) ?? [] {
                 guard table.contains(copy) else { return (.copies, process, "still publishes an obsolete \(copy.kind) of \(copy.key)") }
                 holders[copy, default: []].append(process)
+            }
+        }
+        if let process = running.first, self.isCutOff(process), let engine = process.place.engine {
+            for copy in engine.members.flatMap({ engine.sharedCopies(of: $0.name) }) {
+                holders[copy] = [process]
             }
         }
         func zoneCount(_ processes: [SharedProcess]) -> Int { Set(processes.compactMap { $0.place.configuredTags["zone"] }).count }

@@ -23,13 +23,17 @@ enum SharedCheck: String, Sendable, CaseIterable {
     case copies
     /// Deletions beyond the limit are purged.
     case purge
+    /// Once the cluster has settled, no node keeps the copies of a departed member.
+    case cost
+    /// A wrong clock does not reach the stamps of other keys.
+    case clock
 
     static let prefix = "shared "
 
     var kind: Violation.Kind {
         switch self {
-        case .convergence, .copies, .purge: return .disagreement
-        case .loss, .receipt, .watch, .causality: return .write
+        case .convergence, .copies, .purge, .cost: return .disagreement
+        case .loss, .receipt, .watch, .causality, .clock: return .write
         case .undeletion: return .resurrection
         case .order: return .monotony
         }
@@ -105,6 +109,7 @@ final class SharedChecker {
         guard let engine = process.place.engine else { return nil }
         let (number, now) = (self.writes.count + 1, process.place.clock(self.simulation.now))
         let value = size.map { (DeltaValueType.bytes, [UInt8](number: UInt64(number), size: $0)) }
+        let replaced = engine.sharedTable(now: now).first { $0.key == key }
         do {
             try engine.writeShared(SharedWrite(SharedName(group: Self.group, key: key), value: value, timeToLive: timeToLive), now: now)
         } catch {
@@ -134,10 +139,13 @@ final class SharedChecker {
         if let floor = process.knowledge.floors[key], write.rank <= floor.rank {
             self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
         }
+        if write.rank.stamp > max(self.simulation.wallClock(of: process.place) + 300_000_000, replaced?.rank.stamp ?? 0) + 1 {
+            self.report(.clock, at: process, "\(write) is more than five minutes ahead of its writer's clock")
+        }
         return write
     }
 
-    /// A clock that jumps ahead on any node can end a value early for all.
+    /// A monotonic clock that jumps ahead on any node can end a value early for all.
     func noteClockJump(by time: Duration) {
         for write in self.writes {
             write.earliestEnd = write.earliestEnd.map { $0 - min($0, time.positiveMicros) }
@@ -222,6 +230,7 @@ final class SharedChecker {
         purge.floorsOfPurgers.raise(to: knowledge.floors)
         self.purges[key] = purge
         self.note("purges")
+        if !process.place.shared.sicknesses.isEmpty { self.note("purges_by_a_sick_node") }
         self.count("purges")
         self.simulation.tell { "\(process.place.name) purges; the deletions \(removed.map(\.number)) are gone" }
         return purge

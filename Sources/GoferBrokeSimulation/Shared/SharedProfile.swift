@@ -66,9 +66,9 @@ extension SharedProfile {
 
 extension FaultScenario {
     /// A cluster with random operations, and in about half of the seeds random faults, whose nodes all write shared values.
-    package static func randomWithSharedValues(seed: UInt64) -> FaultScenario {
+    package static func randomWithSharedValues(seed: UInt64, isSmall: Bool = false) -> FaultScenario {
         var random = SimulationRandom(seed: seed ^ 0x5a2e_d5a2_ed5a_2ed5)
-        var scenario = Self.randomWithOperations(seed: seed, isSmall: random.chance(0.7))
+        var scenario = Self.randomWithOperations(seed: seed, isSmall: random.chance(0.7) || isSmall)
         // The checks of ordinary values and tags have a swarm of their own.
         (scenario.operations.checks, scenario.operations.values, scenario.operations.writeInterval) = ([], [:], .zero)
         scenario.steps = scenario.steps.compactMap { step in

@@ -14,6 +14,7 @@ final class SharedWorkload {
     private let profile: SharedProfile
     /// Without faults, a member that leaves must pass on all that it has.
     private let isHandoverCertain: Bool
+    private let hasSickNodes: Bool
     private var random: SimulationRandom
     /// By name: each state that the directory has had, oldest first.
     private var backups: [String: [Backup]] = [:]
@@ -25,7 +26,8 @@ final class SharedWorkload {
         self.simulation = simulation
         self.profile = profile
         self.checker = SharedChecker(simulation)
-        self.isHandoverCertain = scenario.steps.isEmpty && !scenario.isHarsh
+        self.hasSickNodes = scenario.operations.operations.contains { $0.kind == .sick }
+        self.isHandoverCertain = scenario.steps.isEmpty && !scenario.isHarsh && !self.hasSickNodes
         self.random = SimulationRandom(seed: scenario.seed ^ 0x5a2e_d10a_d5a2_ed10)
         let half = profile.clockSpread.micros / 2_000
         for place in simulation.places {
@@ -51,9 +53,7 @@ final class SharedWorkload {
 
     /// Call it before each fault.
     func note(_ fault: Fault) {
-        guard case .jump(_, let ahead, let timeOfDay) = fault else { return }
-        // The time of day ages the values in a directory.
-        self.checker.noteClockJump(by: max(ahead, .zero) + max(timeOfDay, .zero))
+        if case .jump(_, let ahead, _) = fault { self.checker.noteClockJump(by: max(ahead, .zero)) }
     }
 
     /// One for each thing that has happened, including the operator's operations, and the checker's totals.
@@ -76,10 +76,18 @@ final class SharedWorkload {
         }
         var backups = self.backups[place.name] ?? []
         // A node without seeds starts first after a full stop.
-        if backups.count > 1, self.profile.backupShare > 0, start.seeds.isEmpty || self.random.chance(self.profile.backupShare) {
+        let (share, isOld) = (self.profile.backupShare, place.shared.sicknesses.contains(.old))
+        if backups.count > 1, isOld || (share > 0 && (start.seeds.isEmpty || self.random.chance(share))) {
             backups.removeLast(1 + self.random.below(backups.count - 1))
             self.backups[place.name] = backups
             self.simulation.tell { "\(place.name) gets an earlier state of its directory" }
+        }
+        if let damaged = self.damagedDirectory(of: place, from: backups.last?.directory ?? SharedDirectory()) {
+            backups.append((damaged, SharedKnowledge()))
+            self.backups[place.name] = backups
+        }
+        for sickness in place.shared.sicknesses {
+            self.checker.note("sick_" + sickness.rawValue.split(separator: "-").joined(separator: "_"))
         }
         place.shared.directory = backups.last?.directory ?? SharedDirectory()
         let process = SharedProcess(place, knowledge: backups.last?.knowledge ?? SharedKnowledge())
@@ -88,6 +96,23 @@ final class SharedWorkload {
         engine.onSharedChange = { [unowned process] in process.changes.append($0) }
         place.shared.isWatched = true
         place.watch()
+    }
+
+    /// Nil if the directory stays whole.
+    private func damagedDirectory(of place: NodePlace, from whole: SharedDirectory) -> SharedDirectory? {
+        var directory = whole
+        if place.shared.sicknesses.contains(.cutShort) {
+            // The store notices the cut, and the node then leaves out marks and purge records.
+            directory.records = whole.records.prefix(self.random.below(whole.records.count + 1)).filter {
+                $0.group != SharedRecord.groupPrefix
+            }
+        } else if place.shared.sicknesses.contains(.halfDownloaded), let source = self.random.pick(self.checker.running) {
+            directory = source.place.shared.directory
+            directory.records.removeAll { _ in self.random.chance(0.5) }
+        } else {
+            return nil
+        }
+        return directory
     }
 
     /// A directory is old if it has a value whose deletion has been purged. The node shows that value until it meets the cluster.
@@ -150,6 +175,7 @@ final class SharedWorkload {
         case 0..<5: (key, size) = (self.random.pick(process.shown.keys.sorted()) ?? key, nil)
         case 5: size = nil
         case 6..<9: timeToLive = .milliseconds(50 + self.random.below(10_000))
+        case 9..<12 where self.hasSickNodes: timeToLive = .seconds(3_000)
         default: break
         }
         guard let write = self.checker.write(given ?? key, size: size, timeToLive: timeToLive, at: process) else { return }

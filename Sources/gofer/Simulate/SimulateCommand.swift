@@ -205,6 +205,7 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Also restart, replace and scale the cluster, and check what applications observe.") var operations = false
     @Flag(name: .long, help: "Run the Kit's shards in small clusters with operations, and check their owners.") var shards = false
     @Flag(name: .long, help: "Write and check shared values in clusters with operations, wrong clocks and purges.") var shared = false
+    @Flag(name: .long, help: "With --shared: also start nodes apart, with a wrong clock, directory or seed.") var sick = false
     @Flag(name: .long, help: "Put the nodes into zones, fail whole zones, and count crossings between zones.") var zones = false
 
     func run() throws {
@@ -218,6 +219,7 @@ struct SimulateSwarm: ParsableCommand {
         guard !(self.shared && (self.shards || self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shared cannot be combined with --shards, --nat, --calls or --detectors")
         }
+        guard self.shared || !self.sick else { throw CommandFailure.usage("--sick needs --shared") }
         guard !(self.zones && (self.shared || self.shards || self.operations || self.nat || self.calls)) else {
             throw CommandFailure.usage("--zones cannot be combined with --shared, --shards, --operations, --nat or --calls")
         }
@@ -238,7 +240,8 @@ struct SimulateSwarm: ParsableCommand {
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
             let flags = [
-                ("shards", self.shards), ("shared", self.shared), ("operations", self.operations), ("calls", self.calls), ("nat", self.nat),
+                ("shared --sick", self.sick), ("shards", self.shards), ("shared", self.shared), ("operations", self.operations),
+                ("calls", self.calls), ("nat", self.nat),
                 ("zones", self.zones),
             ]
             let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
@@ -261,6 +264,7 @@ struct SimulateSwarm: ParsableCommand {
     private func scenario(seed: UInt64) -> FaultScenario {
         if self.zones { return .randomWithZones(seed: seed) }
         if self.shards { return .randomWithShards(seed: seed) }
+        if self.sick { return .randomWithSickNodes(seed: seed) }
         if self.shared { return .randomWithSharedValues(seed: seed) }
         if self.operations { return .randomWithOperations(seed: seed) }
         return self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)

@@ -10,7 +10,9 @@ package struct StoredShared: Sendable {
     var type: UInt8
     package var value: [UInt8]
     /// The time that was left, in milliseconds; 0: it does not expire.
-    var timeToLive: UInt64
+    package var timeToLive: UInt64
+    /// The most that was left, whatever the wall clock says.
+    package var longestTimeToLive: UInt64
 }
 
 extension SharedChange {
@@ -73,7 +75,16 @@ extension EngineHandle {
                 { user, delta in
                     guard let found = user?.assumingMemoryBound(to: [StoredShared].self), let delta = delta?.pointee else { return false }
                     let (group, key, value) = (delta.group.bytes, delta.key.bytes, delta.value.bytes)
-                    found.pointee.append(StoredShared(group: group, key: key, type: delta.type, value: value, timeToLive: delta.ttl_ms))
+                    found.pointee.append(
+                        StoredShared(
+                            group: group,
+                            key: key,
+                            type: delta.type,
+                            value: value,
+                            timeToLive: delta.ttl_ms,
+                            longestTimeToLive: delta.version
+                        )
+                    )
                     return true
                 },
                 found
@@ -90,6 +101,7 @@ extension EngineHandle {
                 var delta = gb_delta()
                 (delta.group, delta.key, delta.type, delta.value) = (group, key, stored.type, gb_slice(value))
                 delta.ttl_ms = stored.timeToLive == 0 || hasExpired ? 0 : stored.timeToLive - age
+                delta.version = stored.longestTimeToLive
                 return gb_engine_restore_shared(self.engine, now, &delta, hasExpired)
             }
         }
