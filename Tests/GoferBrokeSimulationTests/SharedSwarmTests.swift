@@ -90,6 +90,18 @@ import Testing
                     place.configuredTags["zone"] = place === bystander.0 ? "a" : "b"
                 }
                 self.checker.checkCalm()
+            case .cost:
+                // Members keep the copies of a dead node that lacks this flag.
+                try self.simulation.delete(self.simulation.places[0], lane: .system, group: "shared/", key: "republishes")
+                for number in 0..<10 {
+                    try self.write(DeltaLabel("k\(number)"), at: 0)
+                }
+                self.simulation.kill(self.simulation.places[0])
+                self.simulation.run(for: .seconds(15))
+                self.checker.checkCalm()
+            case .clock:
+                self.simulation.places[0].timeOfDayAhead = -3_600_000
+                try self.write("other", at: 0)
             case .purge:
                 self.checker.tombstoneLimit = 2
                 for key: DeltaLabel in ["a", "b", "c"] {
@@ -168,8 +180,9 @@ import Testing
 
     @Test func aPrintedScenarioIsReadBack() throws {
         for seed in UInt64(1)...30 {
-            let scenario = FaultScenario.randomWithSharedValues(seed: seed)
-            #expect(try FaultScenario(scenario.description) == scenario)
+            for scenario in [FaultScenario.randomWithSharedValues(seed: seed), .randomWithSickNodes(seed: seed)] {
+                #expect(try FaultScenario(scenario.description) == scenario)
+            }
         }
     }
 

@@ -16,6 +16,7 @@ stage_simulate() {
     run_swarm swarm-operations "$operation_seeds" --operations || status=1
     run_swarm swarm-shards "$shard_seeds" --shards || status=1
     run_swarm swarm-shared "$shared_seeds" --shared || status=1
+    run_swarm swarm-sick "$shared_seeds" --shared --sick || status=1
     local zone_seeds=10
     [ "$is_long" = no ] || zone_seeds=400
     run_swarm swarm-zones "${ZONE_SEEDS:-$zone_seeds}" --zones || status=1

@@ -150,7 +150,16 @@ extension Simulation {
         if !coming.isEmpty {
             self.history.noteMissing(coming, of: known, in: lane)
         }
-        if coming.count != live - liveHere {
+        var dropped = 0
+        if lane == .system, coming.count < live - liveHere, known.floors[number] > 0 {
+            // Copies of shared values are dropped up to the floor once their owner has been considered departed.
+            let here = Set(records.map(\.version)).union(coming)
+            dropped = (1...known.floors[number]).count {
+                let deed = truth.deeds[Int($0 - 1)]
+                return !here.contains($0) && !deed.isTombstone && deed.keyDigest != 0 && deed.nextVersion > version
+            }
+        }
+        if coming.count + dropped != live - liveHere {
             self.tellLane(subject, records, version: version, old?.versions[number] ?? 0, truth)
             self.violate(liveHere > live ? .resurrection : .scuttlebutt, at: place, "\(subject): \(liveHere) keys, its owner had \(live)")
         }

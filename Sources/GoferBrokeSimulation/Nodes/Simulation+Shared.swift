@@ -8,6 +8,8 @@ struct SharedDirectory {
     var records: [StoredShared] = []
     /// By the node's wall clock, in microseconds.
     var savedAt: UInt64 = 0
+    /// Only a directory of another cluster has them.
+    var clusterIDs: [UInt8]?
 }
 
 /// What a place has for shared values.
@@ -79,6 +81,7 @@ extension Simulation {
         for record in directory.records {
             try engine.restoreShared(record, age: age, now: place.clock(self.now))
         }
+        if let ids = directory.clusterIDs { engine.restoreClusterIDs(ids) }
     }
 
     /// Call it after each turn.

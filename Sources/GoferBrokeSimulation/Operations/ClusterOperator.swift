@@ -91,6 +91,7 @@ final class ClusterOperator {
             self.waitForSync(of: self.fleet)
         case .restart: self.restartTogether(members, operation)
         case .coldStart: self.startCold(members, operation)
+        case .sick where operation.sicknesses.contains(.foreign): self.runForeign(newcomers, for: operation.time)
         case .sick: self.runSick(members, operation)
         case .forget:
             for place in members where !place.isFrozen && !place.isLeaving {

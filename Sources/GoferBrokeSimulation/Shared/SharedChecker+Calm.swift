@@ -11,7 +11,7 @@ extension SharedChecker {
         // A node that has not joined publishes nothing, so there is no cluster to check.
         guard self.simulation.running.contains(where: \.isJoined), !self.running.isEmpty else { return self.note("no_keeper_left") }
         _ = self.simulation.run(within: FaultScenario.calmBound, step: .milliseconds(500)) { self.unsettled() == nil }
-        if self.unsettled()?.check == .purge, self.running.allSatisfy(self.waitsForDeadMember) {
+        if self.unsettled() != nil, self.running.contains(where: self.waitsForDeadMember) {
             self.note("purge_waited_for_a_dead_member")
             for process in self.running {
                 self.simulation.forgetDepartedMembers(at: process.place)
@@ -22,12 +22,10 @@ extension SharedChecker {
         self.checkSurvival()
     }
 
-    /// Whether the node must not purge, because a dead member may have the rest of a transfer that was cut.
+    /// Whether the node keeps an outdated value, because a dead member may have its replacement.
     private func waitsForDeadMember(_ process: SharedProcess) -> Bool {
-        guard let engine = process.place.engine else { return false }
-        func has(_ flag: DeltaLabel, _ name: String) -> Bool { engine.delta(lane: .system, group: "shared", key: flag, from: name) != nil }
-        return has("partial", process.place.name) && engine.members.contains { $0.status == .dead }
-            && engine.members.contains { has("cut", $0.name) }
+        process.place.engine?.members.contains { $0.status == .dead } == true
+            && process.shown.values.contains { shown in self.writes.contains { $0.key == shown.key && $0.rank > shown.rank } }
     }
 
     /// Every node must show the greatest write that any running node has had, in this process or through its directory.
@@ -68,6 +66,9 @@ extension SharedChecker {
         for process in running {
             if let record = table.symmetricDifference(process.table).min(by: { $0.key < $1.key }) {
                 return (.convergence, process, "differs from \(first.place.name) in \(record.key)")
+            }
+            if let key = Set(first.shown.keys).symmetricDifference(process.shown.keys).min() {
+                return (.convergence, process, "differs from \(first.place.name) in whether \(key) has expired")
             }
             let values = (Array(process.shown.values) + (process.watched ?? [:]).values).filter { $0.mayBeGone(at: soon) }
             if let write = values.min(by: { $0.number < $1.number }) { return (.convergence, process, "\(write) does not expire") }

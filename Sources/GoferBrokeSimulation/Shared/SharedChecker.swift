@@ -137,7 +137,12 @@ final class SharedChecker {
         self.simulation.tell { "\(process.place.name) makes \(write)\(timeToLive.map { ", for \($0.text)" } ?? "")" }
         self.count(write.isDeletion ? "deletions" : timeToLive == nil ? "sets" : "sets_with_ttl")
         if let floor = process.knowledge.floors[key], write.rank <= floor.rank {
-            self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
+            if replaced?.rank != floor.rank, write.rank.isBelowPurge {
+                self.exempt(write, as: "stamped_below_a_purged_deletion")
+                process.knowledge.floors[key] = write
+            } else {
+                self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
+            }
         }
         if write.rank.stamp > max(self.simulation.wallClock(of: process.place) + 300_000_000, replaced?.rank.stamp ?? 0) + 1 {
             self.report(.clock, at: process, "\(write) is more than five minutes ahead of its writer's clock")
@@ -169,6 +174,8 @@ final class SharedChecker {
         for entry in engine.listShared(group: nil, now: now).entries {
             process.shown[entry.key] = self.write(of: entry, at: process)
         }
+        let shown = Set(process.shown.values.map(\.number))
+        process.kept = before.purges == process.knowledge.purges ? process.kept.intersection(shown) : shown
         self.checkEvents(at: process, since: before)
         for floor in process.knowledge.floors.all {
             self.checkGet(of: floor.key, at: process, engine)
@@ -179,11 +186,14 @@ final class SharedChecker {
     private func learn(_ table: [SharedRecord], at process: SharedProcess, _ engine: EngineHandle) {
         var knowledge = process.knowledge
         var present: Set<Int> = []
+        let estimates = engine.sharedEstimates(now: process.place.clock(self.simulation.now))
+        process.estimated = []
         for record in table where record.isWrite {
             guard let write = self.byOrigin[record.origin], write.rank == record.rank, write.key == record.key else {
                 return self.report(.order, at: process, "has a write of \(record.key) that no node made")
             }
             present.insert(write.number)
+            if estimates.contains(write.key) { process.estimated.insert(write.number) } else { process.timed.insert(write.number) }
             if knowledge.held.insert(write.number).inserted { self.simulation.tell { "\(process.place.name) has \(write)" } }
             knowledge.floors.raise(to: write)
             guard record.kind == .deletion, !write.isDeletion else { continue }
@@ -274,7 +284,9 @@ final class SharedChecker {
             process.watched?[change.key] = new
             self.count("checked_events")
             guard let new else {
-                guard let old, !self.mayBeDeleted(old), !self.isReplaced(old, at: process) else { continue }
+                guard let old, !self.mayBeDeleted(old), !self.isReplaced(old, at: process), !self.isHidden(old, at: process) else {
+                    continue
+                }
                 return self.report(.order, at: process, "a watcher is told that \(old) is deleted, but no node deleted it")
             }
             if before.expired.contains(new.number) { self.report(.undeletion, at: process, "a watcher gets \(new), which had expired") }
@@ -296,16 +308,26 @@ final class SharedChecker {
         let floor = process.knowledge.floors[write.key]
         guard let shown = process.shown[write.key] else {
             if write.mayBeGone(at: self.simulation.now) || floor.map({ $0.rank > write.rank }) == true { return }
-            if self.isReplaced(write, at: process) { return }
+            if self.isHidden(write, at: process) || self.isReplaced(write, at: process) { return }
             return self.report(check, at: process, "has no value instead of \(write), which it \(cause)")
         }
         guard shown.rank < write.rank else { return }
+        if check == .order, process.kept.contains(shown.number), !process.knowledge.held.contains(write.number) {
+            return self.exempt(shown, as: "shown_until_a_transfer_ends")
+        }
         guard self.isUndecidable(shown, below: write, at: process) else {
             let isUndone = write.isDeletion && check != .receipt
             return self.report(isUndone ? .undeletion : check, at: process, "shows \(shown) instead of \(write), which it \(cause)")
         }
         // From now on this value counts as the later one.
         if floor === write { process.knowledge.floors[write.key] = shown }
+    }
+
+    /// Whether the wall clock may hide the value, because the process has never had a running member's copy of it.
+    private func isHidden(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
+        guard process.estimated.contains(write.number), !process.timed.contains(write.number) else { return false }
+        self.exempt(write, as: "hidden_by_a_stored_expiry")
+        return true
     }
 
     /// Whether a purge has told the process that the write is obsolete, because the purging member had a later one.

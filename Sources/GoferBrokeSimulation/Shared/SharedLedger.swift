@@ -83,6 +83,12 @@ final class SharedProcess {
     var table: [SharedRecord] = []
     /// What a get returned after the last turn, by key.
     var shown: [DeltaLabel: SharedWriteFacts] = [:]
+    /// The values in its table whose expiry rests on a stored time.
+    var estimated: Set<Int> = []
+    /// The writes that it has had without that.
+    var timed: Set<Int> = []
+    /// The values that it showed when a purge record arrived, and has shown since.
+    var kept: Set<Int> = []
     /// A watcher's copy; nil until it has listed the values.
     var watched: [DeltaLabel: SharedWriteFacts]?
     /// The events of the present turn.

@@ -10,6 +10,9 @@ struct SharedRank: Hashable, Comparable {
     /// Two processes of one name can choose the same stamp.
     let process: UInt64
 
+    /// Whether its writer knew of a purged deletion that was dated too far ahead to follow.
+    var isBelowPurge: Bool { self.process & 1 << 62 != 0 }
+
     static func < (left: Self, right: Self) -> Bool {
         (left.stamp, left.writer, left.process) < (right.stamp, right.writer, right.process)
     }
@@ -55,6 +58,11 @@ extension EngineHandle {
     /// The winner of each key, and the marks and purge records.
     func sharedTable(now: UInt64) -> [SharedRecord] {
         self.saveShared(now: now).compactMap { SharedRecord(group: $0.group, key: $0.key, value: $0.value) }
+    }
+
+    /// The keys of the values whose expiry rests on a stored time.
+    func sharedEstimates(now: UInt64) -> Set<DeltaLabel> {
+        Set(self.saveShared(now: now).filter { $0.longestTimeToLive > $0.timeToLive }.map { DeltaLabel(bytes: $0.key) })
     }
 
     /// What a member publishes, as far as this engine knows.

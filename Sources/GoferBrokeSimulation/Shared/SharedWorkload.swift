@@ -74,6 +74,10 @@ final class SharedWorkload {
             self.releasedGenerations[place.name, default: []].insert(place.generation)
             return self.checker.note("released_nodes")
         }
+        for sickness in place.shared.sicknesses {
+            self.checker.note("sick_" + sickness.rawValue.split(separator: "-").joined(separator: "_"))
+        }
+        guard !place.shared.sicknesses.contains(.foreign) else { return place.shared.directory = .foreign() }
         var backups = self.backups[place.name] ?? []
         // A node without seeds starts first after a full stop.
         let (share, isOld) = (self.profile.backupShare, place.shared.sicknesses.contains(.old))
@@ -85,9 +89,6 @@ final class SharedWorkload {
         if let damaged = self.damagedDirectory(of: place, from: backups.last?.directory ?? SharedDirectory()) {
             backups.append((damaged, SharedKnowledge()))
             self.backups[place.name] = backups
-        }
-        for sickness in place.shared.sicknesses {
-            self.checker.note("sick_" + sickness.rawValue.split(separator: "-").joined(separator: "_"))
         }
         place.shared.directory = backups.last?.directory ?? SharedDirectory()
         let process = SharedProcess(place, knowledge: backups.last?.knowledge ?? SharedKnowledge())

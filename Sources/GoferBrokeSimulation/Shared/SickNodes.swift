@@ -18,6 +18,8 @@ enum Sickness: String, Sendable, CaseIterable {
     case old
     /// The first of the nodes is its own only seed, and the seed of the others.
     case ownSeed = "own-seed"
+    /// A new node has the directory of another unnamed cluster. It tries to join, and is then removed.
+    case foreign
 
     var clockError: Duration {
         switch self {
@@ -30,7 +32,31 @@ enum Sickness: String, Sendable, CaseIterable {
     }
 }
 
+extension SharedDirectory {
+    /// The checker reports its value on any member, because no node of the cluster wrote it.
+    static func foreign() -> SharedDirectory {
+        let other = Simulation(SimulationOptions(seed: 1))
+        let place = other.addPlace("foreign")
+        other.start(place, .init())
+        let write = SharedWrite(SharedName(group: SharedChecker.group, key: "foreign"), value: (.bytes, [1]), timeToLive: nil)
+        try? place.engine?.writeShared(write, now: place.clock(other.now))
+        other.saveShared(at: place)
+        return SharedDirectory(records: place.shared.directory.records, clusterIDs: [UInt8](repeating: 7, count: 8))
+    }
+}
+
 extension ClusterOperator {
+    func runForeign(_ places: [NodePlace], for time: Duration) {
+        // A node that is not in a cluster yet would rightly become a member of the other one.
+        let seeds = self.simulation.running.filter { ($0.engine?.members.count ?? 0) > 1 }
+        for place in places where !seeds.isEmpty {
+            place.shared.sicknesses = [.foreign]
+            self.start(place, seeds: seeds, keepsData: true, isMoved: false)
+            self.wait(time)
+            self.simulation.kill(place)
+        }
+    }
+
     /// The clocks are corrected some seconds after the nodes have returned.
     func runSick(_ places: [NodePlace], _ operation: ClusterOperation) {
         guard let first = places.first else { return }
@@ -65,13 +91,25 @@ extension FaultScenario {
             let nodes = random.sample(founders.count > 2 && random.chance(0.4) ? 2 : 1, of: founders)
             var operation = ClusterOperation(pause: random.time(in: .seconds(5) ... .seconds(15)), kind: .sick, nodes: nodes)
             operation.time = random.chance(0.2) ? .zero : random.time(in: .seconds(8) ... .seconds(20))
-            operation.sicknesses = Set(random.sample(1 + random.below(2), of: Sickness.allCases))
+            operation.sicknesses = Set(random.sample(1 + random.below(2), of: Sickness.allCases.filter { $0 != .foreign }))
             // A node that has not joined anybody does not purge.
             if random.chance(0.6) { operation.sicknesses.insert(.ownSeed) }
             operation.keepsData = operation.sicknesses != [.ownSeed] || random.chance(0.5)
             // Later operations may replace the founders.
             let end = scenario.operations.operations.prefix { $0.kind != .replace && $0.kind != .scaleDown }.count
             scenario.operations.operations.insert(operation, at: random.below(end + 1))
+        }
+        if scenario.steps.isEmpty, random.chance(0.4) {
+            let operation = ClusterOperation(
+                pause: .seconds(8),
+                kind: .sick,
+                nodes: [scenario.nodes],
+                time: .seconds(3),
+                sicknesses: [.foreign]
+            )
+            scenario.operations.operations.insert(operation, at: random.below(2))
+            scenario.nodes += 1
+            scenario.isUnnamed = true
         }
         return scenario
     }

@@ -347,7 +347,6 @@ struct gb_engine {
         _Atomic(struct gb_shared_values *) values; /* NULL until the first one */
         bool is_kept;                              /* otherwise the engine only relays them */
         bool is_used;          /* it keeps them and has seen one, so system lanes are pushed */
-        bool was_pull_cut;     /* of a system lane, since shared/completeness.c last looked */
         atomic_bool is_synced; /* the latest result of sync_check, for other threads */
         uint64_t clock_offset; /* from `now` to the wall clock, modulo 2^64 */
         void (*observer)(void *user, const gb_record *record);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* storage.h: what a driver needs to store shared values as they change. */
+/* storage.h: what a driver needs to store shared values as they change, and to report on them. */
 #ifndef GB_ENGINE_SHARED_STORAGE_H
 #define GB_ENGINE_SHARED_STORAGE_H
 
@@ -17,5 +17,13 @@ void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
 /* Visits every record that must be stored, until `visit` returns false. On the engine's thread. */
 void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
                              void *user);
+
+typedef struct gb_shared_doubts {
+    /* Values that a purge names, and that stay because their replacements may be missing. */
+    uint32_t outdated_count;
+    /* Since the last call, a member's copy has outlasted a stored expiry by at least this much. */
+    uint64_t clock_error_us;
+} gb_shared_doubts;
+gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 
 #endif

@@ -54,7 +54,8 @@ static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
     gb_time_us now = gb_now();
     for (size_t i = 0; i < loaded->count; i++) {
         const gb_journal_delta *stored = &loaded->deltas[i];
-        const gb_delta delta = {.type = stored->record->type,
+        const gb_delta delta = {.version = gb_record_ttl_ms(stored->record),
+                                .type = stored->record->type,
                                 .ttl_ms = ttl_left_ms(stored, now_ms),
                                 .group = gb_record_group(stored->record),
                                 .key = gb_record_key(stored->record),

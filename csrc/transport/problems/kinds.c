@@ -107,6 +107,24 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "synchronize the clocks of both machines; until then, the faster clock wins "
                       "concurrent writes",
         },
+    [GB_PROBLEM_STORED_EXPIRY_EARLY] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "stored shared values expired earlier than another member's copies, so a "
+                       "clock is or was wrong",
+            .advice = "check that the clock is set before the node starts; the values were kept",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_SHARED_VALUES_OUTDATED] =
+        {
+            .code = "shared_values_outdated",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node still shows shared values that were deleted or replaced, because "
+                       "it lacks writes that another member may have",
+            .advice = "bring the dead members back, or remove them with gofer forget",
+            .delay_us = SECONDS(60),
+        },
     [GB_PROBLEM_SHARED_NEAR_LIMIT] =
         {
             .code = "shared_near_limit",

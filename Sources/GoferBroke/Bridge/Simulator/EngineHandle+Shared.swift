@@ -93,6 +93,11 @@ extension EngineHandle {
         return found
     }
 
+    /// Takes the cluster ids of a data directory. Call it after ``restoreShared(_:age:now:)``.
+    package func restoreClusterIDs(_ ids: [UInt8]) {
+        ids.withUnsafeBufferPointer { gb_bridge_restore_identity(self.engine, gb_slice($0), nil, 0) }
+    }
+
     /// Merges what was saved `age` milliseconds ago. Call it before ``join(now:)``.
     package func restoreShared(_ stored: StoredShared, age: UInt64, now: UInt64) throws(GoferBrokeError) {
         let hasExpired = stored.timeToLive != 0 && age >= stored.timeToLive

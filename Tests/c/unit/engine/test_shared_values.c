@@ -1,245 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shared values: their order, holders, limits and purges. */
-#include "world.h"
-
-#include <goferbroke/cluster_config.h>
-#include <goferbroke/messaging.h>
-
-#include "engine/core/context.h"
-#include "engine/shared/values.h"
-
-#include <stdio.h>
-#include <string.h>
-
-#define TEXT(string) gb_slice_from_str(string)
-#define GROUP TEXT("g")
-#define HOUR (3600 * WORLD_S)
-#define EPOCH (UINT64_C(1800000000) * WORLD_S)
-
-/* What a data directory would hold. */
-typedef struct directory {
-    const gb_allocator *allocator;
-    gb_record *records[256];
-    uint32_t count;
-} directory;
-
-typedef struct start_options {
-    const directory *stored;
-    const char *zone;
-    int64_t clock_us;
-    uint32_t ttl_left_ms; /* of the stored values that have a TTL */
-    bool is_released;
-} start_options;
-
-static world *open_world(gb_test *t, uint32_t count)
-{
-    return world_open(t, &(world_options){.node_count = count, .has_detector = true});
-}
-
-static gb_engine *engine(world *w, uint32_t index)
-{
-    return w->nodes[index].engine;
-}
-
-/* A node that is its own seed has none. */
-static void start(world *w, uint32_t index, uint32_t seed, start_options options)
-{
-    gb_test *t = w->test;
-    char name[16];
-    (void)snprintf(name, sizeof name, "n%02u", (unsigned)index);
-    w->nodes[index].is_join_deferred = true;
-    world_start_with(w, index, name, 0, &seed, seed == index ? 0 : 1);
-    gb_engine *e = engine(w, index);
-    if (!options.is_released) {
-        expect_ok(gb_engine_keep_config(e));
-        gb_engine_keep_shared(e);
-    }
-    gb_engine_set_clock(e, w->now, EPOCH + w->now + (uint64_t)options.clock_us);
-    if (options.zone != NULL) {
-        expect_ok(gb_engine_set_tag(e, w->now, TEXT("zone"), TEXT(options.zone)));
-    }
-    for (uint32_t i = 0; options.stored != NULL && i < options.stored->count; i++) {
-        const gb_record *r = options.stored->records[i];
-        const gb_delta delta = {.type = r->type,
-                                .ttl_ms = r->has_ttl ? options.ttl_left_ms : 0,
-                                .group = gb_record_group(r),
-                                .key = gb_record_key(r),
-                                .value = gb_record_value(r)};
-        expect_ok(gb_engine_restore_shared(e, w->now, &delta, r->has_ttl && delta.ttl_ms == 0));
-    }
-    gb_engine_join(e, w->now);
-    world_flush(w, index);
-}
-
-/* Returns at the very moment at which the node is synced. */
-static void join(world *w, uint32_t index, uint32_t seed, start_options options)
-{
-    gb_test *t = w->test;
-    start(w, index, seed, options);
-    for (gb_time_us end = w->now + 60 * WORLD_S; !engine(w, index)->sync.is_synced;) {
-        expect_true(w->now < end);
-        world_run(w, 100);
-    }
-}
-
-static world *open_cluster(gb_test *t, uint32_t count, uint32_t room)
-{
-    world *w = open_world(t, room);
-    start(w, 0, 0, (start_options){0});
-    for (uint32_t i = 1; i < count; i++) {
-        join(w, i, 0, (start_options){0});
-    }
-    world_run(w, WORLD_S);
-    return w;
-}
-
-static void act_on(world *w, uint32_t judge, uint32_t index, uint8_t kind)
-{
-    const gb_action action = {
-        .kind = kind, .name = TEXT(w->nodes[index].name), .generation = w->nodes[index].generation};
-    gb_engine_act(engine(w, judge), w->now, &action);
-    world_flush(w, judge);
-}
-
-static void leave(world *w, uint32_t index)
-{
-    gb_test *t = w->test;
-    gb_engine_leave(engine(w, index), w->now);
-    world_flush(w, index);
-    for (gb_time_us end = w->now + 10 * WORLD_S; w->nodes[index].events[GB_EVENT_LEFT] == 0;) {
-        expect_true(w->now < end);
-        world_run(w, 100);
-    }
-    world_kill(w, index);
-}
-
-static void forget(world *w, uint32_t through, uint32_t index)
-{
-    gb_test *t = w->test;
-    world_run(w, 10 * WORLD_MS);
-    expect_ok(gb_engine_forget(engine(w, through), w->now, TEXT(w->nodes[index].name)));
-    world_flush(w, through);
-    world_run(w, 10 * WORLD_MS);
-}
-
-/* NULL deletes. */
-static gb_err try_set(world *w, uint32_t index, const char *key, const char *value, uint32_t ttl_ms,
-                      gb_err_info *info)
-{
-    gb_engine *e = engine(w, index);
-    gb_err err = value == NULL ? gb_engine_delete_shared(e, w->now, GROUP, TEXT(key), info)
-                               : gb_engine_set_shared(e, w->now, GROUP, TEXT(key), GB_VALUE_STRING,
-                                                      TEXT(value), ttl_ms, info);
-    world_flush(w, index);
-    return err;
-}
-
-static void set(world *w, uint32_t index, const char *key, const char *value)
-{
-    gb_test *t = w->test;
-    expect_ok(try_set(w, index, key, value, 0, NULL));
-    world_run(w, 10 * WORLD_MS);
-}
-
-static void configure(world *w, uint32_t index, const char *key, const char *text)
-{
-    gb_test *t = w->test;
-    expect_ok(gb_engine_set_config(engine(w, index), w->now, TEXT(key), TEXT(text)));
-    world_flush(w, index);
-    world_run(w, 100 * WORLD_MS);
-}
-
-/* "not set" and "not synced" stand for those errors. */
-static gb_slice get(world *w, uint32_t index, const char *key)
-{
-    gb_shared_value value;
-    gb_err err = gb_engine_get_shared(engine(w, index), w->now, GROUP, TEXT(key), &value);
-    return err == GB_OK ? value.value : TEXT(err == GB_ENOTFOUND ? "not set" : "not synced");
-}
-
-static void expect_everywhere(world *w, const char *key, const char *value)
-{
-    gb_test *t = w->test;
-    for (uint32_t i = 0; i < w->options.node_count; i++) {
-        if (engine(w, i) != NULL && engine(w, i)->shared.is_kept) {
-            expect_slice(get(w, i, key), TEXT(value));
-        }
-    }
-}
-
-/* A bit for each running node that has the key in its own lane. */
-static uint32_t publishers(world *w, const char *key)
-{
-    uint32_t bits = 0;
-    for (uint32_t i = 0; i < w->options.node_count; i++) {
-        gb_delta delta;
-        if (engine(w, i) != NULL &&
-            gb_engine_get_own(engine(w, i), GB_LANE_SYSTEM, TEXT("shared/g"), TEXT(key), &delta) ==
-                GB_OK) {
-            bits |= 1u << i;
-        }
-    }
-    return bits;
-}
-
-static gb_shared_stats stats(world *w, uint32_t index)
-{
-    gb_test *t = w->test;
-    gb_shared_stats out = {.size = sizeof out};
-    expect_ok(gb_engine_read_shared(engine(w, index), &out));
-    return out;
-}
-
-static bool store_delta(void *user, const gb_delta *delta)
-{
-    directory *d = user;
-    return d->count < 256 && gb_record_open(d->allocator, delta, &d->records[d->count++]) == GB_OK;
-}
-
-static directory save(world *w, uint32_t index)
-{
-    directory d = {.allocator = w->allocator};
-    gb_engine_save_shared(engine(w, index), w->now, store_delta, &d);
-    return d;
-}
-
-static void discard(directory *d)
-{
-    for (uint32_t i = 0; i < d->count; i++) {
-        gb_record_release(d->allocator, d->records[i]);
-    }
-}
-
-static const char *numbered(uint32_t number)
-{
-    static char key[16];
-    (void)snprintf(key, sizeof key, "k%u", (unsigned)number);
-    return key;
-}
-
-/* Purges every deletion so far. */
-static void force_purge(world *w, uint32_t index)
-{
-    gb_test *t = w->test;
-    uint64_t before = stats(w, index).purged_until;
-    configure(w, index, "Cluster.MaxSharedTombstones", "100");
-    for (uint32_t i = 0; i < 5; i++) {
-        set(w, index, numbered(1000 + i), NULL);
-    }
-    configure(w, index, "Cluster.MaxSharedTombstones", "4");
-    world_run(w, 12 * WORLD_S);
-    expect_true(stats(w, index).purged_until > before);
-    expect_uint(stats(w, index).tombstone_count, 2);
-}
-
-static void meet(world *w, uint32_t index, uint32_t other)
-{
-    gb_test *t = w->test;
-    const gb_address seed = {.host = TEXT(w->nodes[other].host), .port = 7000};
-    expect_ok(gb_engine_set_seeds(engine(w, index), w->now, &seed, 1));
-    world_flush(w, index);
-    world_run(w, 20 * WORLD_S);
-}
+#include "shared_world.h"
 
 /* ---- Order ----------------------------------------------------------------------------------- */
 
@@ -493,7 +254,7 @@ GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_an
     force_purge(w, 3);
     force_purge(w, 2);
     directory recent = save(w, 2);
-    expect_uint(recent.count, 5); /* a value, two deletions, a purge record and the stored flag */
+    expect_uint(recent.count, 4); /* a value, two deletions and a purge record */
     world_kill(w, 2);
     world_kill(w, 3);
 
@@ -550,13 +311,20 @@ GB_TEST(shared_values, both_sides_of_a_partition_may_write_delete_and_purge)
 
 GB_TEST(shared_values, a_purge_record_drops_the_oldest_idle_processes_beyond_its_limit)
 {
-    static gb_write_id covers[GB_PURGE_PROCESSES_MAX + 1];
+    gb_buf obsolete;
+    gb_buf known;
+    gb_id_set_init(&obsolete, t->allocator);
+    gb_id_set_init(&known, t->allocator);
+    gb_id_set_add_range(&obsolete, (gb_id_range){0, 0, 2});
     for (uint32_t i = 0; i <= GB_PURGE_PROCESSES_MAX; i++) {
-        covers[i] = (gb_write_id){i, 5};
+        gb_id_set_add_range(&obsolete, (gb_id_range){i, i == 0 ? 3 : 0, 5});
+        gb_id_set_add_range(&known, (gb_id_range){i, 0, 5});
     }
     gb_buf out;
     gb_buf_init(&out, t->allocator, GB_VALUE_SIZE_MAX);
-    gb_purge_record_encode(&out, covers, GB_PURGE_PROCESSES_MAX + 1, &(gb_write_id){0, 3}, 1);
+    gb_purge_record_encode(&out, &obsolete, &known, 1);
+    gb_buf_deinit(&obsolete);
+    gb_buf_deinit(&known);
     gb_slice bytes = gb_slice_make(out.base, out.len);
     expect_true(gb_purge_record_is_valid(bytes));
     expect_false(gb_purge_record_is_valid(gb_slice_make(out.base, out.len - 1)));
@@ -565,8 +333,7 @@ GB_TEST(shared_values, a_purge_record_drops_the_oldest_idle_processes_beyond_its
         bool is_obsolete;
     } cases[] = {{{0, 2}, true}, {{0, 3}, false}, {{0, 6}, false}, {{1, 1}, false}, {{2, 5}, true}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        expect_true(gb_purge_record_makes_obsolete(bytes, &(gb_write){.id = cases[i].id}) ==
-                    cases[i].is_obsolete);
+        expect_true(gb_purge_record_names(bytes, cases[i].id) == cases[i].is_obsolete);
     }
     gb_buf_deinit(&out);
 }
@@ -641,35 +408,6 @@ GB_TEST(shared_values, survives_the_failure_of_any_allocation)
 
 /* ---- Unfinished transfers and outages -------------------------------------------------------- */
 
-/* Ends the links between the parts, and lets each side declare the other dead. */
-static void separate_parts(world *w)
-{
-    uint32_t count = w->options.node_count;
-    for (uint32_t i = 0; i < 2 * count * count; i++) {
-        uint32_t a = i / count % count;
-        uint32_t b = i % count;
-        if (engine(w, a) == NULL || engine(w, b) == NULL || w->nodes[a].part == w->nodes[b].part) {
-            continue;
-        }
-        if (i < count * count) {
-            (void)world_cut_link(w, a, b);
-            world_run(w, WORLD_MS);
-        } else {
-            act_on(w, a, b, GB_ACT_DEAD);
-        }
-    }
-}
-
-static void set_many(world *w, uint32_t index, uint32_t count, size_t size)
-{
-    static char value[500001];
-    memset(value, 'x', size);
-    value[size] = '\0';
-    for (uint32_t i = 0; i < count; i++) {
-        set(w, index, numbered(i), value);
-    }
-}
-
 typedef enum partial_case { CUT_OFF, WITH_NEW_MEMBER, RESTARTED } partial_case;
 
 /* Node 5 gets deletions of a process without its earlier values, which other lanes carry. */
@@ -722,17 +460,17 @@ static void purge_after_partial_transfer(gb_test *t, partial_case which)
     world_close(w);
 }
 
-GB_TEST(shared_values, a_node_that_was_cut_off_in_a_transfer_purges_nothing)
+GB_TEST(shared_values, a_node_that_was_cut_off_in_a_transfer_purges_no_live_value)
 {
     purge_after_partial_transfer(t, CUT_OFF);
 }
 
-GB_TEST(shared_values, a_member_that_joins_such_a_node_purges_nothing)
+GB_TEST(shared_values, a_member_that_joins_such_a_node_purges_no_live_value)
 {
     purge_after_partial_transfer(t, WITH_NEW_MEMBER);
 }
 
-GB_TEST(shared_values, a_directory_from_the_middle_of_a_transfer_purges_nothing)
+GB_TEST(shared_values, a_directory_from_the_middle_of_a_transfer_purges_no_live_value)
 {
     purge_after_partial_transfer(t, RESTARTED);
 }

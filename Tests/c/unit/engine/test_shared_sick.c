@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shared values beside nodes with wrong clocks or incomplete tables, and what departures cost. */
+#include "shared_world.h"
+
+#include "engine/shared/storage.h"
+
+#define YEAR (HOUR * 24 * 365)
+
+/* ---- Clocks ---------------------------------------------------------------------------------- */
+
+GB_TEST(shared_sick, a_stored_expiry_does_not_beat_a_running_copy)
+{
+    for (uint32_t left_ms = 0; left_ms <= 3000; left_ms += 3000) {
+        world *w = open_cluster(t, 2, 3);
+        expect_ok(try_set(w, 0, "k", "v", 600000, NULL));
+        gb_time_us end = w->now + 600 * WORLD_S;
+        world_run(w, WORLD_S);
+        directory stored = save(w, 1);
+        leave(w, 1);
+        w->nodes[1].part = w->nodes[2].part = 1;
+        start(w, 1, 1, (start_options){.stored = &stored, .ttl_left_ms = left_ms});
+        discard(&stored);
+        join(w, 2, 1, (start_options){0});
+        for (uint32_t i = 0; i < 5; i++) {
+            set(w, 1, numbered(i), NULL);
+        }
+        configure(w, 1, "Cluster.MaxSharedTombstones", "2");
+        world_run(w, 12 * WORLD_S);
+        expect_true(stats(w, 2).purged_until > 0);
+        expect_slice(get(w, 2, "k"), TEXT("not set"));
+        w->nodes[1].part = w->nodes[2].part = 0;
+        meet(w, 1, 0);
+        expect_true(gb_shared_take_doubts(engine(w, 1)).clock_error_us > 0);
+        expect_uint(gb_shared_take_doubts(engine(w, 0)).clock_error_us, 0);
+        expect_uint(w->nodes[0].events[GB_EVENT_SHARED], 1);
+        world_run(w, end - WORLD_S - w->now);
+        expect_everywhere(w, "k", "v");
+        world_run(w, 2 * WORLD_S);
+        expect_everywhere(w, "k", "not set");
+        world_close(w);
+    }
+}
+
+GB_TEST(shared_sick, a_hidden_value_ends_although_its_node_restarts_often)
+{
+    world *w = open_cluster(t, 1, 1);
+    expect_ok(try_set(w, 0, "k", "v", 100000, NULL));
+    for (uint32_t i = 0; i < 3; i++) {
+        directory stored = save(w, 0);
+        world_kill(w, 0);
+        start(w, 0, 0, (start_options){.stored = &stored});
+        discard(&stored);
+        expect_true(stats(w, 0).key_count == 0 && stats(w, 0).bytes == 0);
+        expect_uint(gb_values_of(engine(w, 0))->hidden_count, 1);
+        world_run(w, 40 * WORLD_S);
+    }
+    expect_uint(gb_values_of(engine(w, 0))->tombstone_count, 1);
+    world_close(w);
+}
+
+GB_TEST(shared_sick, a_purge_does_not_spread_a_wrong_clock)
+{
+    world *w = open_cluster(t, 1, 3);
+    join(w, 1, 0, (start_options){.clock_us = YEAR});
+    set(w, 1, "k", NULL);
+    directory old = save(w, 0);
+    force_purge(w, 1);
+    set(w, 0, "k", "v");
+    gb_shared_value value;
+    expect_ok(gb_engine_get_shared(engine(w, 0), w->now, GROUP, TEXT("k"), &value));
+    expect_true(value.stamp <= EPOCH + w->now);
+
+    /* This node sees the write lose against the purged deletion. */
+    directory recent = save(w, 0);
+    for (uint32_t i = 0; i < recent.count; i++) {
+        if (gb_slice_equal(gb_record_key(recent.records[i]), TEXT("k"))) {
+            old.records[old.count++] = gb_record_ref(recent.records[i]);
+        }
+    }
+    start(w, 2, 2, (start_options){.stored = &old, .clock_us = YEAR});
+    force_purge(w, 2);
+    meet(w, 2, 0);
+    expect_everywhere(w, "k", "v");
+    discard(&old);
+    discard(&recent);
+    world_close(w);
+}
+
+/* ---- Purges ---------------------------------------------------------------------------------- */
+
+/* Borrows the records. */
+static directory without(const directory *whole, const char *key_prefix)
+{
+    directory part = {0};
+    for (uint32_t i = 0; i < whole->count; i++) {
+        gb_slice key = gb_record_key(whole->records[i]);
+        if (key.len < strlen(key_prefix) || memcmp(key.base, key_prefix, strlen(key_prefix)) != 0) {
+            part.records[part.count++] = whole->records[i];
+        }
+    }
+    return part;
+}
+
+GB_TEST(shared_sick, any_part_of_a_table_purges_no_live_value)
+{
+    for (uint32_t round = 0; round < 10; round++) {
+        world *w = open_cluster(t, 2, 3);
+        for (uint32_t i = 0; i < 90; i++) {
+            set(w, i % 7 % 2, numbered(i % 40), i < 80 ? "v" : NULL);
+        }
+        directory whole = save(w, 0);
+        directory part = {0};
+        for (uint32_t i = 0; i < whole.count; i++) {
+            part.records[part.count] = whole.records[i];
+            part.count += (uint32_t)gb_rng_below(&t->rng, 2);
+        }
+        start(w, 2, 2, (start_options){.stored = &part});
+        discard(&whole);
+        force_purge(w, 2);
+        meet(w, 2, 0);
+        for (uint32_t i = 0; i < 40; i++) {
+            expect_everywhere(w, numbered(i), i < 10 ? "not set" : "v");
+        }
+        world_close(w);
+    }
+}
+
+GB_TEST(shared_sick, a_purge_without_the_marks_brings_no_value_back)
+{
+    world *w = open_cluster(t, 2, 4);
+    set(w, 0, "k", "v");
+    directory old = save(w, 0);
+    set(w, 0, "k", NULL);
+    directory whole = save(w, 0);
+    directory part = without(&whole, "mark/");
+    start(w, 2, 2, (start_options){.stored = &part});
+    force_purge(w, 2);
+    meet(w, 2, 0);
+    uint32_t events = w->nodes[0].events[GB_EVENT_SHARED];
+    join(w, 3, 0, (start_options){.stored = &old});
+    world_run(w, 20 * WORLD_S);
+    expect_everywhere(w, "k", "not set");
+    expect_uint(w->nodes[0].events[GB_EVENT_SHARED], events);
+    discard(&old);
+    discard(&whole);
+    world_close(w);
+}
+
+GB_TEST(shared_sick, a_replaced_value_stays_until_its_replacement_arrives)
+{
+    world *w = open_cluster(t, 2, 3);
+    set(w, 0, "k", "old");
+    w->nodes[1].part = w->nodes[2].part = 1;
+    separate_parts(w);
+    set(w, 0, "k", "new");
+    force_purge(w, 0);
+    directory whole = save(w, 0);
+    directory part = without(&whole, "k");
+    start(w, 2, 1, (start_options){.stored = &part});
+    discard(&whole);
+    world_run(w, 60 * WORLD_S);
+    expect_slice(get(w, 1, "k"), TEXT("old"));
+    expect_uint(gb_shared_take_doubts(engine(w, 1)).outdated_count, 1);
+    w->nodes[1].part = w->nodes[2].part = 0;
+    meet(w, 1, 0);
+    expect_everywhere(w, "k", "new");
+    expect_uint(w->nodes[1].events[GB_EVENT_SHARED], 2);
+    expect_uint(gb_shared_take_doubts(engine(w, 1)).outdated_count, 0);
+    world_close(w);
+}
+
+GB_TEST(shared_sick, a_purge_record_names_exactly_the_obsolete_writes)
+{
+    enum { OBSOLETE, IN_USE, UNKNOWN, IDS = 36, NUMBERS = 12 };
+    for (uint32_t round = 0; round < 500; round++) {
+        gb_buf sets[4]; /* obsolete, known, the record, and what is read from it */
+        uint64_t states[IDS];
+        for (int i = 0; i < 4; i++) {
+            gb_id_set_init(&sets[i], t->allocator);
+        }
+        for (uint32_t i = 0; i < IDS; i++) {
+            states[i] = gb_rng_below(&t->rng, 7) / 3;
+            for (uint64_t set = states[i]; set < UNKNOWN; set++) {
+                gb_id_set_add(&sets[set], (gb_write_id){i / NUMBERS, i % NUMBERS + 1});
+            }
+        }
+        gb_purge_record_encode(&sets[2], &sets[0], &sets[1], IDS);
+        gb_slice bytes = gb_buf_slice(&sets[2]);
+        expect_true(gb_purge_record_is_valid(bytes));
+        gb_purge_record_collect(bytes, &sets[3]);
+        gb_id_set_normalize(&sets[3]);
+        for (uint32_t i = 0; i < IDS; i++) {
+            const gb_write_id id = {i / NUMBERS, i % NUMBERS + 1};
+            expect_true(gb_purge_record_names(bytes, id) == (states[i] == OBSOLETE));
+            expect_true((gb_id_set_find(&sets[3], id) != NULL) == (states[i] == OBSOLETE));
+            expect_true(states[i] == UNKNOWN ||
+                        gb_purge_record_last(bytes, id.process) >= id.number);
+        }
+        for (int i = 0; i < 4; i++) {
+            gb_buf_deinit(&sets[i]);
+        }
+    }
+}
+
+/* ---- Cost ------------------------------------------------------------------------------------ */
+
+static uint64_t map_size(world *w, uint32_t index)
+{
+    uint64_t bytes;
+    uint64_t keys;
+    gb_map_totals(engine(w, index)->map, &bytes, &keys);
+    return bytes;
+}
+
+GB_TEST(shared_sick, replaced_members_leave_no_copies)
+{
+    world *w = open_cluster(t, 3, 13);
+    set_many(w, 0, 50, 4000);
+    world_run(w, 5 * WORLD_S);
+    uint64_t first = map_size(w, 2);
+    for (uint32_t i = 3; i < 13; i++) {
+        join(w, i, i - 1, (start_options){0});
+        expect_uint(stats(w, i).key_count, 50);
+        expect_true(map_size(w, i) < first * 11 / 10);
+        if (i % 2 == 0) {
+            leave(w, i - 3);
+        } else {
+            w->nodes[i - 3].part = 1;
+            separate_parts(w);
+            world_kill(w, i - 3);
+        }
+        world_run(w, 3 * WORLD_S);
+    }
+    world_close(w);
+}
+
+GB_TEST(shared_sick, a_partition_leaves_two_copies_in_every_map)
+{
+    for (uint32_t part_size = 1; part_size <= 3; part_size++) {
+        world *w = open_cluster(t, 6, 6);
+        set_many(w, 0, 50, 4000);
+        world_run(w, 5 * WORLD_S);
+        uint64_t first = map_size(w, 0);
+        for (uint32_t i = 0; i < 6; i++) {
+            w->nodes[i].part = (uint8_t)(i / part_size);
+        }
+        separate_parts(w);
+        world_run(w, 10 * WORLD_S);
+        for (uint32_t i = 0; i < 6; i++) {
+            w->nodes[i].part = 0;
+        }
+        world_run(w, 30 * WORLD_S);
+        for (uint32_t i = 0; i < 36; i++) {
+            act_on(w, i / 6, i % 6, GB_ACT_ALIVE);
+        }
+        world_run(w, 10 * WORLD_S);
+        for (uint32_t i = 0; i < 6; i++) {
+            expect_true(map_size(w, i) > first * 98 / 100 && map_size(w, i) < first * 11 / 10);
+        }
+        world_close(w);
+    }
+}

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* departed.c: see departed.h. */
+#include "engine/shared/departed.h"
+
+#include "engine/core/peer.h"
+#include "engine/shared/holders.h"
+#include "engine/shared/marks.h"
+#include "engine/shared/values.h"
+#include "platform/planted.h"
+
+#define REPUBLISHES_FLAG "republishes"
+/* Gives the new copies a head start to a member that is joining. */
+#define DROP_PAUSE ENGINE_S
+
+void gb_departed_announce(gb_engine *e)
+{
+    gb_departed *d = &gb_values_of(e)->departed;
+    d->is_announced =
+        d->is_announced || gb_values_set_flag(e, GB_GROUP_SHARED, REPUBLISHES_FLAG, true) == GB_OK;
+}
+
+void gb_departed_note(gb_engine *e)
+{
+    gb_departed *d = &gb_values_of(e)->departed;
+    d->look_at = earlier(d->look_at, e->now + DROP_PAUSE);
+}
+
+static uint64_t process_of_lane(const gb_participant *p)
+{
+    return gb_mark_process(p->name_hash, p->generation);
+}
+
+/* The version up to which some member has emptied this lane. */
+static uint64_t dropped_until(const gb_engine *e, const gb_participant *p)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    const gb_shared_entry *mark = gb_marks_find(e, process_of_lane(p));
+    uint64_t version = mark != NULL ? gb_shared_winner(mark).stamp : 0;
+    for (uint32_t i = 0; i < v->purge_count; i++) {
+        uint32_t purged = gb_purge_record_last(v->purges[i].value, process_of_lane(p));
+        version = purged > version ? purged : version;
+    }
+    return version;
+}
+
+static bool is_shared_record(const gb_record *record)
+{
+    return gb_is_shared_group(gb_record_group(record)) &&
+           !gb_record_has_key(record, gb_slice_from_str(GB_GROUP_SHARED),
+                              gb_slice_from_str(REPUBLISHES_FLAG));
+}
+
+/* The entry whose winner this record carries, or NULL. */
+static gb_shared_entry *entry_carried_by(const gb_engine *e, const gb_record *record)
+{
+    gb_shared_entry *entry = gb_shared_find_for(&gb_values_of(e)->table, record);
+    return entry != NULL && !entry->is_obsolete &&
+                   gb_slice_equal(gb_record_value(record), gb_record_value(gb_shared_record(entry)))
+               ? entry
+               : NULL;
+}
+
+static const gb_record *next_copy(const gb_engine *e, const gb_record *record, uint64_t until)
+{
+    for (; record != NULL && record->version <= until; record = record->newer) {
+        if (entry_carried_by(e, record) != NULL) {
+            return record;
+        }
+    }
+    return NULL;
+}
+
+/* These two return false if they must be called again. */
+static bool republish_dropped(gb_engine *e)
+{
+    uint64_t until = earlier(dropped_until(e, e->self), gb_map_version(e->self, GB_LANE_SYSTEM));
+    const gb_record *next = next_copy(e, gb_map_first(e->self, GB_LANE_SYSTEM), until);
+    while (next != NULL) {
+        const gb_shared_entry *entry = entry_carried_by(e, next);
+        next = next_copy(e, next->newer, until); /* first, because publishing frees the record */
+        if (entry != NULL && gb_holders_publish(e, &gb_values_of(e)->table, entry) != GB_OK) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool drop_copies(gb_engine *e, const gb_peer *peer)
+{
+    gb_participant *p = peer_participant(e, peer);
+    uint64_t version = gb_map_version(p, GB_LANE_SYSTEM);
+    bool may_return = peer->status == GB_STATUS_DEAD;
+    if (may_return &&
+        (version > UINT32_MAX || !gb_values_has_flag(p, GB_GROUP_SHARED, REPUBLISHES_FLAG))) {
+        return true;
+    }
+    bool has_any = false;
+    for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
+        gb_shared_entry *entry = entry_carried_by(e, r);
+        if (entry != NULL && !gb_holders_are_enough(e, &gb_values_of(e)->table, entry)) {
+            return false;
+        }
+        has_any = has_any || is_shared_record(r);
+    }
+    /* Also for a lane that arrived empty, because its mark may not have. */
+    if (may_return && dropped_until(e, p) < version &&
+        gb_marks_put_single(e, (gb_write_id){process_of_lane(p), (uint32_t)version}) != GB_OK) {
+        return false;
+    }
+    return !has_any || gb_map_drop_records(e->map, p, GB_LANE_SYSTEM, is_shared_record);
+}
+
+gb_time_us gb_departed_work(gb_engine *e)
+{
+    gb_departed *d = &gb_values_of(e)->departed;
+    if (d->epoch != e->calls.epoch) {
+        d->epoch = e->calls.epoch;
+        gb_departed_note(e);
+    }
+    if (e->now < d->look_at) {
+        return d->look_at;
+    }
+    bool is_done = republish_dropped(e);
+    bool may_drop = !gb_holders_is_cut_off(e) && !GB_PLANTED(GB_PLANTED_DEPARTED_COPIES_KEPT);
+    for (uint32_t slot = 0; slot < e->members.peer_count && may_drop; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
+            is_done =
+                pull_state(peer, GB_LANE_SYSTEM)->link == 0 && drop_copies(e, peer) && is_done;
+        }
+    }
+    d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;
+    return d->look_at;
+}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lifetime.c: see lifetime.h.
+ *
+ * A published copy lives until the end. A *note* before it in the same lane says how much earlier
+ * it is hidden. In the table, the record expires when it is hidden, and its TTL is the time until
+ * the end, so a data directory keeps both. */
+#include "engine/shared/lifetime.h"
+
+#include "engine/replication/admission.h"
+#include "engine/shared/values.h"
+#include "platform/bytes.h"
+
+/* Time in transit makes copies differ. */
+#define TRANSIT_ALLOWANCE ENGINE_S
+#define WALK_PAUSE ENGINE_S
+
+gb_lifetime gb_lifetime_of(const gb_shared_entry *entry)
+{
+    gb_time_us hides_at = gb_record_expires_us(gb_shared_record(entry));
+    return (gb_lifetime){hides_at, entry->ends_at != 0 ? entry->ends_at : hides_at};
+}
+
+static gb_slice note_key(const gb_record *record, char buffer[GB_WRITE_OWN_KEY_SIZE])
+{
+    const gb_write write = gb_write_view(record);
+    return gb_write_own_key(&write, buffer);
+}
+
+gb_lifetime gb_lifetime_of_copy(const gb_participant *publisher, const gb_record *copy)
+{
+    char key[GB_WRITE_OWN_KEY_SIZE];
+    gb_time_us ends_at = gb_record_expires_us(copy);
+    const gb_record *note =
+        copy->has_ttl ? gb_map_get(publisher, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                                   note_key(copy, key))
+                      : NULL;
+    uint64_t hidden_us = note != NULL && note->value_size == sizeof(uint32_t)
+                             ? gb_load_be32(gb_record_value(note).base) * ENGINE_MS
+                             : 0;
+    return (gb_lifetime){ends_at - earlier(ends_at, hidden_us), ends_at};
+}
+
+static uint32_t ms_until(const gb_engine *e, gb_time_us at)
+{
+    return at >= e->now + ENGINE_MS ? (uint32_t)((at - e->now) / ENGINE_MS) : 1;
+}
+
+gb_err gb_lifetime_publish(gb_engine *e, const gb_shared_entry *entry, uint32_t *ttl_ms)
+{
+    char buffer[GB_WRITE_OWN_KEY_SIZE];
+    gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
+    gb_slice key = note_key(gb_shared_record(entry), buffer);
+    const gb_lifetime life = gb_lifetime_of(entry);
+    *ttl_ms = ms_until(e, life.ends_at);
+    if (life.hides_at == life.ends_at) {
+        gb_err err = self_delete(e, GB_LANE_SYSTEM, group, key);
+        return err == GB_ENOTFOUND ? GB_OK : err;
+    }
+    uint8_t hidden_ms[sizeof(uint32_t)];
+    gb_store_be32(hidden_ms,
+                  life.hides_at > e->now ? *ttl_ms - ms_until(e, life.hides_at) : UINT32_MAX);
+    /* A copy that outlived its note would be shown. */
+    uint64_t note_ttl_ms = earlier(*ttl_ms + TRANSIT_ALLOWANCE / ENGINE_MS, UINT32_MAX);
+    return self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
+                    gb_slice_make(hidden_ms, sizeof hidden_ms), (uint32_t)note_ttl_ms);
+}
+
+static void plan_walk(gb_engine *e, const gb_shared_entry *entry)
+{
+    gb_lifetimes *l = &gb_values_of(e)->lifetimes;
+    const gb_lifetime life = gb_lifetime_of(entry);
+    l->due_at =
+        earlier(l->due_at, life.hides_at != 0 ? life.hides_at : earlier(life.ends_at, l->store_at));
+}
+
+gb_err gb_lifetime_put(gb_engine *e, gb_shared_entry **entry, const gb_record *record,
+                       gb_lifetime life)
+{
+    const gb_delta delta = {.type = record->type,
+                            .ttl_ms = ms_until(e, life.ends_at),
+                            .group = gb_record_group(record),
+                            .key = gb_record_key(record),
+                            .value = gb_record_value(record)};
+    gb_record *own = NULL;
+    gb_err err = gb_values_open_record(e, &delta, &own);
+    if (err == GB_OK) {
+        gb_record_set_expires_us(own, life.hides_at > e->now ? life.hides_at : 0);
+        err = gb_values_put(e, entry, own);
+    }
+    if (err == GB_OK) {
+        (*entry)->ends_at = life.ends_at;
+        plan_walk(e, *entry);
+    }
+    gb_record_release(e->allocator, own);
+    return err;
+}
+
+gb_err gb_lifetime_merge(gb_engine *e, gb_shared_entry *entry, gb_lifetime life)
+{
+    const gb_lifetime held = gb_lifetime_of(entry);
+    gb_time_us ends_at = earlier(held.ends_at, life.ends_at);
+    gb_time_us hides_at = earlier(life.hides_at, ends_at);
+    bool is_better = hides_at == ends_at || hides_at > held.hides_at + TRANSIT_ALLOWANCE;
+    if (held.hides_at == held.ends_at || !is_better || hides_at <= e->now) {
+        return GB_OK;
+    }
+    gb_time_us expected = held.hides_at > e->now ? held.hides_at : e->now;
+    if (hides_at > expected + GB_SHARED_CLOCK_LEAD_MAX) {
+        gb_values_of(e)->lifetimes.clock_error_us = hides_at - expected;
+    }
+    entry->has_more_copies = true; /* they must be counted again */
+    return gb_lifetime_put(e, &entry, gb_shared_record(entry), (gb_lifetime){hides_at, ends_at});
+}
+
+bool gb_lifetime_is_short(const gb_engine *e, const gb_shared_entry *entry,
+                          const gb_participant *publisher, const gb_record *copy)
+{
+    const gb_lifetime life = gb_lifetime_of_copy(publisher, copy);
+    gb_time_us hides_at = earlier(gb_lifetime_of(entry).hides_at, life.ends_at);
+    return hides_at > e->now && hides_at > life.hides_at + 2 * TRANSIT_ALLOWANCE;
+}
+
+/* An expired value must go on beating older ones, so it becomes a deletion with the same stamp. */
+bool gb_lifetime_end(gb_engine *e, gb_shared_entry *entry)
+{
+    if (gb_lifetime_of(entry).ends_at > e->now) {
+        return false;
+    }
+    const gb_record *record = gb_shared_record(entry);
+    gb_write write = gb_write_view(record);
+    write.type = GB_VALUE_TOMBSTONE;
+    write.value = gb_slice_make(NULL, 0);
+    return gb_values_derive(e, gb_record_group(record), gb_record_key(record), &write, entry) ==
+           GB_OK;
+}
+
+gb_time_us gb_lifetime_work(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_lifetimes *l = &v->lifetimes;
+    if (e->now < l->due_at) {
+        return l->due_at;
+    }
+    /* Otherwise the hidden values of a node that restarts often would never end. */
+    bool should_store = e->now >= l->store_at;
+    if (should_store) {
+        l->store_pause_us = 2 * l->store_pause_us + GB_LIFETIME_STORE_PAUSE;
+        l->store_at = e->now + l->store_pause_us;
+    }
+    l->due_at = GB_NO_TIME;
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        if (entry->ends_at == 0 || gb_lifetime_end(e, entry)) {
+            continue;
+        }
+        const gb_lifetime life = gb_lifetime_of(entry);
+        if (life.hides_at <= e->now && (life.hides_at != 0 || should_store)) {
+            (void)gb_lifetime_put(e, &entry, gb_shared_record(entry), life); /* or the next walk */
+        }
+        plan_walk(e, entry);
+    }
+    l->due_at = l->due_at > e->now + WALK_PAUSE ? l->due_at : e->now + WALK_PAUSE;
+    return l->due_at;
+}
