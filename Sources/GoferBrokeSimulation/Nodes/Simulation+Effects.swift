@@ -88,8 +88,9 @@ extension Simulation {
         case .stopped(let error):
             place.stopReason = "\(error)"
             self.tell { "\(place.name) stopped: \(error)" }
+            let isForeign = place.shared.sicknesses.contains(.foreign)
             self.end(place, as: .end)
-            self.violate(.stopped, at: place, "\(error)")
+            if !isForeign { self.violate(.stopped, at: place, "\(error)") }
         case .left:
             self.tell { "\(place.name) left" }
             self.saveShared(at: place)

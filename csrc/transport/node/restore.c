@@ -51,6 +51,7 @@ static gb_err restore_own(gb_node *node, const gb_node_options *options, uint64_
 static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
 {
     const gb_journal_content *loaded = gb_store_loaded(node->store, GB_JOURNAL_SHARED);
+    bool is_damaged = gb_store_is_damaged(node->store, GB_JOURNAL_SHARED);
     gb_time_us now = gb_now();
     for (size_t i = 0; i < loaded->count; i++) {
         const gb_journal_delta *stored = &loaded->deltas[i];
@@ -60,6 +61,10 @@ static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
                                 .group = gb_record_group(stored->record),
                                 .key = gb_record_key(stored->record),
                                 .value = gb_record_value(stored->record)};
+        /* Marks and purge records may name a value whose replacement was in the lost part. */
+        if (is_damaged && gb_slice_equal(delta.group, gb_slice_from_str(GB_GROUP_SHARED))) {
+            continue;
+        }
         bool has_expired = stored->expires_ms != 0 && stored->expires_ms <= now_ms;
         gb_err err = gb_engine_restore_shared(node->engine, now, &delta, has_expired);
         if (err == GB_ENOMEM) {
