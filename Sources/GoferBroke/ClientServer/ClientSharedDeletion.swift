@@ -13,6 +13,7 @@ extension ClientMessaging {
             throw ClientFailure(.badRequest, "shared_delete_many needs either a \"prefix\" that is not empty, or \"all\":true")
         }
         let timeout = try message.callTimeout()
+        try await self.node().waitForFormerMembers()
         let keys = try self.sharedKeys(group: group, prefix: prefix ?? [])
         // This may be the retry of a deletion that the other members still lack.
         guard message.wait == nil || !keys.isEmpty else {
