@@ -114,8 +114,8 @@ static void purge(scene *s, gb_node *node, const char *prefix)
 static void set_values(gb_test *t, gb_node *node, unsigned from, unsigned to)
 {
     for (unsigned i = from; i < to; i++) {
-        expect_ok(
-            gb_node_set_shared_string(node, "test", key_of("key", i).bytes, "v", i % 2 * 3600000));
+        expect_ok(gb_node_set_shared_string(node, "test", key_of("key", i).bytes, "v",
+                                            i % 2 == 0 ? 0 : 3600000));
         expect_ok(kit_set(node, key_of("key", i).bytes, "v"));
     }
     expect_ok(gb_node_sync(node, NULL));
