@@ -10,7 +10,7 @@ from http_support import HTTP, READER, WRITER, fetch, token_arguments
 from support import wait_until
 from test_shared import SharedCase, lines_of
 
-GOFER_0_3 = os.environ.get("GOFER_0_3", "")
+SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
 KINDS = ((), ("shared",))
 
 
@@ -157,10 +157,10 @@ class DoctorTests(SharedCase):
         self.assertEqual(a.ask("doctor", "--json").json["notes"], [])
 
 
-@unittest.skipUnless(GOFER_0_3, "GOFER_0_3 does not name the gofer of release 0.3")
+@unittest.skipUnless(SHARED_VALUES_GOFER, "SHARED_VALUES_GOFER does not name the gofer of release 0.3")
 class ReleasedTests(SharedCase):
     def test_new_commands_on_a_released_node(self):
-        old = self.place.found("old", *self.directory("old"), executable=GOFER_0_3)
+        old = self.place.found("old", *self.directory("old"), executable=SHARED_VALUES_GOFER)
         new = self.place.join("new", old)
         self.assert_exit(old.ask("wait", "--members", "2"), 0)
         for kind in KINDS:
@@ -176,6 +176,6 @@ class ReleasedTests(SharedCase):
     def test_released_commands_on_a_new_node(self):
         node = self.place.found("n1")
         for words in ("set g k 1 --type int", "set g k v", "shared set g k 1 --type int", "shared set g k v", "info", "doctor", "leave"):
-            command = self.place.run([GOFER_0_3, *words.split(), "--node", node.socket])
+            command = self.place.run([SHARED_VALUES_GOFER, *words.split(), "--node", node.socket])
             self.assertEqual(command.end(), 0, command.text)
         self.assertEqual(command.text, "n1 has left")
