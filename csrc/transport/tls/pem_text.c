@@ -16,6 +16,8 @@
 #define LINE_WIDTH 64
 #define ENCODED_RUN_MIN 60
 
+static const char binary_data[] = "binary data, such as DER or UTF-16";
+
 static const char *name_of(unsigned kinds)
 {
     switch (kinds) {
@@ -163,7 +165,7 @@ static const char *find_unreadable(const gb_lines *lines, gb_slice line)
     bool is_terminator = lines->rest.len == 0 && line.len == 1 && line.base[0] == '\0';
     for (size_t i = 0; i < line.len && !is_terminator; i++) {
         if (line.base[i] < '\t') {
-            return "binary data, such as DER or UTF-16";
+            return binary_data;
         }
     }
     if (gb_text_has_prefix(line, BEGIN "PKCS") || gb_text_has_prefix(line, BEGIN "CMS")) {
@@ -184,7 +186,8 @@ gb_err gb_pem_scan(gb_slice text, unsigned wanted, gb_pem_visitor visit, void *u
     gb_lines lines = gb_lines_make(text);
     for (gb_slice line; gb_lines_next(&lines, &line);) {
         line = gb_text_trim(line);
-        if (is_fragment(&lines, line)) {
+        /* Binary data has no final line break, so it hides the start of the next block. */
+        if (is_fragment(&lines, line) && unreadable != binary_data) {
             return fail_incomplete(lines.number, info);
         }
         if (unreadable == NULL) {
@@ -209,7 +212,8 @@ gb_err gb_pem_scan(gb_slice text, unsigned wanted, gb_pem_visitor visit, void *u
             found = block.kind;
         }
     }
-    if ((found & wanted) == 0) {
+    bool is_mixed = unreadable == binary_data && gb_text_contains(text, BEGIN);
+    if ((found & wanted) == 0 && !is_mixed) {
         return fail_missing(text, wanted, found, info);
     }
     return unreadable == NULL

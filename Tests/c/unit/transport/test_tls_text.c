@@ -319,6 +319,7 @@ GB_TEST(tls_text, another_format_than_pem_is_named)
         {BLOCK("QUJD") BLOCK("QU*D"), "line 4 is damaged"},
         {BLOCK("QUJ"), "line 1 is damaged"},
         {BLOCK("QUJD") "\x30\x82\x01", "line 4 has binary"},
+        {"\x30\x82\x01" BLOCK("QUJD"), "line 1 has binary"},
         {"# root\x30\x82\x01\n" BLOCK("QUJD"), "line 1 has binary"},
         {BLOCK("QUJD") "MIIB" HEX, "line 4 has base64"},
         {BLOCK("QUJD") "crl: LS0tLS1CRUdJTi" HEX, "line 4 has base64"},
