@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 enum { SHARED, JOURNAL, GENERATION, ADDRESSES, CLUSTER_ID, FILE_COUNT };
-enum { VALUE_COUNT = 24, CASE_COUNT = 200 };
+enum { VALUE_COUNT = 24 };
 enum { ENTRY_HEAD_SIZE = 12, SEAL_SIZE = GB_JOURNAL_ENTRY_FIXED_SIZE };
 
 static const char *const names[FILE_COUNT] = {"shared", "journal", "generation", "addresses",
@@ -282,6 +282,8 @@ static void run_case(scene *s, int file, size_t at, uint8_t mask)
 
 GB_TEST(stored_damage, every_cut_and_flipped_byte_is_noticed_and_harms_no_other_member)
 {
+    const char *is_long = getenv("GB_TEST_LONG");
+    int case_count = is_long != NULL && strcmp(is_long, "1") == 0 ? 200 : 20;
     scene s;
     scene_open(&s, t);
     for (int file = 0; file < FILE_COUNT; file++) {
@@ -292,7 +294,7 @@ GB_TEST(stored_damage, every_cut_and_flipped_byte_is_noticed_and_harms_no_other_
         }
         gb_rng rng;
         gb_rng_init(&rng, (uint64_t)file + 1);
-        for (int i = 0; i < CASE_COUNT; i++) {
+        for (int i = 0; i < case_count; i++) {
             size_t at = (size_t)gb_rng_below(&rng, whole->size);
             run_case(&s, file, at, (uint8_t)(i % 2 == 0 ? 0 : 1 + gb_rng_below(&rng, 255)));
         }
