@@ -132,13 +132,13 @@ final class SharedChecker {
             predecessors: predecessors,
             earliestEnd: end
         )
+        write.purgedUntil = (try? engine.sharedStatistics())?.purgedUntil ?? 0
         self.writes.append(write)
         self.byOrigin[record.origin] = write
         self.simulation.tell { "\(process.place.name) makes \(write)\(timeToLive.map { ", for \($0.text)" } ?? "")" }
         self.count(write.isDeletion ? "deletions" : timeToLive == nil ? "sets" : "sets_with_ttl")
         if let floor = process.knowledge.floors[key], write.rank <= floor.rank {
-            if replaced?.rank != floor.rank, write.rank.isBelowPurge {
-                self.exempt(write, as: "stamped_below_a_purged_deletion")
+            if replaced?.rank != floor.rank, self.followsPurge(write, of: floor) {
                 process.knowledge.floors[key] = write
             } else {
                 self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
@@ -284,7 +284,9 @@ final class SharedChecker {
             process.watched?[change.key] = new
             self.count("checked_events")
             guard let new else {
-                guard let old, !self.mayBeDeleted(old), !self.isReplaced(old, at: process), !self.isHidden(old, at: process) else {
+                guard let old, !self.mayBeDeleted(old), !self.isReplaced(old, at: process),
+                    !self.isHidden(process.knowledge.floors[old.key] ?? old, at: process)
+                else {
                     continue
                 }
                 return self.report(.order, at: process, "a watcher is told that \(old) is deleted, but no node deleted it")
@@ -339,9 +341,17 @@ final class SharedChecker {
         return true
     }
 
+    /// Whether the write came later although its stamp is lower, because its node did not follow a purge that was dated far ahead.
+    private func followsPurge(_ write: SharedWriteFacts, of earlier: SharedWriteFacts) -> Bool {
+        guard earlier.number < write.number, earlier.rank.stamp <= write.purgedUntil, self.mayBeDeleted(earlier) else { return false }
+        self.exempt(write, as: "stamped_below_a_purged_deletion")
+        return true
+    }
+
     /// An exemption from the order: every deletion that beats the value is purged, is concurrent with it, and was purged by
     /// members that had not seen the value. Nothing is left that could tell it from a later write.
     private func isUndecidable(_ value: SharedWriteFacts, below floor: SharedWriteFacts, at process: SharedProcess) -> Bool {
+        if self.followsPurge(value, of: floor) { return true }
         let purged = process.knowledge.purged.map { (deletion: self.writes[$0.key - 1], seen: $0.value) }
         let later = purged.filter { $0.deletion.key == value.key && $0.deletion.rank > value.rank }
         guard later.contains(where: { $0.deletion.rank >= floor.rank }),

@@ -13,6 +13,8 @@ final class SharedWriteFacts: CustomStringConvertible {
     let predecessors: Set<Int>
     /// The earliest time at which it may expire, by the simulation's clock; nil if it has no time to live.
     var earliestEnd: UInt64?
+    /// The stamp of the latest purged deletion that its writer knew.
+    var purgedUntil: UInt64 = 0
     var hasReceipt = false
 
     init(number: Int, key: DeltaLabel, rank: SharedRank, isDeletion: Bool, predecessors: Set<Int>, earliestEnd: UInt64?) {

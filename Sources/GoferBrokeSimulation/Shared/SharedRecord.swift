@@ -10,9 +10,6 @@ struct SharedRank: Hashable, Comparable {
     /// Two processes of one name can choose the same stamp.
     let process: UInt64
 
-    /// Whether its writer knew of a purged deletion that was dated too far ahead to follow.
-    var isBelowPurge: Bool { self.process & 1 << 62 != 0 }
-
     static func < (left: Self, right: Self) -> Bool {
         (left.stamp, left.writer, left.process) < (right.stamp, right.writer, right.process)
     }

@@ -525,6 +525,10 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     }
     at = earlier(at, gb_departed_work(e));
     at = earlier(at, gb_purge_work(e));
+    /* Withdraws what a purge has just removed, before the links are fed. */
+    if (v->needs_rescan) {
+        rescan(e);
+    }
     return earlier(at, v->table.changed_at);
 }
 
