@@ -170,6 +170,20 @@ extension HandlerLedger {
             #expect(file.read().state == ledger.state)
             #expect((file.read().fault != nil) == isDamaged)
         }
+        try text.write(toFile: file.path, atomically: false, encoding: .utf8)
+        try file.append([], sync: true)
+        #expect(file.read().fault == nil)
+        let url = URL(fileURLWithPath: file.path)
+        let whole = try Data(contentsOf: url)
+        for place in whole.indices {
+            try whole.prefix(place).write(to: url)
+            #expect(file.read().fault != nil, "cut at \(place)")
+            var flipped = whole
+            flipped[place] ^= 1
+            try flipped.write(to: url)
+            // A change in the checksum's name leaves the entry as it was.
+            #expect(file.read().fault != nil || file.read().state == ledger.state, "flipped at \(place)")
+        }
         try "goferbroke-handlers 2\n".write(toFile: file.path, atomically: false, encoding: .utf8)
         #expect(!file.read().isWritable)
     }

@@ -378,7 +378,7 @@ class RestartTests(HandlerCase):
         wait_until(lambda: problems(a) == {"handler_state_lost", "handler_state_unwritable"}, lambda: f"both are problems: {problems(a)}")
         (self.place.folder / "data/handlers.tmp").rmdir()
         self.assertEqual(interrupt(a), 0)
-        self.assertEqual(self.lines("data/handlers", 2)[0], "goferbroke-handlers 1")
+        self.assertEqual(self.lines("data/handlers", 3)[0], "goferbroke-handlers 01")
 
 
 class ConfigurationTests(HandlerCase):

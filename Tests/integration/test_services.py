@@ -145,14 +145,14 @@ class RestartTests(ServiceCase):
             interrupt(a, stop)
             a = self.place.found("a", *arguments)
             self.assertEqual(health(a), {("api", "a"): (9000, "healthy"), ("web", "a"): (8000, "draining")})
-        self.assertEqual(
-            (self.place.folder / "data/services").read_text(), 'goferbroke-services 1\n{"added":{"api":9000},"drained":["web"]}\n'
-        )
+        stored = (self.place.folder / "data/services").read_text()
+        self.assertEqual(stored, 'goferbroke-services 1\n{"added":{"api":9000},"drained":["web"],"checksum":"06a257fdea020424"}\n')
         interrupt(a)
-        self.place.file("data/services", "goferbroke-services 2\n{}\n")
-        refused = self.place.launch("a", "--node-port", "0", "--seed", a.address, *arguments)
-        self.assertEqual(refused.end(), 1)
-        self.assertIn("newer release", refused.text)
+        for text in ("goferbroke-services 2\n{}\n", stored.replace("9000", "9001"), stored[:-2], stored[:22]):
+            self.place.file("data/services", text)
+            refused = self.place.launch("a", "--node-port", "0", "--seed", a.address, *arguments)
+            self.assertEqual(refused.end(), 1)
+            self.assertIn("damaged or of a newer release", refused.text)
 
     def test_a_leave_withdraws_services_but_changes_no_tag_of_the_user(self):
         a = self.place.found("a")

@@ -3,6 +3,7 @@
 
 internal import COpenSSL
 package import GoferBroke
+internal import GoferBrokeConfiguration
 
 #if canImport(Glibc)
     internal import Glibc
@@ -40,6 +41,15 @@ package final class ClientTLS: @unchecked Sendable {
         let tls = try ClientTLS(verifies: true)
         guard SSL_CTX_load_verify_file(tls.context, path) == 1 else {
             throw self.error(operation, reason: "it does not hold certificates in PEM format (\(self.takeReason()))")
+        }
+        // OpenSSL skips a part that is not PEM without an error.
+        guard let text = try? LocalConfigurationFileSystem().contents(of: path, limit: Int(status.st_size)) else {
+            throw self.error(operation, reason: "it changed while it was read")
+        }
+        do {
+            _ = try PEMText.normalized(text)
+        } catch {
+            throw self.error(operation, reason: error.reason)
         }
         X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(tls.context), UInt(X509_V_FLAG_PARTIAL_CHAIN))
         return tls

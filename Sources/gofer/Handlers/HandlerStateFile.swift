@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The file `handlers` in the data directory.
 //
-// Its first line is "goferbroke-handlers 1". Each further line is a HandlerState.Entry in JSON, and a later line replaces an earlier
+// Its first line is "goferbroke-handlers 01". Each further line is a HandlerState.Entry in JSON, and a later line replaces an earlier
 // one about the same subject. Changes are appended, and the file is replaced when most of its lines are outdated.
+//
+// Each entry is a StoredLine. The first one removes no member, and states how many bytes are on the disk, so that a cut differs from a
+// torn append. It is overwritten after each sync. Releases up to 0.3 replace the file at their start, without that entry.
 
 internal import Dispatch
 internal import GoferBroke
@@ -33,7 +36,13 @@ struct HandlerStateFile: Sendable {
         var isWritable = true
     }
 
+    private struct Length: Decodable {
+        var size: String
+    }
+
     private static let prefix = "goferbroke-handlers "
+    /// Earlier releases read this version as 1 and write "1". So the zero shows that the length must follow.
+    private static let header = "goferbroke-handlers 01"
 
     let directory: String
 
@@ -58,25 +67,42 @@ struct HandlerStateFile: Sendable {
         var (state, damagedCount) = (HandlerState(), version == 1 ? 0 : 1)
         let decoder = JSONDecoder()
         for line in lines.dropFirst() {
-            let entry = try? decoder.decode(HandlerState.Entry.self, from: Data(line))
+            let entry = StoredLine.isIntact(line) ? (try? decoder.decode(HandlerState.Entry.self, from: Data(line))) : nil
             if !state.apply(entry ?? HandlerState.Entry()) { damagedCount += 1 }
+        }
+        let size = lines.reduce(0) { $0 + $1.count + 1 }
+        if damagedCount == 0, let line = lines.dropFirst().first, let length = try? decoder.decode(Length.self, from: Data(line)),
+            let stated = Int(length.size, radix: 16), size < stated
+        {
+            return Contents(state: state, fault: "\(self.path) was cut short: \(stated - size) of \(stated) bytes are missing")
+        }
+        if lines.count == 1, header == Self.header {
+            return Contents(state: state, fault: "\(self.path) was cut short: all entries are missing")
         }
         return Contents(state: state, fault: damagedCount > 0 ? "\(self.path) is damaged; skipped lines: \(damagedCount)" : nil)
     }
 
     func append(_ entries: [HandlerState.Entry], sync: Bool) throws {
-        try DurableFile.write(Self.lines(entries), to: self.path, options: .append, sync: sync)
+        let size = try DurableFile.write(Self.lines(entries), to: self.path, options: .append, sync: sync)
+        if sync { try DurableFile.write(Self.start(size: Int(size)), to: self.path, options: [], sync: false) }
     }
 
     /// After a crash or a failure, the file has either its old or its new contents.
     func replace(with state: HandlerState) throws {
-        let bytes = try Array("\(Self.prefix)1\n".utf8) + Self.lines(state.subjects.map(state.entry))
+        let entries = try Self.lines(state.subjects.map(state.entry))
+        let bytes = Self.start(size: Self.start(size: 0).count + entries.count) + entries
         try DurableFile.replace("handlers", in: self.directory, with: bytes)
+    }
+
+    /// The first two lines. Their length is fixed, and they fit into one sector.
+    private static func start(size: Int) -> [UInt8] {
+        let entry = "{\"removedMember\":[],\"size\":\"\(StoredLine.digits(UInt64(size)))\"}"
+        return Array("\(self.header)\n".utf8) + StoredLine.make(Array(entry.utf8))
     }
 
     private static func lines(_ entries: [HandlerState.Entry]) throws -> [UInt8] {
         let encoder = JSONEncoder()
-        return try entries.flatMap { try [UInt8](encoder.encode($0)) + [UInt8(ascii: "\n")] }
+        return try entries.flatMap { try StoredLine.make([UInt8](encoder.encode($0))) }
     }
 }
 

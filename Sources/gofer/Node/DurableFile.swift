@@ -23,11 +23,14 @@ enum DurableFile {
         try folder.closeAfter { if fsync(folder.rawValue) != 0 { throw Errno(rawValue: errno) } }
     }
 
-    static func write(_ bytes: [UInt8], to path: String, options: FileDescriptor.OpenOptions, sync: Bool) throws {
+    /// Returns the file's size.
+    @discardableResult
+    static func write(_ bytes: [UInt8], to path: String, options: FileDescriptor.OpenOptions, sync: Bool) throws -> Int64 {
         let file = try FileDescriptor.open(path, .writeOnly, options: options.union(.closeOnExec), permissions: .ownerReadWrite)
-        try file.closeAfter {
+        return try file.closeAfter { () throws -> Int64 in
             try file.writeAll(bytes)
             if sync, fsync(file.rawValue) != 0 { throw Errno(rawValue: errno) }
+            return try file.seek(offset: 0, from: .end)
         }
     }
 }

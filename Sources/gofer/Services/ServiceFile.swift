@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The file `services` in the data directory: the line "goferbroke-services 1", and a line with ServiceChanges in JSON.
+// The file `services` in the data directory: the line "goferbroke-services 1", and a StoredLine with ServiceChanges in JSON.
 
 internal import Dispatch
 internal import GoferBroke
@@ -28,6 +28,7 @@ final class ServiceFile: Sendable {
         var changes = ServiceChanges()
         if access(path, F_OK) == 0 {
             guard let bytes = try? LocalConfigurationFileSystem().contents(of: path, limit: 1 << 16), bytes.starts(with: Self.header),
+                StoredLine.isIntact(bytes.dropFirst(Self.header.count).dropLast()),
                 let read = try? ClientJSON.decode(ServiceChanges.self, from: Array(bytes.dropFirst(Self.header.count))),
                 read.added.allSatisfy({ ServiceName.reasonToRefuse($0.key) == nil && $0.key == $0.key.lowercased() && $0.value > 0 })
             else {
@@ -49,7 +50,11 @@ final class ServiceFile: Sendable {
                     with: Result {
                         let changes = latest()
                         guard changes != self.changes else { return }
-                        try DurableFile.replace("services", in: self.directory, with: Self.header + ClientJSON.encode(changes) + [10])
+                        try DurableFile.replace(
+                            "services",
+                            in: self.directory,
+                            with: Self.header + StoredLine.make(ClientJSON.encode(changes))
+                        )
                         self.stored.withLock { $0 = changes }
                     }
                 )
