@@ -284,8 +284,8 @@ final class SharedChecker {
             process.watched?[change.key] = new
             self.count("checked_events")
             guard let new else {
-                guard let old, !self.mayBeDeleted(old), !self.isReplaced(old, at: process),
-                    !self.isHidden(process.knowledge.floors[old.key] ?? old, at: process)
+                guard let old, !self.mayBeDeleted(old), !self.isHidden(process.knowledge.floors[old.key] ?? old, at: process),
+                    !self.isReplaced(old, at: process)
                 else {
                     continue
                 }

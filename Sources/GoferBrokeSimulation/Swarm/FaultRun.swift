@@ -90,7 +90,8 @@ extension FaultScenario {
         shared?.isWriting = false
         var calm: Duration?
         if simulation.violations.isEmpty {
-            simulation.beginCalm()
+            // Simulated directories keep no cluster ids, so only a seed merges what was started apart without a name.
+            simulation.beginCalm(seedsAll: self.isUnnamed && shared != nil)
             let begin = simulation.now
             let isAgreed = simulation.run(within: Self.calmBound, step: .milliseconds(250)) { simulation.isAgreed() }
             if isAgreed, let host {
@@ -258,10 +259,10 @@ extension Simulation {
     }
 
     /// Nothing befalls anybody any more; who is down stays down.
-    func beginCalm() {
+    func beginCalm(seedsAll: Bool = false) {
         self.tell { "*** calm" }
         self.endFaults()
-        self.helpStrangers()
+        self.helpStrangers(seedsAll: seedsAll)
     }
 
     func endFaults() {
@@ -282,11 +283,11 @@ extension Simulation {
     /// or not within minutes, as where they remember its last life among many other dead. So it is with nodes who found only each other,
     /// and with a member that forgot the others in a split that lasted longer than the dead are remembered, where none of its seeds is
     /// left.
-    private func helpStrangers() {
+    private func helpStrangers(seedsAll: Bool) {
         let staying = self.running.filter { !$0.isLeaving }
         let open = staying.filter { !$0.isHidden }
         guard let known = open.first(where: \.isJoined) ?? open.first else { return }
-        let acquainted = self.acquaintances(of: known, among: staying)
+        let acquainted = seedsAll ? [known.slot] : self.acquaintances(of: known, among: staying)
         for place in staying where !acquainted.contains(place.slot) {
             self.tell { "\(place.name) is told of \(known.name): it had no way to it" }
             do throws(GoferBrokeError) {
