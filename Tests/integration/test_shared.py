@@ -162,7 +162,9 @@ class CommandTests(SharedCase):
             self.assertEqual(b.ask("list", group).output, "")
         self.assertEqual(b.ask("list").output, "")
         self.assertNotIn("shared", b.ask("list", "system").output)
-        self.assertNotIn("shared", b.ask("doctor", "--json").output)
+        doctor = b.ask("doctor", "--json").json
+        self.assertEqual([(note["code"], note["details"]) for note in doctor.pop("notes")], [("shared_not_stored", [])])
+        self.assertNotIn("shared", json.dumps(doctor))
         self.assert_exit(a.ask("set", "shared/g", "k", "own"), 0)
         for watch in watches:
             watch.expect_item(lambda item: item["value"] == "own", "the ordinary value comes")
