@@ -33,9 +33,9 @@ void identity_init(gb_engine *e)
     }
 }
 
-/* Whether the operator named the address that the link dialled. A dial of a member counts too,
- * because a seed is not dialled separately while a member is known at its address. */
-static bool leads_to_seed(const gb_engine *e, const gb_link *link)
+/* The seed that the link dialled; NULL unless the operator named that address. A dial of a member
+ * counts too, because a seed is not dialled separately while a member is known at its address. */
+static const gb_seed *dialled_seed(const gb_engine *e, const gb_link *link)
 {
     for (uint32_t i = 0; link->dial.dial_host != NULL && i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
@@ -47,10 +47,15 @@ static bool leads_to_seed(const gb_engine *e, const gb_link *link)
         bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0 &&
                                      e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
         if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
-            return true;
+            return seed;
         }
     }
-    return false;
+    return NULL;
+}
+
+static bool leads_to_seed(const gb_engine *e, const gb_link *link)
+{
+    return dialled_seed(e, link) != NULL;
 }
 
 gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, const gb_hello *hello)
@@ -64,7 +69,11 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
         .ids = e->identity.ids, .is_guarded = e->identity.is_guarded, .is_new = gb_guard_is_new(e)};
     uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
-        ours.is_to_seed = leads_to_seed(e, link);
+        const gb_seed *seed = dialled_seed(e, link);
+        ours.is_to_seed = seed != NULL;
+        /* A seed that has led this process to its cluster shows that the directory was not moved.
+         */
+        ours.is_guarded = ours.is_guarded && (seed == NULL || seed->met_generation == 0);
         if (ours.is_to_seed && ours.is_guarded) {
             ours.former = gb_guard_former_members(e, former);
         }

@@ -9,6 +9,8 @@
 
 #define RESTORED_FLAG "restored"
 #define LOOK_PAUSE ENGINE_S
+/* Each look sorts the table's ids, and a dead member can keep a node looking for a day. */
+#define LOOK_PAUSE_US_PER_ENTRY UINT64_C(50)
 
 bool gb_completeness_misses_member(const gb_engine *e)
 {
@@ -77,7 +79,7 @@ static gb_time_us remove_obsolete_due(gb_engine *e, gb_completeness *c, bool has
         return GB_NO_TIME;
     }
     if (e->now >= c->look_at) {
-        c->look_at = e->now + LOOK_PAUSE;
+        c->look_at = e->now + LOOK_PAUSE + gb_values_of(e)->table.count * LOOK_PAUSE_US_PER_ENTRY;
         bool has_all = has_heard_links_since(e, c->unsettled_at + gb_purge_settle_time(e)) ||
                        accounts_for_all(e);
         gb_values_remove_obsolete(e, has_all);

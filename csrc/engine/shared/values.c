@@ -282,12 +282,15 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
 }
 
 /* A node that lacks a purge record lets a write from a wrong clock win that the loser's writer knew
- * to be purged. Only that writer can tell. */
-static gb_err mark_loser(gb_engine *e, const gb_write *loser, uint64_t winning_stamp)
+ * to be purged. So such a loser is marked only by its own writer, or if neither the winner's
+ * writer nor this node takes the winner's time for that of the wrong clock. */
+static gb_err mark_loser(gb_engine *e, const gb_write *loser, const gb_write *winner)
 {
     bool is_sure = (loser->id.process & GB_PROCESS_BELOW_PURGE) == 0 ||
                    (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
-                   winning_stamp <= loser->stamp + GB_SHARED_CLOCK_LEAD_MAX;
+                   ((winner->id.process & GB_PROCESS_BELOW_PURGE) != 0 &&
+                    winner->stamp <= earlier(gb_values_of(e)->purged_until,
+                                             gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX));
     return is_sure ? gb_marks_add(e, loser->id) : GB_OK;
 }
 
@@ -313,7 +316,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (err != GB_OK || gb_write_id_equal(rival.id, write->id)) {
         return err;
     }
-    return wins ? mark_loser(e, &rival, write->stamp) : mark_loser(e, write, rival.stamp);
+    return wins ? mark_loser(e, &rival, write) : mark_loser(e, write, &rival);
 }
 
 static gb_err merge_purge(gb_engine *e, const gb_record *record, const gb_write *write,

@@ -26,16 +26,26 @@ static gb_err out_of_memory(gb_err_info *info)
     return gb_err_info_set(info, GB_ENOMEM, 0, "read PEM: out of memory");
 }
 
+static bool is_in_crl_file(const gb_sources *sources, const gb_pem_block *block)
+{
+    gb_slice text = gb_sources_text(sources, GB_SOURCE_CRL);
+    for (size_t at = 0; at + block->body.len < text.len; at++) {
+        if (gb_slice_equal(gb_slice_make(text.base + at, block->body.len), block->body)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static gb_err read_block(void *user, const gb_pem_block *block, gb_err_info *info)
 {
     reader *r = user;
     /* OpenSSL's own CA files may hold lists, so an operator may expect this one to apply. */
-    if (block->kind == GB_PEM_CRL && !r->sources->settings.is_client &&
-        !r->sources->items[GB_SOURCE_CRL].is_given) {
-        return gb_err_info_set(
-            info, GB_ETLS, 0,
-            "the CRL at line %u has no effect here; give it as the CRL file, or remove it",
-            block->line);
+    if (block->kind == GB_PEM_CRL && !r->sources->settings.is_client && r->wanted != GB_PEM_CRL &&
+        !is_in_crl_file(r->sources, block)) {
+        return gb_err_info_set(info, GB_ETLS, 0,
+                               "the CRL at line %u has no effect here; move it to the CRL file",
+                               block->line);
     }
     if (block->kind != r->wanted) {
         return GB_OK;

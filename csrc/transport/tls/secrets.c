@@ -168,7 +168,7 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     return GB_OK;
 }
 
-/* The roles that a comment line gives the next token. A disabled token's role is its own. */
+/* The roles that a comment line gives the next tokens. A disabled token's role is its own. */
 static unsigned heading_roles(gb_slice line)
 {
     gb_slice rest = gb_text_trim(line);
@@ -199,14 +199,16 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *item
                            gb_err_info *info)
 {
     gb_tokens earlier = {.items = items};
-    unsigned roles_above = 0; /* of the nearest comment since the previous token that names any */
+    unsigned roles_above = 0; /* of the heading of this run of tokens */
+    bool follows_token = false;
     gb_lines lines = gb_lines_make(text);
     for (gb_slice line; gb_lines_next(&lines, &line);) {
         gb_slice rest = line;
         gb_slice word = gb_text_take_word(&rest);
         if (word.len == 0) {
             unsigned roles = heading_roles(line);
-            roles_above = roles != 0 ? roles : roles_above;
+            roles_above = roles != 0 || follows_token ? roles : roles_above;
+            follows_token = false;
             continue;
         }
         gb_token *token = &items[earlier.count];
@@ -214,7 +216,7 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *item
         if (err == GB_OK && origin != GB_TOKENS_OF_CLIENT) {
             err = check_comments(rest, roles_above, lines.number, info);
         }
-        roles_above = 0;
+        follows_token = true;
         if (err != GB_OK) {
             return err;
         }

@@ -349,3 +349,22 @@ GB_TEST(returning, groups_that_formed_apart_merge)
     expect_true(has(w, 5, "second"));
     world_close(w);
 }
+
+GB_TEST(returning, running_members_follow_their_seed_to_a_replacement)
+{
+    for (uint32_t count = 1; count <= 2; count++) {
+        world *w = open_world(t, 4);
+        form(w, 0, 2, "kept");
+        const directory stored = crash(w, 1, 0);
+        w->nodes[1].is_alias_dns = true;
+        w->nodes[1].alias_target = 1 + 0;
+        start(w, 1, WORLD_ALIAS, &stored);
+        world_run(w, 10 * WORLD_S);
+        expect_true(leave(w, 0));
+        form(w, 2, count, count == 1 ? "new" : NULL);
+        w->nodes[1].alias_target = 1 + 2;
+        world_run(w, 60 * WORLD_S);
+        expect_uint(world_live_members(w, 2), count + 1);
+        world_close(w);
+    }
+}

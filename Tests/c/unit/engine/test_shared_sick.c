@@ -86,6 +86,57 @@ GB_TEST(shared_sick, a_purge_does_not_spread_a_wrong_clock)
     world_close(w);
 }
 
+static void purge_again(world *w)
+{
+    for (uint32_t i = 0; i < 8; i++) {
+        set(w, 0, numbered(i), NULL);
+    }
+    world_run(w, 30 * WORLD_S);
+}
+
+GB_TEST(shared_sick, a_backup_with_a_purged_deletion_from_minutes_ahead_removes_nothing)
+{
+    world *w = open_cluster(t, 2, 4);
+    join(w, 2, 0, (start_options){.clock_us = 600 * WORLD_S});
+    set(w, 2, "k", NULL);
+    directory old = save(w, 1);
+    world_run(w, 400 * WORLD_S);
+    force_purge(w, 2);
+    leave(w, 2);
+    set(w, 0, "k", "v");
+    world_run(w, 5 * WORLD_S);
+    purge_again(w);
+    join(w, 3, 0, (start_options){.stored = &old});
+    world_run(w, 90 * WORLD_S);
+    expect_everywhere(w, "k", "v");
+    discard(&old);
+    world_close(w);
+}
+
+GB_TEST(shared_sick, deletes_stay_deleted_after_a_purge_from_a_year_ahead)
+{
+    world *w = open_cluster(t, 3, 5);
+    join(w, 3, 0, (start_options){.clock_us = YEAR});
+    force_purge(w, 3);
+    leave(w, 3);
+    w->nodes[2].part = 1;
+    separate_parts(w);
+    set(w, 2, "k", "v");
+    directory old = save(w, 2);
+    world_kill(w, 2);
+    world_run(w, 400 * WORLD_S);
+    set(w, 0, "k", NULL);
+    w->nodes[2].part = 0;
+    join(w, 2, 0, (start_options){.stored = &old});
+    world_run(w, 20 * WORLD_S);
+    purge_again(w);
+    join(w, 4, 0, (start_options){.stored = &old});
+    world_run(w, 40 * WORLD_S);
+    expect_everywhere(w, "k", "not set");
+    discard(&old);
+    world_close(w);
+}
+
 /* ---- Purges ---------------------------------------------------------------------------------- */
 
 /* Borrows the records. */

@@ -65,6 +65,11 @@ GB_TEST(tls_load, no_part_of_a_file_is_skipped_if_it_may_be_a_credential)
     gb_security_options options = pki_options(ca, leaf_of(t, ca));
     options.ca = pki_source(pki_join(t, ca->pem, crl));
     expect_refused(t, options, GB_ETLS, "has no effect here");
+    options.crl = pki_source(pki_crl_due(t, ca, NULL, 300));
+    expect_refused(t, options, GB_ETLS, "has no effect here");
+    options.crl = options.ca;
+    (void)expect_loads(t, options);
+    options.ca = pki_source(ca->pem);
     options.crl = pki_source(repack(t, crl, "X509 CRL", 2));
     expect_refused(t, options, GB_ETLS, "the CRL at line 1 is damaged");
     options.crl = pki_source(pki_join(t, repack(t, crl, "CERTIFICATE REVOCATION LIST", 1), crl));

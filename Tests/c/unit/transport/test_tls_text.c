@@ -204,10 +204,15 @@ GB_TEST(tls_text, a_role_in_a_comment_above_does_not_give_write_access)
                                GB_TOKENS_CHOSEN, &tokens, &info),
                GB_ETLS);
     expect_not_null(strstr(info.text, "line 4 has its role only in a comment above"));
+    expect_err(gb_tokens_parse(t->allocator,
+                               gb_slice_from_str("# read-only\n" BASE64 " read-only\n" HEX),
+                               GB_TOKENS_IN_LIST, &tokens, NULL),
+               GB_ETLS);
     static const char *const clear[] = {
         "# TOKEN [read-only|read-write]\n" HEX,
         "# " BASE64 " read-only\n" HEX,
-        "# read-only\n" BASE64 " read-only\n" HEX,
+        "# read-only\n" BASE64 " read-only\n\n" HEX,
+        "# read-only\n" BASE64 " read-only\n# deploy\n" HEX,
         "# read-only\n# read-write\n" HEX,
     };
     for (size_t i = 0; i < sizeof clear / sizeof clear[0]; i++) {
