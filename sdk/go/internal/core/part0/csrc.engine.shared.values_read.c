@@ -70,8 +70,8 @@ gb_err gb_engine_get_shared(const gb_engine *e, gb_time_us now, gb_slice group, 
 
 /* On any thread inside a read section; an entry that changes meanwhile is then seen once, in either
  * state. */
-static void visit_winners(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
-                          void *user)
+void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
+                             void *user)
 {
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
@@ -81,20 +81,10 @@ static void visit_winners(const gb_engine *e, bool (*visit)(void *user, gb_recor
     }
 }
 
-void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
-                             void *user)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    if (v != NULL && (v->completeness.stored == NULL || visit(user, v->completeness.stored))) {
-        visit_winners(e, visit, user);
-    }
-}
-
 typedef struct listing {
     gb_time_us now;
     gb_slice group;
     gb_shared_visitor *visit_value;
-    bool (*visit_delta)(void *user, const gb_delta *delta);
     void *user;
 } listing;
 
@@ -112,26 +102,29 @@ bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
                            gb_shared_visitor *visit, void *user)
 {
     bool is_synced = atomic_load(&e->shared.is_synced);
-    visit_winners(e, list_record, &(listing){now, group, visit, NULL, user});
+    gb_shared_visit_records(e, list_record, &(listing){now, group, visit, user});
     return is_synced;
-}
-
-static bool save_record(void *user, gb_record *record)
-{
-    const listing *list = user;
-    const gb_delta delta = {.type = record->type,
-                            .ttl_ms = gb_record_ttl_left_ms(record, list->now),
-                            .group = gb_record_group(record),
-                            .key = gb_record_key(record),
-                            .value = gb_record_value(record)};
-    return list->visit_delta(list->user, &delta);
 }
 
 void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
                            bool (*visit)(void *user, const gb_delta *delta), void *user)
 {
-    gb_shared_visit_records(e, save_record,
-                            &(listing){.now = now, .visit_delta = visit, .user = user});
+    const gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_record *record = gb_shared_record(entry);
+        uint32_t left_ms = gb_record_ttl_left_ms(record, now);
+        const gb_delta delta = {.version = entry->ends_at > now ? (entry->ends_at - now) / ENGINE_MS
+                                                                : left_ms,
+                                .type = record->type,
+                                .ttl_ms = left_ms,
+                                .group = gb_record_group(record),
+                                .key = gb_record_key(record),
+                                .value = gb_record_value(record)};
+        if (!visit(user, &delta)) {
+            return;
+        }
+    }
 }
 
 static void read_clock_lead(const gb_engine *e, const gb_shared_values *v, gb_shared_stats *out)
@@ -163,7 +156,7 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
     if (v != NULL) {
         stats.key_count = v->key_count;
         stats.bytes = v->bytes;
-        stats.tombstone_count = v->tombstone_count;
+        stats.tombstone_count = v->tombstone_count + v->hidden_count;
         stats.purged_until = v->purged_until;
         stats.writes = v->writes;
         stats.refused = v->refused;
@@ -171,6 +164,17 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
     }
     memcpy(out, &stats, GB_SIZE_THROUGH(gb_shared_stats, is_synced));
     return GB_OK;
+}
+
+gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    if (v == NULL) {
+        return (gb_shared_doubts){0};
+    }
+    const gb_shared_doubts doubts = {v->completeness.obsolete_count, v->lifetimes.clock_error_us};
+    v->lifetimes.clock_error_us = 0;
+    return doubts;
 }
 
 /* ---- Receipts -------------------------------------------------------------------------------- */

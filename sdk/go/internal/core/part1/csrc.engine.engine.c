@@ -22,7 +22,6 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
-#include "engine/messaging/drain.h"
 #include "engine/messaging/messaging.h"
 #include "engine/messaging/sync.h"
 #include "engine/overlay/dial.h"
@@ -41,6 +40,7 @@
 #include "engine/session/dispatch.h"
 #include "engine/session/handshake.h"
 #include "engine/session/identity.h"
+#include "engine/session/last_holder.h"
 #include "engine/session/leave.h"
 #include "engine/session/lifecycle.h"
 #include "engine/session/rounds.h"
@@ -136,7 +136,8 @@ static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
         }
     }
     if (o->minimum_members > GB_PARTICIPANTS_MAX ||
-        (o->join_flags & ~(GB_JOIN_IS_SEED | GB_JOIN_LATE_RESTARTS)) != 0) {
+        (o->join_flags &
+         ~(GB_JOIN_IS_SEED | GB_JOIN_LATE_RESTARTS | GB_JOIN_AWAITS_FORMER_MEMBERS)) != 0) {
         return gb_err_info_set(
             info, GB_EINVAL, 0,
             "open engine: minimum_members may be at most %d, and join_flags must be known flags",
@@ -238,6 +239,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->join.search_at = GB_NO_TIME;
     e->join.is_seed = (options->join_flags & GB_JOIN_IS_SEED) != 0;
     e->sync.awaited_members = options->minimum_members;
+    e->sync.awaits_former = (options->join_flags & GB_JOIN_AWAITS_FORMER_MEMBERS) != 0;
     e->rounds.round_at = now + e->settings.gossip_interval_us;
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->rounds.random_at =
@@ -543,6 +545,7 @@ static void flush_work(gb_engine *e)
     }
     if (!e->sync.is_synced) {
         (void)sync_check(e);
+        at = e->now < e->sync.former_until ? earlier(at, e->sync.former_until) : at;
     }
     if (e->calls.state != NULL) {
         messaging_work(e);
@@ -583,7 +586,7 @@ static void flush_work(gb_engine *e)
     if (e->is_leaving) {
         e->next_due = earlier(e->next_due, leave_check(e));
     } else if (e->drain.is_draining) {
-        e->next_due = earlier(e->next_due, gb_drain_ends_at(e));
+        e->next_due = earlier(e->next_due, gb_leave_begins_at(e));
     }
     if (e->drain.should_leave) {
         gb_engine_leave(e, e->now);

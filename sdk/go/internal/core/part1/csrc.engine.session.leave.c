@@ -14,10 +14,12 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/upcalls.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/overlay/dial.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/send_queue.h"
+#include "engine/session/last_holder.h"
 #include "engine/session/lifecycle.h"
 #include "platform/list.h"
 #include "platform/planted.h"
@@ -253,6 +255,19 @@ static bool may_be_cut_off(const gb_engine *e)
            own_accusation(e, peer_name(e, last), &own) && own.reason != GB_ACCUSE_CRASHED;
 }
 
+/* The host cannot answer a client once the engine has stopped, so the BYE carries the outcome. */
+static void report_to_clients(gb_engine *e, const gb_event *left)
+{
+    const char *text = left->count > 0 ? "left confirmed" : "left alone";
+    text = (left->flags & GB_LEFT_UNDELIVERED) != 0 ? "left unconfirmed" : text;
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link->role == GB_ROLE_CLIENT && link->state == LINK_OPEN) {
+            link_bye(e, link, GB_CLOSE_BY_US, GB_OK, text);
+        }
+    }
+}
+
 gb_time_us leave_check(gb_engine *e)
 {
     if (e->is_stopped) {
@@ -276,9 +291,11 @@ gb_time_us leave_check(gb_engine *e)
     }
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
-    is_undelivered = is_undelivered || (acknowledged == 0 && may_be_cut_off(e));
+    is_undelivered = is_undelivered ||
+                     (acknowledged == 0 && (may_be_cut_off(e) || gb_last_holder_loses_data(e)));
     event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
     effect_notify(e, &event);
+    report_to_clients(e, &event);
     engine_stop(e);
     return GB_NO_TIME;
 }

@@ -72,6 +72,33 @@ static uint32_t read_stored_seeds(const gb_node *node, gb_address seeds[GB_SEEDS
     return count;
 }
 
+void gb_node_restore_identity(gb_node *node)
+{
+    gb_address stored[GB_SEEDS_MAX];
+    gb_engine_restore_identity(node->engine, gb_store_cluster_ids(node->store), stored,
+                               read_stored_seeds(node, stored));
+}
+
+void gb_node_store_identity(gb_node *node)
+{
+    gb_cluster_ids ids = gb_engine_ids_to_store(node->engine);
+    gb_store_set_cluster_ids(node->store, &ids);
+}
+
+size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE])
+{
+    gb_cluster_ids ids = gb_engine_ids_to_store(engine);
+    return gb_cluster_ids_encode(&ids, out).len;
+}
+
+void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
+                                uint32_t count)
+{
+    gb_cluster_ids decoded = {0};
+    (void)gb_cluster_ids_decode(ids, &decoded);
+    gb_engine_restore_identity(engine, &decoded, addresses, count);
+}
+
 void gb_node_dial_stored(gb_node *node, gb_time_us now)
 {
     if (node->store != NULL) {
@@ -98,7 +125,7 @@ void gb_node_use_stored_seeds(gb_node *node)
 void gb_node_store_addresses(gb_node *node, gb_time_us now)
 {
     node->addresses_at = now + (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
-    gb_store_add_cluster_ids(node->store, gb_engine_cluster_ids(node->engine));
+    gb_node_store_identity(node);
     const gb_members *members = atomic_load(&node->members);
     gb_buf encoded;
     gb_buf_init(&encoded, node->allocator, 64 * GB_KIB);

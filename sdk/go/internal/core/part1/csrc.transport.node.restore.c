@@ -53,14 +53,20 @@ static gb_err restore_own(gb_node *node, const gb_node_options *options, uint64_
 static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
 {
     const gb_journal_content *loaded = gb_store_loaded(node->store, GB_JOURNAL_SHARED);
+    bool is_damaged = gb_store_is_damaged(node->store, GB_JOURNAL_SHARED);
     gb_time_us now = gb_now();
     for (size_t i = 0; i < loaded->count; i++) {
         const gb_journal_delta *stored = &loaded->deltas[i];
-        const gb_delta delta = {.type = stored->record->type,
+        const gb_delta delta = {.version = gb_record_ttl_ms(stored->record),
+                                .type = stored->record->type,
                                 .ttl_ms = ttl_left_ms(stored, now_ms),
                                 .group = gb_record_group(stored->record),
                                 .key = gb_record_key(stored->record),
                                 .value = gb_record_value(stored->record)};
+        /* Marks and purge records may name a value whose replacement was in the lost part. */
+        if (is_damaged && gb_slice_equal(delta.group, gb_slice_from_str(GB_GROUP_SHARED))) {
+            continue;
+        }
         bool has_expired = stored->expires_ms != 0 && stored->expires_ms <= now_ms;
         gb_err err = gb_engine_restore_shared(node->engine, now, &delta, has_expired);
         if (err == GB_ENOMEM) {
@@ -76,33 +82,49 @@ static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
     return GB_OK;
 }
 
+/* Says what the file lacked at the start. Returns false if it was whole. */
+static bool describe_loss(const gb_store *store, gb_journal_kind kind, char *out, size_t size)
+{
+    const char *file = kind == GB_JOURNAL_OWN ? "the journal" : "the file of shared values";
+    const gb_journal_content *loaded = gb_store_loaded(store, kind);
+    gb_journal_loss loss = gb_store_loss(store, kind);
+    if (loss == GB_JOURNAL_LOST) {
+        (void)snprintf(out, size, "%s is missing; starting without the stored values", file);
+    } else if (loss == GB_JOURNAL_LOST_PARTLY) {
+        (void)snprintf(out, size,
+                       "%s is missing; starting with the values in %s, which may be incomplete",
+                       file, gb_journal_new_name(kind));
+    } else if (!gb_store_is_damaged(store, kind)) {
+        return false;
+    } else if (loaded->stated_size > 0) {
+        (void)snprintf(out, size, "%s was cut short: %" PRIu64 " of %" PRIu64 " bytes are missing",
+                       file, loaded->stated_size - loaded->size, loaded->stated_size);
+    } else {
+        (void)snprintf(out, size, "%s was cut short: everything after byte %" PRIu64 " is missing",
+                       file, loaded->size);
+    }
+    return true;
+}
+
 static void report_repairs(gb_node *node, const char *directory, gb_journal_kind kind)
 {
+    char loss[128];
     char text[GB_ERROR_TEXT_MAX + 1];
     const gb_journal_content *loaded = gb_store_loaded(node->store, kind);
-    if (loaded->torn_size > 0) {
+    if (describe_loss(node->store, kind, loss, sizeof loss)) {
+        gb_problems_observe(&node->problems,
+                            kind == GB_JOURNAL_OWN ? GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE
+                                                   : GB_PROBLEM_SHARED_FILE_LOST,
+                            gb_journal_name(kind), loss);
+        (void)snprintf(text, sizeof text, "data directory %.100s: %s", directory, loss);
+        gb_node_notify_limit(node, GB_ESTORE, text);
+    } else if (loaded->torn_size > 0) {
         (void)snprintf(text, sizeof text,
                        "%s: %" PRIu64
                        " bytes of an incomplete write were discarded at byte %" PRIu64,
                        gb_journal_name(kind), loaded->torn_size, loaded->size);
         gb_node_notify_limit(node, GB_ESTORE, text);
     }
-    gb_journal_loss loss = gb_store_loss(node->store, kind);
-    if (loss == GB_JOURNAL_NOT_LOST) {
-        return;
-    }
-    bool is_own = kind == GB_JOURNAL_OWN;
-    gb_problems_observe(&node->problems,
-                        is_own ? GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE : GB_PROBLEM_SHARED_FILE_LOST,
-                        gb_journal_name(kind), "");
-    char start[64] = "without the stored values";
-    if (loss == GB_JOURNAL_LOST_PARTLY) {
-        (void)snprintf(start, sizeof start, "with the values in %s, which may be incomplete",
-                       gb_journal_new_name(kind));
-    }
-    (void)snprintf(text, sizeof text, "data directory %.100s: %s is missing; starting %s",
-                   directory, is_own ? "the journal" : "the file of shared values", start);
-    gb_node_notify_limit(node, GB_ESTORE, text);
 }
 
 gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info)
@@ -120,6 +142,8 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
     report_repairs(node, options->data_directory, GB_JOURNAL_OWN);
     report_repairs(node, options->data_directory, GB_JOURNAL_SHARED);
     if (gb_store_warning(node->store)[0] != '\0') {
+        gb_problems_observe(&node->problems, GB_PROBLEM_STORED_FILE_IGNORED, "",
+                            gb_store_warning(node->store));
         gb_node_notify_limit(node, GB_ESTORE, gb_store_warning(node->store));
     }
     gb_store_forget_loaded(node->store);

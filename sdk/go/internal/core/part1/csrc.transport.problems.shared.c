@@ -49,3 +49,20 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats)
         check_limit(problems, "Cluster.MaxSharedSize", stats->bytes, stats->bytes_max, "bytes");
     return check_clock(problems, stats) || has_many || is_large;
 }
+
+bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint64_t clock_error_us)
+{
+    char detail[64];
+    if (clock_error_us != 0) {
+        (void)snprintf(detail, sizeof detail, "by at least %" PRIu64 " s",
+                       clock_error_us / 1000000);
+        gb_problems_observe(problems, GB_PROBLEM_STORED_EXPIRY_EARLY, "expiry", detail);
+    }
+    if (outdated_count == 0) {
+        gb_problems_resolve(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "");
+        return false;
+    }
+    (void)snprintf(detail, sizeof detail, "%" PRIu32 " values", outdated_count);
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "", detail);
+    return true;
+}

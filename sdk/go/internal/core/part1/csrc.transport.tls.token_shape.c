@@ -211,3 +211,51 @@ bool gb_token_looks_generated(gb_slice word)
     return has_only(word, PUNCTUATION) && !is_path &&
            (has_hex_run(word) || ends_in_uuid(word) || has_random_stretch(word));
 }
+
+static bool is_letter_at(gb_slice text, size_t i)
+{
+    return i < text.len && gb_text_is_alphanumeric_or(text.base[i], "") && !is_digit(text.base[i]);
+}
+
+/* Whether a word begins or ends before byte `i`, also as in "grafanaReadOnly". */
+static bool is_word_boundary(gb_slice text, size_t i)
+{
+    return i == 0 || !is_letter_at(text, i - 1) || !is_letter_at(text, i) ||
+           (text.base[i - 1] >= 'a' && text.base[i] < 'a');
+}
+
+/* A space in `phrase` matches any number of bytes that are not letters. */
+static bool has_phrase(gb_slice text, const char *phrase)
+{
+    for (size_t start = 0; start < text.len; start++) {
+        size_t i = start;
+        const char *next = phrase;
+        for (; *next != '\0'; next++) {
+            while (*next == ' ' && i < text.len && !is_letter_at(text, i)) {
+                i++;
+            }
+            if (*next != ' ' && (i == text.len || gb_text_fold(text.base[i++]) != (uint8_t)*next)) {
+                break;
+            }
+        }
+        if (*next == '\0' && is_word_boundary(text, start) && is_word_boundary(text, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned gb_token_comment_roles(gb_slice comment)
+{
+    static const char *const read_only[] = {
+        "read only",    "reads only", "reading only", "read access only", "only read",
+        "only reads",   "view only",  "no write",     "no writes",        "not write",
+        "cannot write", "ro",         "r/o",
+    };
+    bool can_write = has_phrase(comment, "read write") || has_phrase(comment, "r w");
+    unsigned roles = can_write ? GB_COMMENT_READ_WRITE : 0;
+    for (size_t i = 0; i < sizeof read_only / sizeof read_only[0]; i++) {
+        roles |= has_phrase(comment, read_only[i]) ? GB_COMMENT_READ_ONLY : 0;
+    }
+    return roles;
+}

@@ -3,21 +3,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* purge.c: decides when to purge deletions, and which.
  *
- * A covered write that the purging member lacks would be lost. So the member fixes the covers
- * first, and lists the writes in use only after the members have stayed the same for long enough
- * that anti-entropy has brought it everything that was on its way. */
+ * The member chooses the deletions first, and purges them only after the members have stayed the
+ * same for long enough that the writes which they beat have arrived and are marked. */
 #include "engine/shared/purge.h"
 
 #include "engine/core/peer.h"
 #include "engine/shared/holders.h"
+#include "engine/shared/marks.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
+#include "platform/planted.h"
 
 #include <stdlib.h>
 
 /* Each later member by name waits as long again, in case those before it do not purge. */
 #define PURGE_TURNS_MAX 8u
 #define PURGE_LOOK_PAUSE (100 * ENGINE_MS)
+/* More marks than this, and one for every 16 entries, are moved into a purge record. */
+#define MARKS_KEPT 1024u
 
 /* An exchange begins when the hashes have differed for two heartbeats. */
 uint64_t gb_purge_settle_time(const gb_engine *e)
@@ -27,26 +30,70 @@ uint64_t gb_purge_settle_time(const gb_engine *e)
 
 void gb_purge_cancel(gb_engine *e)
 {
-    gb_purge_plan *plan = &gb_values_of(e)->plan;
-    gb_free(e->allocator, plan->covers);
-    *plan = (gb_purge_plan){.at = GB_NO_TIME};
+    gb_values_of(e)->plan = (gb_purge_plan){.at = GB_NO_TIME};
 }
 
-static int compare_ids(const void *a, const void *b)
+bool gb_purge_names(const gb_engine *e, gb_write_id id)
 {
-    const gb_write_id *x = a;
-    const gb_write_id *y = b;
-    if (x->process != y->process) {
-        return x->process < y->process ? -1 : 1;
+    const gb_shared_values *v = gb_values_of(e);
+    for (uint32_t i = 0; i < v->purge_count; i++) {
+        if (gb_purge_record_names(v->purges[i].value, id)) {
+            return true;
+        }
     }
-    return (x->number > y->number) - (x->number < y->number);
+    return false;
 }
 
-static int compare_processes(const void *a, const void *b)
+bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write)
 {
-    uint64_t x = ((const gb_write_id *)a)->process;
-    uint64_t y = ((const gb_write_id *)b)->process;
-    return (x > y) - (x < y);
+    /* No purged deletion can have beaten a later write, so that one waits for its replacement. */
+    if (write->type != GB_WRITE_MARK) {
+        return write->stamp <= gb_values_of(e)->purged_until && gb_purge_names(e, write->id);
+    }
+    gb_write_id id;
+    for (uint32_t position = 0; gb_mark_next(write, &position, &id);) {
+        if (!gb_purge_names(e, id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Adds the ids that marks and purge records name. Marked ids in `except` are left out. */
+static void collect_evidence(const gb_engine *e, const gb_buf *except, gb_buf *set)
+{
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        gb_write_id id;
+        for (uint32_t at = 0; write.type == GB_WRITE_MARK && gb_mark_next(&write, &at, &id);) {
+            if (except == NULL || gb_id_set_find(except, id) == NULL) {
+                gb_id_set_add(set, id);
+            }
+        }
+        if (write.type == GB_WRITE_PURGE) {
+            gb_purge_record_collect(write.value, set);
+        }
+    }
+}
+
+/* Adds the ids of the entries that the plan removes to `chosen`, and the others to `kept`. */
+static void collect_entries(const gb_engine *e, gb_buf *chosen, gb_buf *kept)
+{
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (write.type != GB_WRITE_MARK) {
+            gb_id_set_add(entry->is_marked ? chosen : kept, write.id);
+        }
+    }
+    gb_id_set_normalize(kept);
+}
+
+void gb_purge_collect_known(const gb_engine *e, gb_buf *set)
+{
+    collect_evidence(e, NULL, set);
+    collect_entries(e, set, set);
 }
 
 static int compare_stamps(const void *a, const void *b)
@@ -81,71 +128,77 @@ static gb_err find_until(const gb_engine *e, uint64_t kept, uint64_t *until)
     return GB_OK;
 }
 
-/* Marks the entries that the purge removes, and fixes the covers. */
+static uint64_t new_mark_count(const gb_shared_values *v)
+{
+    return v->mark_count - earlier(v->mark_count, v->lasting_mark_count);
+}
+
+static bool is_over_limit(const gb_shared_values *v)
+{
+    return v->tombstone_count + new_mark_count(v) > v->tombstone_limit;
+}
+
 static gb_err choose(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
-    gb_purge_plan *plan = &v->plan;
-    size_t capacity = v->table.count - v->key_count;
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        capacity += gb_purge_record_count(v->purges[i].value);
-    }
-    if (find_until(e, v->tombstone_limit / 2, &plan->until) != GB_OK ||
-        (plan->covers = gb_alloc_array(e->allocator, capacity, sizeof *plan->covers)) == NULL) {
+    if (is_over_limit(v) && find_until(e, v->tombstone_limit / 2, &v->plan.until) != GB_OK) {
         return GB_ENOMEM;
     }
-    size_t count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
-        entry->is_marked = !gb_write_is_value(&write) &&
-                           (write.type != GB_VALUE_TOMBSTONE || write.stamp <= plan->until);
-        if (entry->is_marked) {
-            plan->covers[count++] = write.id;
-        }
+        entry->is_marked = write.type == GB_WRITE_PURGE ||
+                           (write.type == GB_VALUE_TOMBSTONE && write.stamp <= v->plan.until);
     }
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        for (uint32_t at = 0; at < gb_purge_record_count(v->purges[i].value); at++) {
-            plan->covers[count++] = gb_purge_record_cover(v->purges[i].value, at);
-        }
-    }
-    qsort(plan->covers, count, sizeof *plan->covers, compare_ids);
-    for (size_t i = 0; i < count; i++) {
-        if (i + 1 == count || plan->covers[i + 1].process != plan->covers[i].process) {
-            plan->covers[plan->cover_count++] = plan->covers[i];
-        }
-    }
+    v->plan.has_chosen = true;
     return GB_OK;
+}
+
+/* The planted bug: takes every write that this node lacks for obsolete. */
+static void assume_whole(gb_buf *obsolete, gb_buf *known)
+{
+    for (size_t i = 1, count = gb_id_set_count(known); i < count; i++) {
+        const gb_id_range *range = &gb_id_set_ranges(known)[i];
+        uint32_t after = range[-1].process == range->process ? range[-1].last : 0;
+        gb_id_set_add_range(obsolete, (gb_id_range){range->process, after, range->after});
+    }
+    gb_buf_append_slice(known, gb_buf_slice(obsolete));
+    gb_id_set_normalize(known);
+}
+
+static void encode_purge(const gb_engine *e, gb_buf *record)
+{
+    gb_buf obsolete;
+    gb_buf known;
+    gb_id_set_init(&obsolete, e->allocator);
+    gb_id_set_init(&known, e->allocator);
+    collect_entries(e, &obsolete, &known);
+    /* A marked write that is still in the table stays, because its replacement has not arrived. */
+    collect_evidence(e, &known, &obsolete);
+    gb_buf_append_slice(&known, gb_buf_slice(&obsolete));
+    gb_id_set_normalize(&known);
+    if (GB_PLANTED(GB_PLANTED_PURGE_WITHOUT_PROOF)) {
+        assume_whole(&obsolete, &known);
+    }
+    gb_id_set_normalize(&obsolete);
+    record->err = obsolete.err != GB_OK ? obsolete.err : known.err;
+    if (record->err == GB_OK) {
+        gb_purge_record_encode(record, &obsolete, &known, gb_values_of(e)->table.count);
+    }
+    gb_buf_deinit(&obsolete);
+    gb_buf_deinit(&known);
 }
 
 static gb_err publish(gb_engine *e)
 {
-    const gb_shared_values *v = gb_values_of(e);
-    const gb_purge_plan *plan = &v->plan;
-    gb_write_id *in_use = gb_alloc_array(e->allocator, v->table.count, sizeof *in_use);
-    if (in_use == NULL) {
-        return GB_ENOMEM;
-    }
-    uint32_t count = 0;
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        const gb_write_id *cover = bsearch(&write.id, plan->covers, plan->cover_count,
-                                           sizeof *plan->covers, compare_processes);
-        if (!entry->is_marked && write.type != GB_WRITE_MARK && cover != NULL &&
-            write.id.number <= cover->number) {
-            in_use[count++] = write.id;
-        }
-    }
-    qsort(in_use, count, sizeof *in_use, compare_ids);
+    gb_shared_values *v = gb_values_of(e);
     gb_buf record;
     gb_buf_init(&record, e->allocator, GB_VALUE_SIZE_MAX - GB_WRITE_HEADER_SIZE_MAX);
-    gb_purge_record_encode(&record, plan->covers, plan->cover_count, in_use, count);
-    gb_free(e->allocator, in_use);
-    uint64_t until = plan->until > v->purged_until ? plan->until : v->purged_until;
-    gb_err err = record.err != GB_OK
-                     ? record.err
-                     : gb_values_write_purge(e, until, gb_slice_make(record.base, record.len));
+    encode_purge(e, &record);
+    uint64_t until = v->plan.until > v->purged_until ? v->plan.until : v->purged_until;
+    gb_err err =
+        record.err != GB_OK ? record.err : gb_values_write_purge(e, until, gb_buf_slice(&record));
+    v->lasting_mark_count = err == GB_OK ? v->mark_count : v->lasting_mark_count;
     gb_buf_deinit(&record);
     return err;
 }
@@ -177,9 +230,10 @@ gb_time_us gb_purge_work(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_purge_plan *plan = &v->plan;
+    bool is_due = is_over_limit(v) || new_mark_count(v) > MARKS_KEPT + v->table.count / 16 ||
+                  (v->has_refused_marked && !gb_completeness_misses_member(e));
     /* A directory may be old, so it alone is no reason to purge. */
-    bool is_due = v->tombstone_count + v->mark_count > v->tombstone_limit &&
-                  (e->join.has_met_member || v->writes > 0);
+    is_due = is_due && (e->join.has_met_member || v->writes > 0);
     if (plan->at != GB_NO_TIME && (!is_due || plan->candidates_hash != v->table.candidates_hash)) {
         gb_purge_cancel(e);
     }
@@ -191,7 +245,9 @@ gb_time_us gb_purge_work(gb_engine *e)
     if (e->now < plan->at) {
         return plan->at;
     }
-    if (plan->covers == NULL) {
+    if (!plan->has_chosen) {
+        /* The replacement of the refused write may have arrived since. */
+        v->needs_rescan = v->needs_rescan || v->has_refused_marked;
         plan->at = e->now + (choose(e) == GB_OK ? gb_purge_settle_time(e) : PURGE_LOOK_PAUSE);
     } else if (may_lack_writes(e)) {
         plan->at = e->now + PURGE_LOOK_PAUSE;

@@ -66,6 +66,28 @@ void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor)
     lane_shrink(map, lane);
 }
 
+bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
+                         bool (*is_selected)(const gb_record *record))
+{
+    gb_lane_state *state = gb_map_lane_there(participant, lane);
+    if (state == NULL || map->are_floors_held) {
+        return state == NULL;
+    }
+    gb_map_raise_floor(map, state, state->version);
+    for (gb_record *record = state->oldest, *newer; record != NULL; record = newer) {
+        newer = record->newer;
+        if (is_selected(record)) {
+            gb_lane_take(state, record);
+            gb_copy_stop_timer(map, record);
+            gb_map_tell(map, participant, lane, record, NULL);
+            gb_map_retire_record(map, record);
+        }
+    }
+    map->has_totals = false;
+    lane_shrink(map, state);
+    return true;
+}
+
 /* Is `since` longer ago than the grace? Written so that no grace overflows. */
 static bool is_over(gb_time_us since, uint64_t grace_us, gb_time_us now)
 {

@@ -28,9 +28,27 @@ static gb_err out_of_memory(gb_err_info *info)
     return gb_err_info_set(info, GB_ENOMEM, 0, "read PEM: out of memory");
 }
 
+static bool is_in_crl_file(const gb_sources *sources, const gb_pem_block *block)
+{
+    gb_slice text = gb_sources_text(sources, GB_SOURCE_CRL);
+    for (size_t at = 0; at + block->body.len < text.len; at++) {
+        if (gb_slice_equal(gb_slice_make(text.base + at, block->body.len), block->body)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static gb_err read_block(void *user, const gb_pem_block *block, gb_err_info *info)
 {
     reader *r = user;
+    /* OpenSSL's own CA files may hold lists, so an operator may expect this one to apply. */
+    if (block->kind == GB_PEM_CRL && !r->sources->settings.is_client && r->wanted != GB_PEM_CRL &&
+        !is_in_crl_file(r->sources, block)) {
+        return gb_err_info_set(info, GB_ETLS, 0,
+                               "the CRL at line %u has no effect here; move it to the CRL file",
+                               block->line);
+    }
     if (block->kind != r->wanted) {
         return GB_OK;
     }
@@ -91,8 +109,18 @@ static gb_err take_certificate(reader *r, const gb_pem_block *block, BIO *text, 
 
 static gb_err take_crl(reader *r, const gb_pem_block *block, BIO *text, gb_err_info *info)
 {
-    X509_CRL *crl = PEM_read_bio_X509_CRL(text, NULL, give_password, r);
-    if (crl == NULL) {
+    unsigned char *der = NULL;
+    long size = 0;
+    if (PEM_bytes_read_bio(&der, &size, NULL, PEM_STRING_X509_CRL, text, give_password, r) != 1) {
+        return gb_pem_fail_damaged(block, info);
+    }
+    const unsigned char *end = der;
+    X509_CRL *crl = d2i_X509_CRL(NULL, &end, size);
+    /* PEM_read_bio_X509_CRL would ignore a second list in the same block. */
+    bool has_rest = end != der + size;
+    OPENSSL_free(der);
+    if (crl == NULL || has_rest) {
+        X509_CRL_free(crl);
         return gb_pem_fail_damaged(block, info);
     }
     /* The first lookup would sort the entries, when threads already share the list. */

@@ -16,6 +16,9 @@
 #define BEGIN_IN_BASE64 "LS0tLS1CRUdJTi"
 #define BLOCKS_MAX 1024
 #define LINE_WIDTH 64
+#define ENCODED_RUN_MIN 60
+
+static const char binary_data[] = "binary data, such as DER or UTF-16";
 
 static const char *name_of(unsigned kinds)
 {
@@ -39,7 +42,9 @@ static gb_pem_kind kind_of(gb_slice label)
     if (gb_text_has_suffix(label, "PRIVATE KEY" DASHES)) {
         return GB_PEM_KEY;
     }
-    return gb_text_has_suffix(label, "CRL" DASHES) ? GB_PEM_CRL : GB_PEM_OTHER;
+    /* A list under a nonstandard label is then refused, and not skipped. */
+    return gb_text_contains(label, "CRL") || gb_text_contains(label, "REVOCATION") ? GB_PEM_CRL
+                                                                                   : GB_PEM_OTHER;
 }
 
 static gb_err fail_incomplete(unsigned line, gb_err_info *info)
@@ -136,16 +141,60 @@ static bool is_fragment(const gb_lines *lines, gb_slice line)
     return is_cut_begin || gb_text_has_prefix(line, END);
 }
 
+/* Whether `line` has a long run of base64 that begins as DER or PEM does. */
+static bool has_encoded_data(gb_slice line)
+{
+    size_t start = 0;
+    for (size_t i = 0; i < line.len; i++) {
+        if (!gb_text_is_alphanumeric_or(line.base[i], "+/") ||
+            (i > 0 && line.base[i - 1] == '\\')) {
+            start = i + 1;
+        } else if (i + 1 - start == ENCODED_RUN_MIN) {
+            gb_slice run = gb_text_skip(line, start);
+            if ((run.base[0] == 'M' && run.base[1] >= 'A' && run.base[1] <= 'I') ||
+                gb_text_has_prefix(run, BEGIN_IN_BASE64)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* What a line outside a block holds, if that may be a credential that we cannot read; or NULL. */
+static const char *find_unreadable(const gb_lines *lines, gb_slice line)
+{
+    /* A program may pass a C string with its terminator. */
+    bool is_terminator = lines->rest.len == 0 && line.len == 1 && line.base[0] == '\0';
+    for (size_t i = 0; i < line.len && !is_terminator; i++) {
+        if (line.base[i] < '\t') {
+            return binary_data;
+        }
+    }
+    if (gb_text_has_prefix(line, BEGIN "PKCS") || gb_text_has_prefix(line, BEGIN "CMS")) {
+        return "a PKCS#7 or PKCS#12 bundle";
+    }
+    bool is_comment = gb_text_has_prefix(line, "#") || gb_text_has_prefix(line, "//") ||
+                      gb_text_has_prefix(line, ";");
+    return !is_comment && has_encoded_data(line) ? "base64 outside a PEM block" : NULL;
+}
+
 gb_err gb_pem_scan(gb_slice text, unsigned wanted, gb_pem_visitor visit, void *user,
                    gb_err_info *info)
 {
     unsigned count = 0;
     gb_pem_kind found = GB_PEM_OTHER;
+    const char *unreadable = NULL;
+    unsigned unreadable_line = 0;
     gb_lines lines = gb_lines_make(text);
     for (gb_slice line; gb_lines_next(&lines, &line);) {
         line = gb_text_trim(line);
-        if (is_fragment(&lines, line)) {
+        /* Binary data has no final line break, so it hides the start of the next block. */
+        if (is_fragment(&lines, line) && unreadable != binary_data) {
             return fail_incomplete(lines.number, info);
+        }
+        if (unreadable == NULL) {
+            unreadable = find_unreadable(&lines, line);
+            unreadable_line = lines.number;
         }
         if (!gb_text_has_prefix(line, BEGIN)) {
             continue;
@@ -165,7 +214,16 @@ gb_err gb_pem_scan(gb_slice text, unsigned wanted, gb_pem_visitor visit, void *u
             found = block.kind;
         }
     }
-    return (found & wanted) != 0 ? GB_OK : fail_missing(text, wanted, found, info);
+    bool is_mixed = unreadable == binary_data && gb_text_contains(text, BEGIN);
+    if ((found & wanted) == 0 && !is_mixed) {
+        return fail_missing(text, wanted, found, info);
+    }
+    return unreadable == NULL
+               ? GB_OK
+               : gb_err_info_set(
+                     info, GB_ETLS, 0,
+                     "line %u has %s; convert that part to PEM with openssl, or remove it",
+                     unreadable_line, unreadable);
 }
 
 typedef struct output {

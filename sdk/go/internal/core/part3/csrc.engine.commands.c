@@ -21,10 +21,11 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/status.h"
-#include "engine/messaging/drain.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
 #include "engine/replication/trace.h"
+#include "engine/session/directory_guard.h"
+#include "engine/session/last_holder.h"
 #include "engine/session/pace.h"
 #include "engine/shared/config.h"
 #include "engine/shared/values.h"
@@ -131,10 +132,29 @@ const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *e)
     return &e->identity.ids;
 }
 
-void gb_engine_restore_cluster_ids(gb_engine *e, const gb_cluster_ids *ids)
+gb_cluster_ids gb_engine_ids_to_store(const gb_engine *e)
+{
+    return gb_guard_is_cluster_of_one(e) ? (gb_cluster_ids){.ids = {e->instance}, .count = 1}
+                                         : e->identity.ids;
+}
+
+void gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
+                                const gb_address *addresses, uint32_t count)
 {
     e->identity.ids = *ids;
     e->identity.was_restored = ids->count > 0;
+    e->identity.has_directory = true;
+    gb_guard_restore(e, addresses, count);
+}
+
+bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
+{
+    if (e->identity.refused[0] == '\0') {
+        return false;
+    }
+    memcpy(out, e->identity.refused, GB_NAME_SIZE_MAX + 1);
+    e->identity.refused[0] = '\0';
+    return true;
 }
 
 void gb_engine_join_stored(gb_engine *e, gb_time_us now, const gb_address *stored, uint32_t count)
@@ -222,6 +242,7 @@ void gb_engine_drain(gb_engine *e, gb_time_us now)
     if (!e->drain.is_draining) {
         e->drain.is_draining = true;
         e->drain.deadline = e->now + e->settings.leave_timeout_us;
+        gb_last_holder_dial_seeds(e);
     }
 }
 
@@ -238,7 +259,7 @@ void gb_engine_skip_handlers(gb_engine *e)
 bool gb_engine_is_drained(const gb_engine *e)
 {
     return e->drain.is_draining && !e->is_leaving && !e->is_stopped &&
-           e->now >= gb_drain_ends_at(e);
+           e->now >= gb_leave_begins_at(e);
 }
 
 void gb_engine_leave(gb_engine *e, gb_time_us now)

@@ -403,9 +403,6 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
         }
         gb_node_secure_engine(node);
         gb_engine_set_strict_scope(node->engine, node->network.strict_scope);
-        if (node->store != NULL) {
-            gb_engine_restore_cluster_ids(node->engine, gb_store_cluster_ids(node->store));
-        }
         gb_node_enable_traversal(node);
         gb_node_open_inspector(node, options);
         gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
@@ -487,6 +484,7 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     }
     if (err == GB_OK && node->store != NULL) {
         err = gb_node_restore(node, options, info);
+        gb_node_restore_identity(node);
     }
     if (err == GB_OK) {
         err = gb_engine_keep_config(node->engine);

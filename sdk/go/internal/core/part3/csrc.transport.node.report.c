@@ -87,6 +87,23 @@ static void write_statistics(const gb_node *node, gb_json_writer *w)
     write_traffic(w, &stats);
 }
 
+static void write_shared(const gb_node *node, gb_json_writer *w)
+{
+    gb_shared_stats stats = {.size = sizeof stats};
+    if (gb_engine_read_shared(node->engine, &stats) != GB_OK ||
+        stats.key_count + stats.tombstone_count == 0) {
+        return;
+    }
+    gb_json_open(w, "shared", '{');
+    gb_json_put_uint(w, "keys", stats.key_count);
+    gb_json_put_uint(w, "max_keys", stats.key_count_max);
+    gb_json_put_uint(w, "bytes", stats.bytes);
+    gb_json_put_uint(w, "max_bytes", stats.bytes_max);
+    gb_json_put_uint(w, "tombstones", stats.tombstone_count);
+    gb_json_put_bool(w, "stored", node->store != NULL);
+    gb_json_close(w, '}');
+}
+
 /* ---- Problems -------------------------------------------------------------------------------- */
 
 static bool write_problem(void *user, const gb_problem *problem)
@@ -286,6 +303,7 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     gb_json_put_bool(w, "joined", node->checks.has_joined);
     gb_json_put_text(w, "version", gb_version_string());
     write_statistics(node, w);
+    write_shared(node, w);
     write_problems(node, w);
     write_security(node, w);
     write_network(node, w);

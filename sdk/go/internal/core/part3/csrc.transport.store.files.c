@@ -166,6 +166,11 @@ int gb_write_all(int fd, gb_slice bytes)
     return 0;
 }
 
+int gb_write_at(int fd, uint64_t at, gb_slice bytes)
+{
+    return lseek(fd, (off_t)at, SEEK_SET) < 0 ? -errno : gb_write_all(fd, bytes);
+}
+
 int gb_directory_write(const gb_directory *directory, const char *name, gb_slice bytes)
 {
     char beside[32];

@@ -200,6 +200,11 @@ gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind)
     return store->journals[kind].loss;
 }
 
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind)
+{
+    return store->journals[kind].is_damaged;
+}
+
 const char *gb_store_warning(const gb_store *store)
 {
     return store->warning;
@@ -349,7 +354,8 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     /* No change may follow one that was left out. */
     journal->is_behind = journal->is_behind || is_first ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
-    journal->should_shrink = journal->should_shrink || gb_write_view(record).type == GB_WRITE_PURGE;
+    journal->should_rewrite =
+        journal->should_rewrite || gb_write_view(record).type == GB_WRITE_PURGE;
     journal->change_count++;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
@@ -360,9 +366,10 @@ void gb_store_sync(gb_store *store)
     store_schedule(store, 0);
 }
 
-void gb_store_add_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
 {
-    if (gb_cluster_ids_merge(&store->ids, ids)) {
+    if (ids->count > 0 && memcmp(store->ids.ids, ids->ids, sizeof ids->ids) != 0) {
+        store->ids = *ids;
         store->are_ids_unwritten = true;
         store_schedule(store, GB_JOURNAL_SYNC_MS);
     }

@@ -12,12 +12,11 @@
 #include "engine/replication/admission.h"
 #include "engine/shared/config_keys.h"
 #include "engine/shared/holders.h"
+#include "engine/shared/marks.h"
 #include "engine/shared/storage.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
-
-/* How long a purge record of another member waits for transfers to end. */
-#define PURGE_WAIT_MAX (10 * ENGINE_S)
+#include "platform/planted.h"
 
 static bool holds_shared(const gb_peer *peer)
 {
@@ -94,9 +93,8 @@ gb_err gb_values_open(gb_engine *e)
     gb_shared_init(&v->table, e, &rules);
     v->needs_rescan = e->shared.is_used; /* an earlier attempt has failed */
     v->plan.at = GB_NO_TIME;
-    v->purge_waits_since = GB_NO_TIME;
-    v->completeness.partial_at = GB_NO_TIME;
-    v->restored_expiry = GB_NO_TIME;
+    v->lifetimes =
+        (gb_lifetimes){.due_at = GB_NO_TIME, .store_at = e->now + GB_LIFETIME_STORE_PAUSE};
     e->shared.is_used = true;
     atomic_store(&e->shared.values, v);
     gb_map_exempt_system_lane(e->map);
@@ -108,8 +106,6 @@ void gb_values_close(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     if (v != NULL) {
-        gb_purge_cancel(e);
-        gb_record_release(e->allocator, v->completeness.stored);
         gb_shared_deinit(&v->table);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
@@ -138,7 +134,8 @@ static gb_record *count(gb_shared_values *v, const gb_record *record, int sign)
             v->purges[i] = v->purges[--v->purge_count];
         }
     }
-    if (!gb_write_is_value(&write)) {
+    v->hidden_count += gb_lifetime_is_hidden(record) ? one : 0;
+    if (!gb_write_is_value(&write) || gb_lifetime_is_hidden(record)) {
         return NULL;
     }
     v->key_count += one;
@@ -152,7 +149,13 @@ static void on_change(gb_engine *e, const gb_record *before, const gb_record *af
 {
     gb_shared_values *v = gb_values_of(e);
     gb_record *former_value = count(v, before, -1);
-    bool is_visible = count(v, after, 1) != NULL || former_value != NULL;
+    const gb_record *value = count(v, after, 1);
+    /* A value whose times have changed is not reported, unless readers have missed it meanwhile. */
+    bool is_visible =
+        value != NULL && former_value != NULL
+            ? !gb_slice_equal(gb_record_value(value), gb_record_value(former_value)) ||
+                  !gb_record_is_visible(former_value, e->now)
+            : value != former_value;
     if (after != NULL && e->shared.observer != NULL) {
         e->shared.observer(e->shared.observer_user, after);
     }
@@ -164,12 +167,13 @@ static void on_change(gb_engine *e, const gb_record *before, const gb_record *af
         return;
     }
     gb_event event = event_make(e, GB_EVENT_SHARED);
-    event.record = (gb_record *)(uintptr_t)after;
+    event.record =
+        after == NULL || gb_lifetime_is_hidden(after) ? NULL : (gb_record *)(uintptr_t)after;
     event.before = former_value;
     effect_notify(e, &event);
 }
 
-static gb_err put(gb_engine *e, gb_shared_entry **entry, const gb_record *record)
+gb_err gb_values_put(gb_engine *e, gb_shared_entry **entry, const gb_record *record)
 {
     gb_record *before = *entry != NULL ? gb_record_ref(gb_shared_record(*entry)) : NULL;
     gb_err err = gb_shared_put(&gb_values_of(e)->table, entry, record);
@@ -180,110 +184,96 @@ static gb_err put(gb_engine *e, gb_shared_entry **entry, const gb_record *record
     return err;
 }
 
-static bool is_obsolete(const gb_shared_values *v, const gb_write *write)
-{
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        if (gb_purge_record_makes_obsolete(v->purges[i].value, write)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool has_room_for_purge(const gb_shared_values *v, gb_slice purge)
 {
     bool has_room = v->purge_count < GB_SHARED_PURGES_MAX;
     for (uint32_t i = 0; i < v->purge_count && !has_room; i++) {
-        has_room = gb_purge_record_makes_obsolete(purge, &v->purges[i]);
+        has_room = gb_purge_record_names(purge, v->purges[i].id);
     }
     return has_room;
+}
+
+static void remove_entry(gb_engine *e, gb_shared_entry *entry)
+{
+    gb_shared_values *v = gb_values_of(e);
+    on_change(e, gb_shared_record(entry), NULL);
+    gb_shared_remove(&v->table, entry);
+    v->needs_rescan = true; /* it may have hidden a write that is not obsolete */
+}
+
+void gb_values_remove_obsolete(gb_engine *e, bool has_all)
+{
+    gb_shared_values *v = gb_values_of(e);
+    v->completeness.obsolete_count = 0;
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (write.type == GB_WRITE_PURGE ||
+            !(entry->is_obsolete || gb_purge_makes_obsolete(e, &write))) {
+            continue;
+        }
+        if (has_all || !gb_write_is_value(&write)) {
+            remove_entry(e, entry);
+        } else {
+            entry->is_obsolete = true;
+            v->completeness.obsolete_count++;
+        }
+    }
 }
 
 static void apply_purge(gb_engine *e, gb_slice purge)
 {
     gb_shared_values *v = gb_values_of(e);
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (gb_purge_record_makes_obsolete(purge, &write)) {
-            on_change(e, gb_shared_record(entry), NULL);
-            gb_shared_remove(&v->table, entry);
+    for (uint32_t i = v->purge_count; i-- > 0;) {
+        char key[GB_WRITE_OWN_KEY_SIZE];
+        if (gb_purge_record_names(purge, v->purges[i].id)) {
+            remove_entry(e, gb_shared_find(&v->table, gb_slice_from_str(GB_GROUP_SHARED),
+                                           gb_write_own_key(&v->purges[i], key)));
         }
     }
+    if (v->completeness.obsolete_count == 0) {
+        v->completeness.unsettled_at = e->now;
+    }
+    v->completeness.look_at = e->now;
+    /* A directory does not record removals, so its values may have been gone for long. */
+    gb_values_remove_obsolete(e, v->is_restoring);
     gb_purge_cancel(e);
-    v->needs_rescan = true; /* a removed entry may have hidden a write that is not obsolete */
+    v->needs_rescan = true;
 }
 
 /* ---- Merging --------------------------------------------------------------------------------- */
 
-/* A record that is in no lane. Errors: GB_ENOMEM. */
-static gb_err open_record(const gb_engine *e, const gb_delta *delta, gb_record **out)
+gb_err gb_values_open_record(const gb_engine *e, const gb_delta *delta, gb_record **out)
 {
     gb_err err = gb_record_open(e->allocator, delta, out);
     if (err == GB_OK) {
         (*out)->hash = gb_map_key_hash(e->map, delta->group, delta->key);
     }
-    if (err == GB_OK && delta->ttl_ms != 0) {
-        gb_record_set_expires_us(*out, e->now + delta->ttl_ms * ENGINE_MS);
-    }
     return err;
 }
 
-/* Makes a write without a value the winner. Every node derives the same bytes by itself. */
-static gb_err derive(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
-                     gb_shared_entry **entry)
+gb_err gb_values_derive(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                        gb_shared_entry *entry)
 {
-    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX];
+    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX + GB_MARK_SIZE_MAX];
     const gb_delta delta = {
         .type = GB_VALUE_BYTES, .group = group, .key = key, .value = gb_write_encode(write, bytes)};
     gb_record *record = NULL;
-    gb_err err = open_record(e, &delta, &record);
+    gb_err err = gb_values_open_record(e, &delta, &record);
     if (err == GB_OK) {
-        err = put(e, entry, record);
+        err = gb_values_put(e, &entry, record);
     }
     if (err == GB_OK) {
-        gb_holders_note(e, &gb_values_of(e)->table, *entry, NULL, NULL);
+        gb_holders_note(e, &gb_values_of(e)->table, entry, NULL, NULL);
     }
     gb_record_release(e->allocator, record);
     return err;
-}
-
-gb_err gb_values_mark(gb_engine *e, gb_write_id replaced, gb_shared_entry **mark)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    const gb_write write = {.stamp = replaced.number,
-                            .writer = gb_slice_from_str("-"),
-                            .type = GB_WRITE_MARK,
-                            .id = replaced};
-    char buffer[GB_WRITE_OWN_KEY_SIZE];
-    gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
-    gb_slice key = gb_write_own_key(&write, buffer);
-    gb_shared_entry *entry = gb_shared_find(&v->table, group, key);
-    bool is_new = entry != NULL ? gb_shared_winner(entry).stamp < write.stamp : true;
-    gb_err err = is_new && !is_obsolete(v, &write) ? derive(e, group, key, &write, &entry) : GB_OK;
-    if (mark != NULL) {
-        *mark = entry;
-    }
-    return err;
-}
-
-/* An expired value must go on beating older ones, so it becomes a deletion with the same stamp. */
-static gb_err expire(gb_engine *e, gb_shared_entry *entry)
-{
-    const gb_record *record = gb_shared_record(entry);
-    gb_write write = gb_write_view(record);
-    write.type = GB_VALUE_TOMBSTONE;
-    write.value = gb_slice_make(NULL, 0);
-    return derive(e, gb_record_group(record), gb_record_key(record), &write, &entry);
 }
 
 /* Two processes of one name can choose the same stamp. The process decides then, because the order
  * of the bytes would change when one of the two values expires. */
 static bool beats(const gb_record *record, const gb_write *write, const gb_shared_entry *entry)
 {
-    if (entry == NULL) {
-        return true;
-    }
     const gb_write held = gb_write_view(gb_shared_record(entry));
     if (held.stamp == write->stamp && held.id.process != write->id.process &&
         gb_slice_equal(held.writer, write->writer)) {
@@ -293,54 +283,90 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
     return gb_shared_wins(entry, &stamped);
 }
 
-/* `*entry` is the entry of the record's key, or NULL. Errors: GB_EMALFORMED, GB_EKEYS, GB_ENOMEM.
- */
-static gb_err merge(gb_engine *e, const gb_record *record, gb_shared_entry **entry)
+/* A node that lacks a purge record lets a write from a wrong clock win that the loser's writer knew
+ * to be purged. So such a loser is marked only by its own writer, or if neither the winner's
+ * writer nor this node takes the winner's time for that of the wrong clock. */
+static gb_err mark_loser(gb_engine *e, const gb_write *loser, const gb_write *winner)
+{
+    bool is_sure = (loser->id.process & GB_PROCESS_BELOW_PURGE) == 0 ||
+                   (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
+                   ((winner->id.process & GB_PROCESS_BELOW_PURGE) != 0 &&
+                    winner->stamp <= earlier(gb_values_of(e)->purged_until,
+                                             gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX));
+    return is_sure ? gb_marks_add(e, loser->id) : GB_OK;
+}
+
+static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write *write,
+                          gb_lifetime life, gb_shared_entry **entry)
+{
+    gb_shared_values *v = gb_values_of(e);
+    bool has_rival = *entry != NULL && !(*entry)->is_obsolete;
+    /* A member that lacked this mark may have purged the deletion. */
+    if (!has_rival && !v->is_restoring && write->stamp <= v->purged_until &&
+        gb_marks_naming(e, write->id) != NULL) {
+        v->has_refused_marked = true;
+        return GB_OK;
+    }
+    const gb_write rival = has_rival ? gb_write_view(gb_shared_record(*entry)) : *write;
+    bool wins = !has_rival || beats(record, write, *entry);
+    gb_err err = GB_OK;
+    if (wins) {
+        bool has_own_times = life.hides_at != gb_record_expires_us(record);
+        err = has_own_times ? gb_lifetime_put(e, entry, record, life)
+                            : gb_values_put(e, entry, record);
+    }
+    if (err != GB_OK || gb_write_id_equal(rival.id, write->id)) {
+        return err;
+    }
+    return wins ? mark_loser(e, &rival, write) : mark_loser(e, write, &rival);
+}
+
+static gb_err merge_purge(gb_engine *e, const gb_record *record, const gb_write *write,
+                          gb_shared_entry **entry)
+{
+    if (*entry != NULL || !gb_purge_record_is_valid(write->value) ||
+        gb_purge_record_names(write->value, write->id)) {
+        return GB_EMALFORMED;
+    }
+    gb_err err = has_room_for_purge(gb_values_of(e), write->value) ? gb_values_put(e, entry, record)
+                                                                   : GB_EKEYS;
+    if (err == GB_OK) {
+        apply_purge(e, write->value);
+    }
+    return err;
+}
+
+/* Merges a valid write. `*entry` is the entry of its key, or NULL.
+ * Errors: GB_EMALFORMED, GB_EKEYS, GB_ENOMEM. */
+static gb_err merge(gb_engine *e, const gb_record *record, gb_lifetime life,
+                    gb_shared_entry **entry)
 {
     gb_shared_values *v = gb_values_of(e);
     if (*entry != NULL &&
         gb_slice_equal(gb_record_value(record), gb_record_value(gb_shared_record(*entry)))) {
-        return GB_OK;
-    }
-    if (!gb_write_is_valid(record)) {
-        return GB_EMALFORMED;
+        return gb_lifetime_merge(e, *entry, life);
     }
     const gb_write write = gb_write_view(record);
-    bool is_purge = write.type == GB_WRITE_PURGE;
-    if (is_purge && (*entry != NULL || !gb_purge_record_is_valid(write.value) ||
-                     gb_purge_record_makes_obsolete(write.value, &write))) {
+    if (write.type == GB_WRITE_MARK && !gb_mark_is_valid(&write)) {
         return GB_EMALFORMED;
     }
-    if (is_obsolete(v, &write)) {
+    if (gb_purge_makes_obsolete(e, &write)) {
         return GB_OK;
-    }
-    if (is_purge && !has_room_for_purge(v, write.value)) {
-        return GB_EKEYS;
-    }
-    if (is_purge && !v->is_restoring && !v->takes_purges) {
-        v->purge_waits_since = earlier(v->purge_waits_since, e->now);
-        return GB_OK;
-    }
-    bool wins = beats(record, &write, *entry);
-    gb_err err = GB_OK;
-    if (*entry != NULL) {
-        /* A planned purge may not cover the loser, so it must keep this entry. */
-        (*entry)->is_marked = false;
-        gb_write_id held = gb_write_view(gb_shared_record(*entry)).id;
-        if (held.process != write.id.process) {
-            err = gb_values_mark(e, wins ? held : write.id, NULL);
-        }
-    }
-    if (err != GB_OK || !wins || (err = put(e, entry, record)) != GB_OK) {
-        return err;
     }
     if (write.stamp > v->clock && write.stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX) {
         v->clock = write.stamp;
     }
-    if (is_purge) {
-        apply_purge(e, write.value);
+    if (write.type == GB_WRITE_PURGE || (write.type == GB_WRITE_MARK && write.value.len == 0)) {
+        gb_departed_note(e);
     }
-    return GB_OK;
+    switch (write.type) {
+    case GB_WRITE_MARK:
+        return *entry != NULL ? gb_marks_merge(e, &write, *entry) : gb_values_put(e, entry, record);
+    case GB_WRITE_PURGE:
+        return merge_purge(e, record, &write, entry);
+    default:
+        return merge_write(e, record, &write, life, entry);
+    }
 }
 
 /* Only what a running member publishes of its own writes shows its clock. */
@@ -371,21 +397,35 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     }
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, after != NULL ? after : before);
-    gb_err err =
-        after != NULL && !publisher->is_self ? gb_completeness_note_arrival(e, publisher) : GB_OK;
-    err = err == GB_OK && after != NULL ? merge(e, after, &entry) : err;
-    if (after != NULL && err == GB_OK) {
+    gb_err err = after != NULL && gb_write_is_valid(after)
+                     ? merge(e, after, gb_lifetime_of_copy(publisher, after), &entry)
+                     : GB_EMALFORMED;
+    if (err == GB_OK) {
         watch_clock(e, publisher, after);
+    }
+    const gb_peer *peer = peer_at(e, publisher->slot);
+    if (peer != NULL && !peer_is_live(peer)) {
+        gb_departed_note(e);
     }
     if (entry != NULL) {
         gb_holders_note(e, &v->table, entry, publisher, after);
     }
     /* The map reports when a copy expires, so the table needs no timers. */
-    if (entry != NULL && !gb_record_is_visible(gb_shared_record(entry), e->now)) {
-        (void)expire(e, entry); /* without memory, the next copy that expires tries again */
+    if (entry != NULL && gb_lifetime_end(e, entry)) {
         entry->has_own_copy_expired = publisher->is_self;
     }
     v->needs_rescan = v->needs_rescan || err == GB_ENOMEM;
+}
+
+static gb_lifetime stored_lifetime(const gb_engine *e, const gb_delta *delta, bool has_expired)
+{
+    if (delta->ttl_ms == 0 && !has_expired) {
+        return (gb_lifetime){GB_NO_TIME, GB_NO_TIME};
+    }
+    uint64_t left_ms = has_expired ? 0 : delta->ttl_ms;
+    bool may_be_longer = delta->version > left_ms && !GB_PLANTED(GB_PLANTED_STORED_EXPIRY_TRUSTED);
+    uint64_t most_ms = may_be_longer ? earlier(delta->version, UINT32_MAX) : left_ms;
+    return (gb_lifetime){e->now + left_ms * ENGINE_MS, e->now + most_ms * ENGINE_MS};
 }
 
 gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *delta,
@@ -395,8 +435,9 @@ gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *de
     if (!e->shared.is_kept) {
         return GB_EINVAL;
     }
-    if (gb_completeness_is_stored_as(delta)) {
-        return gb_values_open(e) == GB_OK ? gb_completeness_restore(e, delta) : GB_ENOMEM;
+    /* Release 0.3 stored one of its flags. */
+    if (gb_slice_equal(delta->group, gb_slice_from_str(GB_SHARED_FLAG_GROUP))) {
+        return GB_OK;
     }
     if (!gb_is_shared_group(delta->group) || delta->group.len > GB_GROUP_SIZE_MAX ||
         delta->key.len > GB_KEY_SIZE_MAX || delta->value.len > GB_VALUE_SIZE_MAX ||
@@ -406,20 +447,19 @@ gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *de
     gb_delta copy = *delta;
     copy.ttl_ms = has_expired ? 1 : copy.ttl_ms;
     gb_record *record = NULL;
-    if (gb_values_open(e) != GB_OK || open_record(e, &copy, &record) != GB_OK) {
+    if (gb_values_open(e) != GB_OK || gb_values_open_record(e, &copy, &record) != GB_OK) {
         return GB_ENOMEM;
     }
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, record);
     v->is_restoring = true;
     v->completeness.is_restored = true;
-    if (record->has_ttl) {
-        v->restored_expiry = earlier(v->restored_expiry, e->now + copy.ttl_ms * ENGINE_MS);
-    }
-    gb_err err = merge(e, record, &entry);
+    gb_err err = gb_write_is_valid(record)
+                     ? merge(e, record, stored_lifetime(e, delta, has_expired), &entry)
+                     : GB_EMALFORMED;
     if (err == GB_OK && entry != NULL) {
         gb_holders_note(e, &v->table, entry, NULL, NULL);
-        err = has_expired && gb_shared_record(entry) == record ? expire(e, entry) : GB_OK;
+        (void)gb_lifetime_end(e, entry); /* or in the next walk */
     }
     v->is_restoring = false;
     gb_record_release(e->allocator, record);
@@ -438,6 +478,7 @@ static void rescan(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     v->needs_rescan = false;
+    v->has_refused_marked = false;
     for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
         const gb_participant *p = gb_map_at(e->map, slot);
         const gb_record *first = p != NULL ? gb_map_first(p, GB_LANE_SYSTEM) : NULL;
@@ -451,61 +492,13 @@ static void rescan(gb_engine *e)
     while (next != NULL && !v->needs_rescan) {
         gb_record *r = gb_record_ref(next);
         next = r->newer;
-        if (is_published_write(e, r) && gb_shared_find_for(&v->table, r) == NULL) {
+        if (is_published_write(e, r) && gb_shared_find_for(&v->table, r) == NULL &&
+            gb_write_is_valid(r)) {
             gb_err err = self_delete(e, GB_LANE_SYSTEM, gb_record_group(r), gb_record_key(r));
             v->needs_rescan = err == GB_ENOMEM;
         }
         gb_record_release(e->allocator, r);
     }
-}
-
-/* Merges the purge records that have waited in the map. */
-static void take_purges(gb_engine *e)
-{
-    gb_shared_values *v = gb_values_of(e);
-    v->purge_waits_since = GB_NO_TIME;
-    v->takes_purges = true;
-    rescan(e);
-    v->takes_purges = false;
-}
-
-/* The map reports no expiry for a restored value until that is published. */
-static gb_time_us expire_restored(gb_engine *e)
-{
-    gb_shared_values *v = gb_values_of(e);
-    if (e->now < v->restored_expiry) {
-        return v->restored_expiry;
-    }
-    gb_time_us next = GB_NO_TIME;
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_record *r = gb_shared_record(entry);
-        if (r->has_ttl && (gb_record_is_visible(r, e->now) || expire(e, entry) != GB_OK)) {
-            next = earlier(next, e->now + gb_record_ttl_left_ms(r, e->now) * ENGINE_MS);
-        }
-    }
-    gb_time_us soonest = e->now + ENGINE_S; /* each look walks the whole table */
-    next = next > soonest ? next : soonest;
-    v->restored_expiry = v->completeness.is_restored ? next : GB_NO_TIME;
-    return v->restored_expiry;
-}
-
-/* A purge also removes values that were replaced. If their replacements are still on the way,
- * readers would find those keys deleted. The first sync has waited for them already, and must not
- * be reported before the purge. */
-static gb_time_us take_purges_due(gb_engine *e, bool has_lanes)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    if (v->purge_waits_since == GB_NO_TIME || !has_lanes) {
-        return GB_NO_TIME;
-    }
-    gb_time_us until = v->purge_waits_since + PURGE_WAIT_MAX;
-    if (e->sync.is_synced && e->now < until &&
-        (gb_holders_has_new_link(e) || gb_purge_is_pulling(e))) {
-        return until;
-    }
-    take_purges(e);
-    return GB_NO_TIME;
 }
 
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
@@ -518,32 +511,35 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     if (e->is_leaving) {
         return GB_NO_TIME;
     }
-    gb_time_us at = take_purges_due(e, has_lanes);
+    gb_departed_announce(e);
     if (v->needs_rescan) {
         rescan(e);
     }
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
-    at = earlier(at, expire_restored(e));
+    gb_time_us at = gb_lifetime_work(e);
     /* Until then it would publish what other members hold, or have deleted. */
     if (has_lanes) {
         at = earlier(at, gb_holders_act(e, &v->table));
     }
     at = earlier(at, gb_completeness_work(e, has_lanes));
-    if (!has_lanes || v->completeness.partial_at != GB_NO_TIME) {
+    if (!has_lanes) {
         gb_purge_cancel(e);
         return at;
     }
-    return v->purge_waits_since == GB_NO_TIME ? earlier(at, gb_purge_work(e)) : at;
+    at = earlier(at, gb_departed_work(e));
+    at = earlier(at, gb_purge_work(e));
+    /* Withdraws what a purge has just removed, before the links are fed. */
+    if (v->needs_rescan) {
+        rescan(e);
+    }
+    return earlier(at, v->table.changed_at);
 }
 
 void gb_values_hand_over(gb_engine *e)
 {
     if (gb_values_of(e) != NULL && e->own.kept == NULL) {
-        if (gb_values_of(e)->purge_waits_since != GB_NO_TIME) {
-            take_purges(e);
-        }
         gb_holders_hand_over(e, &gb_values_of(e)->table);
     }
 }

@@ -135,8 +135,12 @@ static void check_shared(gb_node *node, gb_time_us now)
     (void)gb_engine_read_shared(node->engine, &stats); /* it fails only for a wrong size */
     gb_problem_checks *checks = &node->checks;
     checks->shared_from_us = now + SECOND_US;
-    checks->shared_at =
-        gb_check_shared(&node->problems, &stats) ? checks->shared_from_us : UINT64_MAX;
+    const gb_shared_doubts doubts = gb_shared_take_doubts(node->engine);
+    bool has_doubts =
+        gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
+    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts
+                            ? checks->shared_from_us
+                            : UINT64_MAX;
 }
 
 void gb_node_note_shared(gb_node *node)
@@ -219,6 +223,10 @@ void gb_node_check_event(gb_node *node, const gb_event *event)
 void gb_node_run_checks(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
+    char peer[GB_NAME_SIZE_MAX + 1];
+    if (gb_engine_take_foreign_peer(node->engine, peer)) {
+        gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, "", peer);
+    }
     if (checks->are_addresses_due) {
         check_own_addresses(node);
     }

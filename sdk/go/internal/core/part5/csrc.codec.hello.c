@@ -9,6 +9,10 @@
 
 #define HELLO_FLAGS (GB_HELLO_HAS_DETECTOR | GB_HELLO_IS_ESTABLISHED | GB_HELLO_IS_IN_CLUSTER)
 #define IDENTITY_TO_SEED 0x01u
+#define IDENTITY_GUARDED 0x02u
+/* Replaces IDENTITY_TO_SEED, for which releases 0.2 and 0.3 would accept another cluster. */
+#define IDENTITY_GUARDED_TO_SEED 0x04u
+#define IDENTITY_NEW 0x08u
 
 /* A client may leave out cluster and name: it asks whoever answers at that door. */
 static bool name_is_valid(const gb_hello *hello, gb_slice name)
@@ -154,15 +158,25 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
     gb_slice ids = gb_cluster_ids_encode(&identity->ids, memory);
     size_t size = 1 + gb_writer_slice_size(ids.len) + gb_writer_slice_size(identity->expected.len);
+    bool has_former = identity->is_guarded && identity->is_to_seed;
+    size += has_former ? gb_writer_slice_size(identity->former.len) : 0;
+    unsigned flags =
+        (identity->is_guarded ? IDENTITY_GUARDED : 0) | (identity->is_new ? IDENTITY_NEW : 0);
+    if (identity->is_to_seed) {
+        flags |= has_former ? IDENTITY_GUARDED_TO_SEED : IDENTITY_TO_SEED;
+    }
     gb_err err = gb_out_reserve(out, size);
     if (err != GB_OK) {
         return err;
     }
     gb_writer writer;
     gb_writer_init(&writer, out->base + out->len, size);
-    gb_writer_u8(&writer, identity->is_to_seed ? IDENTITY_TO_SEED : 0);
+    gb_writer_u8(&writer, (uint8_t)flags);
     gb_writer_slice(&writer, ids);
     gb_writer_slice(&writer, identity->expected);
+    if (has_former) {
+        gb_writer_slice(&writer, identity->former);
+    }
     out->len += size;
     return gb_out_frame_finish(out, start, frame_type, 0);
 }
@@ -180,9 +194,15 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
     gb_reader reader;
     gb_reader_init(&reader, rest);
     gb_identity result = {.is_present = true};
-    result.is_to_seed = (gb_reader_u8(&reader) & IDENTITY_TO_SEED) != 0;
+    uint8_t flags = gb_reader_u8(&reader);
+    result.is_to_seed = (flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) != 0;
+    result.is_guarded = (flags & IDENTITY_GUARDED) != 0;
+    result.is_new = (flags & IDENTITY_NEW) != 0;
     gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);
     result.expected = gb_read_bytes(&reader, GB_NAME_SIZE_MAX, GB_EMALFORMED);
+    if ((flags & IDENTITY_GUARDED_TO_SEED) != 0) {
+        result.former = gb_read_bytes(&reader, GB_IDENTITY_FORMER_SIZE_MAX, GB_EMALFORMED);
+    }
     if (reader.err != GB_OK || !gb_cluster_ids_decode(ids, &result.ids)) {
         return GB_EMALFORMED;
     }

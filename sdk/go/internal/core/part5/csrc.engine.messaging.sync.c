@@ -205,7 +205,8 @@ static bool awaits_minimum(gb_engine *e)
 /* The cheapest conditions come first, since each flush asks until the node is synced. */
 static bool has_caught_up(gb_engine *e)
 {
-    if (awaits_minimum(e) || !e->join.is_joined || !has_met_goals(e)) {
+    if (awaits_minimum(e) || !e->join.is_joined || e->now < e->sync.former_until ||
+        !has_met_goals(e)) {
         return false;
     }
     if (e->config != NULL && !gb_cluster_config_is_complete(e)) {
@@ -240,6 +241,10 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 {
     if (!e->join.is_joined) {
         return gb_slice_from_str("the node has not joined a cluster");
+    }
+    if (e->now < e->sync.former_until) {
+        return gb_slice_from_str(
+            "the node gives former members 3 s to find it (AwaitFormerMembers)");
     }
     if (e->sync.awaited_members == 0) {
         return gb_slice_from_str("the node has not caught up with its peers");

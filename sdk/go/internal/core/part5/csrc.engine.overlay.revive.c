@@ -21,22 +21,31 @@
 /* In a tenth of ReconnectInterval, all members together dial missing seeds at most this often. */
 #define ENGINE_SEARCH_DIALS 5u
 
-void gb_revive_search_soon(gb_engine *e)
+static uint64_t search_interval(const gb_engine *e)
+{
+    uint64_t members = e->rings.alive_count + 1;
+    uint64_t interval = e->settings.reconnect_interval_us / 10;
+    return members > ENGINE_SEARCH_DIALS ? interval * members / ENGINE_SEARCH_DIALS : interval;
+}
+
+void gb_revive_search_after(gb_engine *e, uint64_t spent_us)
 {
     if (!e->join.is_joined || e->join.seed_count == 0) {
         return;
     }
-    uint64_t members = e->rings.alive_count + 1;
-    uint64_t interval = e->settings.reconnect_interval_us / 10;
-    if (members > ENGINE_SEARCH_DIALS) {
-        interval = interval * members / ENGINE_SEARCH_DIALS;
-    }
+    uint64_t interval = search_interval(e);
     /* A dial that is planned stays, unless the cluster has shrunk. Otherwise each of many
      * departures would be another chance of an early dial. */
     if (e->join.search_at > e->now + interval + interval / 2) {
-        e->join.search_at = e->now + 1 + interval / 2 + gb_rng_below(&e->rng, interval + 1);
+        uint64_t pause = interval / 2 + gb_rng_below(&e->rng, interval + 1);
+        e->join.search_at = e->now + 1 + pause - earlier(pause, spent_us);
         e->next_due = earlier(e->next_due, e->join.search_at);
     }
+}
+
+void gb_revive_search_soon(gb_engine *e)
+{
+    gb_revive_search_after(e, 0);
 }
 
 static bool lives_at(const gb_engine *e, const gb_peer *peer, const gb_seed *seed)
@@ -81,9 +90,8 @@ static bool is_met(const gb_engine *e, const gb_seed *seed)
            e->now < seed->dial_at + ENGINE_SEED_REVISIT;
 }
 
-/* Whether a member may start at this seed at any time, and know of no other. A remembered address
- * is left to the dials of departed members. */
-static bool is_missing(const gb_engine *e, gb_seed *seed)
+/* A remembered address is left to the dials of departed members. */
+bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
 {
     if (seed->is_hint || seed->is_stored || seed->is_unwilling) {
         return false;
@@ -108,7 +116,7 @@ static bool revive_seed(gb_engine *e, bool wants_missing)
         uint32_t index = (at + i) % e->join.seed_count;
         gb_seed *seed = &e->join.seeds[index];
         bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier || is_missing(e, seed) != wants_missing) {
+        if (seed->link != 0 || !is_earlier || gb_revive_is_missing(e, seed) != wants_missing) {
             continue; /* before all members are looked through for its address */
         }
         is_any = true;
@@ -137,7 +145,11 @@ void join_somebody_departed(gb_engine *e)
 {
     e->join.revive_often_until = e->now + ENGINE_FRESH_DEATH;
     e->join.revive_at = earlier(e->join.revive_at, e->now + revive_interval(e));
-    gb_revive_search_soon(e);
+    /* The pauses are long in a large cluster. Some members must dial early all the same, because a
+     * seed that restarts at once waits only 3 s for them. */
+    bool is_large = e->rings.alive_count >= ENGINE_SEARCH_DIALS;
+    gb_revive_search_after(e, is_large && e->join.search_at == GB_NO_TIME ? search_interval(e) / 2
+                                                                          : 0);
 }
 
 /* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
@@ -167,7 +179,7 @@ static void revive(gb_engine *e)
     (void)revive_seed(e, false);
     /* A seed also goes missing without a departure, when its member restarts at another address. */
     for (uint32_t i = 0; i < e->join.seed_count && e->join.search_at == GB_NO_TIME; i++) {
-        if (is_missing(e, &e->join.seeds[i])) {
+        if (gb_revive_is_missing(e, &e->join.seeds[i])) {
             gb_revive_search_soon(e);
         }
     }

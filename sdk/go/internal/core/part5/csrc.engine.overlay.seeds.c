@@ -21,6 +21,8 @@
 
 /* Who joins within that time of those that found each other begins the cluster with them. */
 #define ENGINE_FOUNDING_TIME ENGINE_S
+/* Members dial a missing seed more often than this; see revive.c. */
+#define ENGINE_FORMER_MEMBER_WAIT (2800 * ENGINE_MS)
 /* The pause before the next address of a name, after one that did not let us in. */
 #define ENGINE_SWEEP_PAUSE (10 * ENGINE_MS)
 /* A new node greets at most this many of the members behind one name. */
@@ -248,7 +250,7 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
     if (seed->is_self && (seed->is_own || e->rings.alive_count > 0)) {
         seed->dial_at = e->now + (e->settings.reconnect_interval_us << shift);
     }
-    gb_revive_search_soon(e);
+    gb_revive_search_after(e, code == GB_OK ? 0 : e->now - link->opened_at);
     report_failure(e, seed, code, text);
 }
 
@@ -350,6 +352,9 @@ static void joined(gb_engine *e)
         event.count += peer != NULL && peer->is_announced && peer_is_live(peer) ? 1 : 0;
     }
     effect_notify(e, &event);
+    if (e->sync.awaits_former && !e->join.has_met_cluster) {
+        e->sync.former_until = e->now + ENGINE_FORMER_MEMBER_WAIT;
+    }
     bool is_founding = event.flags != 0 && event.count > 1;
     e->join.founded_at = e->now + (is_founding ? ENGINE_FOUNDING_TIME : 0);
     e->rings.dial_check_at = e->now;

@@ -11,8 +11,10 @@
 #include "engine/core/peer.h"
 #include "engine/membership/self.h"
 #include "engine/replication/admission.h"
+#include "engine/session/directory_guard.h"
 #include "state/map.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define UNNAMED_CLUSTER "default"
@@ -33,9 +35,9 @@ void identity_init(gb_engine *e)
     }
 }
 
-/* Whether the operator named the address that the link dialled. A dial of a member counts too,
- * because a seed is not dialled separately while a member is known at its address. */
-static bool leads_to_seed(const gb_engine *e, const gb_link *link)
+/* The seed that the link dialled; NULL unless the operator named that address. A dial of a member
+ * counts too, because a seed is not dialled separately while a member is known at its address. */
+static const gb_seed *dialled_seed(const gb_engine *e, const gb_link *link)
 {
     for (uint32_t i = 0; link->dial.dial_host != NULL && i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
@@ -47,10 +49,15 @@ static bool leads_to_seed(const gb_engine *e, const gb_link *link)
         bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0 &&
                                      e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
         if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
-            return true;
+            return seed;
         }
     }
-    return false;
+    return NULL;
+}
+
+static bool leads_to_seed(const gb_engine *e, const gb_link *link)
+{
+    return dialled_seed(e, link) != NULL;
 }
 
 gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, const gb_hello *hello)
@@ -60,9 +67,18 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
     if (err != GB_OK || (hello->features & GB_FEATURE_CLUSTER_ID) == 0) {
         return err;
     }
-    gb_identity ours = {.ids = e->identity.ids};
+    gb_identity ours = {
+        .ids = e->identity.ids, .is_guarded = e->identity.is_guarded, .is_new = gb_guard_is_new(e)};
+    uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
-        ours.is_to_seed = leads_to_seed(e, link);
+        const gb_seed *seed = dialled_seed(e, link);
+        ours.is_to_seed = seed != NULL;
+        /* A seed that has led this process to its cluster shows that the directory was not moved.
+         */
+        ours.is_guarded = ours.is_guarded && (seed == NULL || seed->met_generation == 0);
+        if (ours.is_to_seed && ours.is_guarded) {
+            ours.former = gb_guard_former_members(e, former);
+        }
         const gb_peer *expected = link->dial.expected_slot == UINT64_MAX
                                       ? NULL
                                       : peer_at(e, (uint32_t)link->dial.expected_slot);
@@ -129,6 +145,35 @@ bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_
     return !is_expected || waits_for_seeds(e);
 }
 
+static void note_refusal(gb_engine *e, gb_slice peer)
+{
+    (void)snprintf(e->identity.refused, sizeof e->identity.refused, "%.*s", (int)peer.len,
+                   (const char *)peer.base);
+}
+
+bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
+{
+    bool is_refused = theirs->is_to_seed &&
+                      (e->identity.ids.count == 0 || is_foreign(e, hello, theirs)) &&
+                      gb_guard_refuses(e, hello, theirs);
+    if (is_refused) {
+        note_refusal(e, hello->name);
+    }
+    return is_refused;
+}
+
+void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice)
+{
+    /* Earlier releases take a guarded node's dial of a seed for that of a remembered address. */
+    if (e->identity.is_guarded && leads_to_seed(e, link) &&
+        gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_CLUSTER_TEXT))) {
+        notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_TEXT);
+    }
+    if (gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
+        note_refusal(e, gb_slice_from_str(link->dial.dial_host));
+    }
+}
+
 bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_hello *hello,
                               const gb_identity *theirs)
 {
@@ -136,7 +181,9 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_
         return false;
     }
     if (link->purpose != PURPOSE_PROBE) {
-        return !leads_to_seed(e, link);
+        /* This node got its ids after its HELLO, so the acceptor must decide on the next dial. */
+        return !leads_to_seed(e, link) || e->identity.is_guarded ||
+               (theirs->is_guarded && !gb_guard_is_new(e));
     }
     /* A refusal is evidence of a crash, so a member whose record is still to come is accepted. */
     const gb_peer *peer = peer_named(e, hello->name);
@@ -149,6 +196,9 @@ void identity_merge(gb_engine *e, const gb_identity *theirs)
     if (!theirs->is_present) {
         return;
     }
+    /* Otherwise a new member would carry the values to the cluster of its next seed. */
+    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
+    e->identity.has_met_values = e->identity.has_met_values || !theirs->is_new;
     gb_cluster_ids *ids = &e->identity.ids;
     bool had_ids = ids->count > 0;
     if (!had_ids && theirs->ids.count == 0) {

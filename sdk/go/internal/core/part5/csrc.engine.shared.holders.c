@@ -10,6 +10,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/replication/admission.h"
+#include "engine/shared/lifetime.h"
 #include "platform/hash.h"
 #include "platform/planted.h"
 
@@ -73,12 +74,14 @@ static void follow_members(const gb_engine *e, gb_shared_table *table)
 {
     uint64_t hash = 0;
     domain_set zones = {0, 0};
+    table->is_alone = true;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_participant *p = slot == e->self->slot ? e->self : candidate_at(e, table, slot);
         if (p != NULL) {
             uint64_t zone = zone_of(e, p);
             hash += gb_hash_mix(p->name_hash ^ gb_hash_mix(p->generation + zone));
             add_domain(&zones, zone);
+            table->is_alone = table->is_alone && p->is_self;
         }
     }
     table->epoch = e->calls.epoch;
@@ -132,11 +135,24 @@ static const gb_record *record_of(const gb_participant *p, const gb_shared_table
     return record != NULL && !gb_record_is_tombstone(record) ? record : NULL;
 }
 
-static bool is_copy(const gb_shared_entry *entry, const gb_record *record)
+static bool has_lifetime(const gb_shared_table *table, const gb_shared_entry *entry)
+{
+    return table->rules->lane == GB_LANE_SYSTEM && gb_shared_record(entry)->has_ttl;
+}
+
+static bool is_copy(const gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry,
+                    const gb_participant *p, const gb_record *record)
 {
     const gb_record *winner = gb_shared_record(entry);
     return record == winner ||
-           (record != NULL && gb_slice_equal(gb_record_value(record), gb_record_value(winner)));
+           (record != NULL && gb_slice_equal(gb_record_value(record), gb_record_value(winner)) &&
+            !(has_lifetime(table, entry) && gb_lifetime_is_short(e, entry, p, record)));
+}
+
+static bool has_copy(const gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry,
+                     const gb_participant *p)
+{
+    return is_copy(e, table, entry, p, record_of(p, table, entry));
 }
 
 static uint32_t copy_position(const gb_shared_entry *entry, uint32_t slot)
@@ -165,7 +181,7 @@ void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry
         if (at < entry->copy_count) {
             entry->copies[at] = entry->copies[--entry->copy_count];
         }
-        if (is_copy(entry, record)) {
+        if (is_copy(e, table, entry, publisher, record)) {
             add_copy(entry, publisher->slot);
         }
     }
@@ -181,7 +197,7 @@ static void recount(const gb_engine *e, const gb_shared_table *table, gb_shared_
         for (uint32_t slot = 0; slot < e->members.peer_count && !entry->has_more_copies; slot++) {
             const gb_participant *p = slot != e->self->slot ? gb_map_at(e->map, slot) : NULL;
             if (p != NULL && (candidate_at(e, table, slot) != NULL) == wants_live &&
-                is_copy(entry, record_of(p, table, entry))) {
+                has_copy(e, table, entry, p)) {
                 add_copy(entry, slot);
             }
         }
@@ -221,20 +237,36 @@ uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_s
     return noted_holders(e, table, entry, 0).count;
 }
 
+bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
+{
+    uint32_t count = gb_holders_count(e, table, entry) + has_copy(e, table, entry, e->self);
+    return count >= (table->is_alone ? 1 : HOLDERS_WANTED);
+}
+
+bool gb_holders_is_cut_off(const gb_engine *e)
+{
+    const uint32_t *counts = e->members.member_counts;
+    return counts[GB_STATUS_ALIVE] <= 1 && counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD] > 0;
+}
+
 /* ---- Publishing ------------------------------------------------------------------------------ */
 
-static gb_err publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry)
+gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry)
 {
     const gb_record *record = gb_shared_record(entry);
-    return self_set(e, table->rules->lane, gb_record_group(record), gb_record_key(record),
-                    GB_VALUE_BYTES, gb_record_value(record), gb_record_ttl_left_ms(record, e->now));
+    uint32_t ttl_ms = gb_record_ttl_left_ms(record, e->now);
+    gb_err err = has_lifetime(table, entry) ? gb_lifetime_publish(e, entry, &ttl_ms) : GB_OK;
+    return err != GB_OK
+               ? err
+               : self_set(e, table->rules->lane, gb_record_group(record), gb_record_key(record),
+                          GB_VALUE_BYTES, gb_record_value(record), ttl_ms);
 }
 
 gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
                               const gb_shared_entry *entry)
 {
-    bool has_copy = entry->copy_count > 0 || is_copy(entry, record_of(e->self, table, entry));
-    return has_copy ? GB_OK : publish(e, table, entry);
+    bool is_published = entry->copy_count > 0 || has_copy(e, table, entry, e->self);
+    return is_published ? GB_OK : gb_holders_publish(e, table, entry);
 }
 
 bool gb_holders_has_new_link(const gb_engine *e)
@@ -278,7 +310,11 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
         return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
     }
-    /* Perhaps no other member has the value. A purge would then cover it unseen. */
+    /* Nobody would get the copy now, and after an outage each member would send the whole table. */
+    if (table->rules->is_spread && entry->copy_count > 0 && gb_holders_is_cut_off(e)) {
+        return e->now + HOLDER_TURNS_MAX * HOLDER_TURN;
+    }
+    /* Perhaps no other member has the value, and the one that it replaced is still shown there. */
     if (entry->copy_count == 0 && entry->has_own_copy_expired) {
         return e->now;
     }
@@ -297,13 +333,13 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
 {
     uint64_t spread = spread_of(table, entry);
     const gb_record *own = record_of(e->self, table, entry);
-    bool is_holder = is_copy(entry, own);
+    bool is_holder = !entry->is_obsolete && is_copy(e, table, entry, e->self, own);
     other_holders others = noted_holders(e, table, entry, spread);
     if (entry->has_more_copies && (is_holder || others.domains.count < HOLDERS_WANTED)) {
         recount(e, table, entry);
         others = noted_holders(e, table, entry, spread);
     }
-    bool has_enough = others.domains.count == HOLDERS_WANTED;
+    bool has_enough = entry->is_obsolete || others.domains.count == HOLDERS_WANTED;
     gb_err err = GB_OK;
     if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
@@ -324,7 +360,7 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
         }
         bool has_room = own != NULL || table->rules->lane != GB_LANE_SYSTEM ||
                         gb_map_own_system_key_count(e->map) < GB_HOLDERS_LANE_KEYS_MAX;
-        err = has_room ? publish(e, table, entry) : GB_EKEYS;
+        err = has_room ? gb_holders_publish(e, table, entry) : GB_EKEYS;
     }
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
 }
@@ -377,9 +413,9 @@ void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 {
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && gb_holders_count(e, table, entry) == 0 &&
-            !is_copy(entry, record_of(e->self, table, entry))) {
-            (void)publish(e, table, entry); /* a leave cannot wait for memory */
+        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && !entry->is_obsolete &&
+            gb_holders_count(e, table, entry) == 0 && !has_copy(e, table, entry, e->self)) {
+            (void)gb_holders_publish(e, table, entry); /* a leave cannot wait for memory */
         }
     }
 }

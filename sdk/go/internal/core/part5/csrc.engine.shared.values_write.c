@@ -4,9 +4,11 @@
 /* values_write.c: this node's writes of shared values. */
 #include "engine/replication/admission.h"
 #include "engine/shared/holders.h"
+#include "engine/shared/marks.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "platform/planted.h"
 
 #include <inttypes.h>
 
@@ -14,12 +16,29 @@
 #define OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
 #define SMALL_VALUE_SIZE 256u
 
-static gb_write_id next_id(const gb_engine *e)
+gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set)
 {
-    gb_write_id last = gb_values_of(e)->last_id;
+    gb_slice group = gb_slice_from_str(group_name);
+    gb_slice key = gb_slice_from_str(name);
+    return is_set
+               ? self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES, gb_slice_make(NULL, 0), 0)
+               : self_delete(e, GB_LANE_SYSTEM, group, key);
+}
+
+bool gb_values_has_flag(const gb_participant *member, const char *group_name, const char *name)
+{
+    const gb_record *record =
+        gb_map_get(member, GB_LANE_SYSTEM, gb_slice_from_str(group_name), gb_slice_from_str(name));
+    return record != NULL && !gb_record_is_tombstone(record);
+}
+
+static gb_write_id next_id(const gb_engine *e, bool is_below_purge)
+{
+    gb_write_id last = gb_values_of(e)->last_ids[is_below_purge];
     if (last.number == 0) {
         uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        return (gb_write_id){second << 32 | gb_values_process_tag(e->instance), 1};
+        uint64_t flags = GB_PROCESS_MARKS_ALL | (is_below_purge ? GB_PROCESS_BELOW_PURGE : 0);
+        return (gb_write_id){flags | second / 4 << 32 | gb_values_process_tag(e->instance), 1};
     }
     return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
                                     : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
@@ -37,11 +56,12 @@ static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write
                      ? GB_ENOMEM
                      : gb_shared_reserve(&gb_values_of(e)->table);
     if (err == GB_OK) {
+        gb_departed_announce(e);
         err = self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
                        gb_write_encode(write, large != NULL ? large : small), ttl_ms);
     }
     if (err == GB_OK) {
-        gb_values_of(e)->last_id = write->id;
+        gb_values_of(e)->last_ids[(write->id.process & GB_PROCESS_BELOW_PURGE) != 0] = write->id;
     }
     gb_free(e->allocator, large);
     return err;
@@ -52,14 +72,10 @@ gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
     const gb_write write = {.stamp = until,
                             .writer = engine_name(e),
                             .type = GB_WRITE_PURGE,
-                            .id = next_id(e),
+                            .id = next_id(e, false),
                             .value = record};
     char key[GB_WRITE_OWN_KEY_SIZE];
-    gb_values_of(e)->takes_purges = true;
-    gb_err err =
-        publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
-    gb_values_of(e)->takes_purges = false;
-    return err;
+    return publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
 }
 
 static gb_err check_write(gb_slice group, gb_slice key, uint8_t type, gb_slice value,
@@ -106,8 +122,7 @@ static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size
     if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
         return gb_err_info_set(info, GB_EKEYS, 0,
                                "the limit of %u shared values and deletions is reached; deletions "
-                               "are purged some seconds after the members have stopped changing, "
-                               "by one that has caught up with the cluster",
+                               "are purged some seconds after the members have stopped changing",
                                OWN_ENTRIES_MAX);
     }
     return GB_OK;
@@ -122,18 +137,23 @@ static uint64_t next_stamp(const gb_engine *e, const gb_write *held)
     uint64_t stamp = is_behind ? v->clock + 1 : wall;
     /* Other members may still have a deletion that was purged here. It can also be later than
      * `held`, which may have come from a partition after the purge. */
-    uint64_t to_beat =
-        held != NULL && held->stamp > v->purged_until ? held->stamp : v->purged_until;
+    bool is_credible = v->purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
+                       GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK);
+    uint64_t purged = is_credible ? v->purged_until : 0;
+    uint64_t to_beat = held != NULL && held->stamp > purged ? held->stamp : purged;
     return stamp > to_beat ? stamp : to_beat + 1;
 }
 
-/* The mark goes first, so that no member can purge the write without covering what it replaced. */
-static gb_err publish_mark(gb_engine *e, gb_write_id replaced)
+/* Other members may never see the replaced write. The mark follows the new one in the lane, so it
+ * does not arrive without that. A missing mark loses no value, so the write stands if this fails.
+ */
+static void publish_mark(gb_engine *e, gb_write_id replaced)
 {
-    gb_shared_entry *mark = NULL;
-    gb_err err = gb_values_mark(e, replaced, &mark);
-    return err == GB_OK && mark != NULL ? gb_holders_ensure_copy(e, &gb_values_of(e)->table, mark)
-                                        : err;
+    (void)gb_marks_add(e, replaced);
+    const gb_shared_entry *mark = gb_marks_naming(e, replaced);
+    if (mark != NULL) {
+        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, mark);
+    }
 }
 
 static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -143,7 +163,10 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     uint8_t buffer[GB_GROUP_SIZE_MAX];
     gb_slice full_group = gb_shared_group(group, buffer);
     const gb_shared_entry *entry = gb_shared_find(&v->table, full_group, key);
-    const gb_write winner = entry != NULL ? gb_write_view(gb_shared_record(entry)) : (gb_write){0};
+    gb_write winner = entry != NULL ? gb_write_view(gb_shared_record(entry)) : (gb_write){0};
+    if (entry != NULL && gb_lifetime_is_hidden(gb_shared_record(entry))) {
+        winner.type = GB_VALUE_TOMBSTONE;
+    }
     const gb_write *held = entry != NULL ? &winner : NULL;
     gb_err err = check_limits(v, held, group.len + key.len, write, info);
     if (err == GB_OK && held == NULL && gb_map_own_system_key_count(e->map) >= OWN_ENTRIES_MAX) {
@@ -158,16 +181,14 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     }
     write->stamp = next_stamp(e, held);
     write->writer = engine_name(e);
-    write->id = next_id(e);
+    write->id = next_id(e, write->stamp <= v->purged_until);
     write->written_ms = gb_values_wall_us(e) / 1000;
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
-    if (held != NULL && held->id.process != write->id.process) {
-        err = publish_mark(e, held->id);
-    }
-    if (err == GB_OK) {
-        err = publish(e, full_group, key, write, ttl_ms);
+    err = publish(e, full_group, key, write, ttl_ms);
+    if (err == GB_OK && held != NULL) {
+        publish_mark(e, held->id);
     }
     if (err == GB_EKEYS) {
         v->refused++;

@@ -557,6 +557,9 @@ void gb_node_flush(gb_loop_task *task)
         gb_node_publish_members(node, now);
     }
     gb_node_advance_joins(node, now);
+    if (node->store != NULL) {
+        gb_node_store_identity(node); /* with the first shared value, in case of a crash */
+    }
     if (!node->is_members_dirty) {
         gb_event_queue_settle(&node->events, was_behind, now);
     }

@@ -32,8 +32,7 @@ static int file_read(void *user, uint64_t at, uint8_t *out, size_t size)
 
 static int file_write(void *user, uint64_t at, gb_slice bytes)
 {
-    int fd = *(int *)user;
-    return lseek(fd, (off_t)at, SEEK_SET) < 0 ? -errno : gb_write_all(fd, bytes);
+    return gb_write_at(*(int *)user, at, bytes);
 }
 
 static int file_truncate(void *user, uint64_t size)
@@ -75,6 +74,9 @@ static uint64_t find_large_gap(const gb_inventory *inventory)
     uint64_t gap = 0;
     for (size_t i = 0; i < inventory->count && gap < LARGE_GAP_SIZE; i++) {
         const gb_inventory_entry *entry = &inventory->entries[i];
+        if (i == 0 && entry->key == NULL) {
+            continue; /* it states the file's length */
+        }
         start = gap == 0 ? entry->at : start;
         size_t kept = kept_size(entry, start);
         gap = kept == entry->size ? 0 : gap + entry->size - kept;
@@ -215,6 +217,22 @@ static int move_gap_to_end(mover *m, const gb_inventory *inventory)
     return status == 0 ? record_gap(m) : status;
 }
 
+/* Cuts off the gap, which begins at `size`. The file must never be shorter than it states. */
+static int shorten(const gb_inventory *inventory, uint64_t size)
+{
+    const gb_journal_file *file = inventory->file;
+    int status = 0;
+    /* A compaction that an earlier release began may have removed the first seal. */
+    if (inventory->count > 0 && inventory->entries[0].key == NULL &&
+        inventory->gap.start != GB_JOURNAL_HEADER_SIZE) {
+        uint8_t seal[GB_JOURNAL_ENTRY_FIXED_SIZE];
+        gb_journal_encode_length(seal, size);
+        status = file->write(file->user, GB_JOURNAL_HEADER_SIZE, gb_slice_make(seal, sizeof seal));
+        status = status == 0 ? file->sync(file->user) : status;
+    }
+    return status == 0 ? file->truncate(file->user, size) : status;
+}
+
 int gb_compact_recover(const gb_allocator *allocator, const gb_journal_file *file)
 {
     uint8_t header[GB_JOURNAL_HEADER_SIZE];
@@ -258,7 +276,7 @@ static int compact(const gb_allocator *allocator, gb_journal_file *file,
     if (status == 0 && m.gap.start != 0) {
         *has_gap = true;
         status = move_gap_to_end(&m, &inventory);
-        status = status == 0 ? file->truncate(file->user, m.gap.start) : status;
+        status = status == 0 ? shorten(&inventory, m.gap.start) : status;
         file->size = status == 0 ? m.gap.start : file->size;
     }
     gb_inventory_deinit(&inventory);

@@ -163,9 +163,6 @@ void pull_forget(gb_engine *e, gb_peer *peer)
         if (source != NULL && source->pull.pull_count > 0) {
             source->pull.pull_count--;
         }
-        if (asked != 0 && lane == GB_LANE_SYSTEM) {
-            e->shared.was_pull_cut = true;
-        }
     }
     gb_free(e->allocator, peer->pulls);
     peer->pulls = NULL;
@@ -191,9 +188,6 @@ static bool release_pulls(gb_engine *e, const gb_link *link)
             if (peer->pulls[lane].link == link->id) {
                 peer->pulls[lane].link = 0;
                 had_any = true;
-                if (lane == GB_LANE_SYSTEM) {
-                    e->shared.was_pull_cut = true;
-                }
                 /* Others may have told of the same, and will not do so again. */
                 if (!link_is_member(link) &&
                     is_asked_for_news(peer_participant(e, peer), (gb_lane)lane)) {

@@ -282,6 +282,10 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
+    /* A node that is starting too does not end the wait, because it may be just as empty. */
+    if ((hello->flags & GB_HELLO_IS_ESTABLISHED) != 0 && !peer->has_record) {
+        e->sync.former_until = 0;
+    }
     if (link->dial.is_racing) {
         ring_race_end(e, peer, link);
     }

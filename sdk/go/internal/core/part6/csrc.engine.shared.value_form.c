@@ -6,9 +6,6 @@
 
 #include "platform/bytes.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 _Static_assert(GB_SHARED_PREFIX_SIZE + GB_SHARED_GROUP_SIZE_MAX == GB_GROUP_SIZE_MAX,
                "the group of a shared value fits a delta");
 
@@ -22,15 +19,26 @@ gb_slice gb_shared_group(gb_slice group, uint8_t buffer[GB_GROUP_SIZE_MAX])
     return gb_slice_make(buffer, GB_SHARED_PREFIX_SIZE + group.len);
 }
 
+/* Each write needs several keys, and snprintf would cost more than the rest of it. */
+static size_t append_hex(char *buffer, size_t size, uint64_t number, int digits)
+{
+    buffer[size++] = '/';
+    for (int i = digits - 1; i >= 0; i--) {
+        buffer[size++] = "0123456789abcdef"[number >> 4 * i & 15];
+    }
+    return size;
+}
+
 gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE])
 {
-    if (write->type == GB_WRITE_MARK) {
-        (void)snprintf(buffer, GB_WRITE_OWN_KEY_SIZE, "mark/%016" PRIx64, write->id.process);
-    } else {
-        (void)snprintf(buffer, GB_WRITE_OWN_KEY_SIZE, "purge/%016" PRIx64 "/%08" PRIx32,
-                       write->id.process, write->id.number);
-    }
-    return gb_slice_from_str(buffer);
+    bool is_mark = write->type == GB_WRITE_MARK;
+    gb_slice kind = gb_slice_from_str(is_mark                         ? "mark"
+                                      : write->type == GB_WRITE_PURGE ? "purge"
+                                                                      : "ttl");
+    memcpy(buffer, kind.base, kind.len);
+    size_t size = append_hex(buffer, kind.len, write->id.process, 16);
+    size = is_mark ? size : append_hex(buffer, size, write->id.number, 8);
+    return gb_slice_make((const uint8_t *)buffer, size);
 }
 
 static bool read_write(const gb_stamped *stamped, gb_write *out)

@@ -50,6 +50,16 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "lower MinimumMembers",
             .delay_us = SECONDS(10),
         },
+    [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
+        {
+            .code = "foreign_data_directory",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "shared values from another cluster's data directory keep this node and a "
+                       "peer apart",
+            .advice = "stop the node that was moved and empty its data directory, or remove the "
+                      "files cluster-id and addresses there to merge the values",
+            .quiet_us = SECONDS(60),
+        },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =
         {
             .code = "data_directory_full",
@@ -69,15 +79,23 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
         {
             .code = "data_directory_incomplete",
             .severity = GB_SEVERITY_WARNING,
-            .message = "the data directory had no journal; stored values may be lost",
+            .message = "some or all of this node's stored values may be lost",
             .advice = "set this node's values again, or stop it and restore the journal",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_STORED_FILE_IGNORED] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a damaged file was ignored",
+            .advice = "check the disk, and that this node has rejoined its cluster",
             .quiet_us = SECONDS(3600),
         },
     [GB_PROBLEM_SHARED_FILE_LOST] =
         {
             .code = "data_directory_incomplete",
             .severity = GB_SEVERITY_WARNING,
-            .message = "the data directory had lost its file of shared values",
+            .message = "the data directory had lost some or all of its shared values",
             .advice = "other members send them again; if none has them, stop this node and restore "
                       "the file \"shared\"",
             .quiet_us = SECONDS(3600),
@@ -90,6 +108,24 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                        "node's clock is wrong",
             .advice = "synchronize the clocks of both machines; until then, the faster clock wins "
                       "concurrent writes",
+        },
+    [GB_PROBLEM_STORED_EXPIRY_EARLY] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "stored shared values expired earlier than another member's copies, so a "
+                       "clock is or was wrong",
+            .advice = "check that the clock is set before the node starts; the values were kept",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_SHARED_VALUES_OUTDATED] =
+        {
+            .code = "shared_values_outdated",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node still shows shared values that were deleted or replaced, because "
+                       "it lacks writes that another member may have",
+            .advice = "bring the dead members back, or remove them with gofer forget",
+            .delay_us = SECONDS(60),
         },
     [GB_PROBLEM_SHARED_NEAR_LIMIT] =
         {

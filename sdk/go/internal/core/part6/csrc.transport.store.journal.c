@@ -103,13 +103,9 @@ void gb_journal_append_header(gb_buf *out, gb_journal_kind kind)
     gb_buf_append(out, header, sizeof header);
 }
 
-static void append_entry(gb_buf *out, uint8_t kind, const gb_delta *delta, uint64_t expires_ms)
+static void encode_entry(uint8_t *at, size_t body_size, uint8_t kind, const gb_delta *delta,
+                         uint64_t expires_ms)
 {
-    size_t body_size = BODY_FIXED_SIZE + delta->group.len + delta->key.len + delta->value.len;
-    uint8_t *at = gb_buf_extend(out, ENTRY_HEADER_SIZE + body_size);
-    if (at == NULL) {
-        return;
-    }
     gb_writer body;
     gb_writer_init(&body, at + ENTRY_HEADER_SIZE, body_size);
     gb_writer_u8(&body, kind);
@@ -125,6 +121,15 @@ static void append_entry(gb_buf *out, uint8_t kind, const gb_delta *delta, uint6
     gb_store_be32(at, (uint32_t)body_size);
     gb_store_be32(at + 4, gb_crc32c(0, at, 4));
     gb_store_be32(at + 8, gb_crc32c(0, at + ENTRY_HEADER_SIZE, body_size));
+}
+
+static void append_entry(gb_buf *out, uint8_t kind, const gb_delta *delta, uint64_t expires_ms)
+{
+    size_t body_size = BODY_FIXED_SIZE + delta->group.len + delta->key.len + delta->value.len;
+    uint8_t *at = gb_buf_extend(out, ENTRY_HEADER_SIZE + body_size);
+    if (at != NULL) {
+        encode_entry(at, body_size, kind, delta, expires_ms);
+    }
 }
 
 void gb_journal_append_set(gb_buf *out, const gb_record *record, uint64_t expires_ms)
@@ -145,10 +150,21 @@ void gb_journal_append_delete(gb_buf *out, gb_slice group, gb_slice key)
     append_entry(out, ENTRY_DELETE, &delta, 0);
 }
 
+static gb_delta seal_fields(uint64_t size)
+{
+    return (gb_delta){.type = (uint8_t)(size >> 32), .ttl_ms = (uint32_t)size};
+}
+
 void gb_journal_append_seal(gb_buf *out, uint64_t at)
 {
-    const gb_delta nothing = {0};
-    append_entry(out, ENTRY_SEAL, &nothing, at);
+    const gb_delta fields = seal_fields(at);
+    append_entry(out, ENTRY_SEAL, &fields, at);
+}
+
+void gb_journal_encode_length(uint8_t out[GB_JOURNAL_ENTRY_FIXED_SIZE], uint64_t size)
+{
+    const gb_delta fields = seal_fields(size);
+    encode_entry(out, BODY_FIXED_SIZE, ENTRY_SEAL, &fields, GB_JOURNAL_HEADER_SIZE);
 }
 
 bool gb_journal_parse_head(gb_slice head, gb_journal_entry *out)
@@ -279,7 +295,7 @@ static gb_err loader_set(journal_loader *loader, const gb_delta *delta, uint64_t
     return GB_OK;
 }
 
-static gb_err loader_apply(journal_loader *loader, size_t body_size)
+static gb_err loader_apply(journal_loader *loader, size_t body_size, gb_journal_content *content)
 {
     gb_reader body;
     gb_reader_init(&body, gb_slice_make(loader->body, body_size));
@@ -294,6 +310,11 @@ static gb_err loader_apply(journal_loader *loader, size_t body_size)
     delta.key = gb_reader_bytes(&body, key_size);
     delta.value = gb_reader_bytes(&body, value_size);
     if (kind == ENTRY_SEAL && expires_ms == loader->at && body_size == BODY_FIXED_SIZE) {
+        uint64_t size = (uint64_t)delta.type << 32 | delta.ttl_ms;
+        if (loader->at == GB_JOURNAL_HEADER_SIZE || size == 0) {
+            content->stated_size = size;
+        }
+        content->has_seal = true;
         return GB_OK;
     }
     bool is_delete = kind == ENTRY_DELETE && delta.type == GB_VALUE_TOMBSTONE && value_size == 0;
@@ -450,7 +471,7 @@ static gb_err loader_run(journal_loader *loader, uint64_t file_size, gb_journal_
             content->torn_size = file_size - loader->at;
             return GB_OK;
         }
-        err = loader_apply(loader, body_size);
+        err = loader_apply(loader, body_size, content);
     }
     return err;
 }

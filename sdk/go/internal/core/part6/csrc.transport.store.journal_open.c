@@ -14,7 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define SHARED_MARK "has-shared"
+static const char *const marks[GB_JOURNAL_KIND_COUNT] = {
+    [GB_JOURNAL_OWN] = "has-journal",
+    [GB_JOURNAL_SHARED] = "has-shared",
+};
 
 static gb_err open_result(const store_journal *journal, int status, gb_err_info *info)
 {
@@ -24,19 +27,23 @@ static gb_err open_result(const store_journal *journal, int status, gb_err_info 
                                          gb_journal_name(journal->kind), uv_strerror(status));
 }
 
-int gb_store_mark_shared(const gb_store *store)
+void gb_store_mark(const gb_store *store, gb_journal_kind kind)
 {
-    int fd = gb_fd_open(store->directory.fd, SHARED_MARK, O_WRONLY | O_CREAT | O_CLOEXEC);
-    return fd < 0 || gb_fd_close(fd) != 0 ? -errno : 0;
+    int fd = gb_fd_open(store->directory.fd, marks[kind], O_WRONLY | O_CREAT | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)gb_fd_close(fd);
+    }
 }
 
 static gb_err create_own(gb_store *store, store_journal *journal, gb_err_info *info)
 {
-    uint8_t header[GB_JOURNAL_HEADER_SIZE];
+    uint8_t header[GB_JOURNAL_EMPTY_SIZE];
     gb_journal_encode_header(header, GB_JOURNAL_OWN, NULL);
+    gb_journal_encode_length(header + GB_JOURNAL_HEADER_SIZE, sizeof header);
     int status = gb_directory_write(&store->directory, gb_journal_name(GB_JOURNAL_OWN),
                                     gb_slice_make(header, sizeof header));
-    journal->loaded.size = sizeof header;
+    journal->loaded =
+        (gb_journal_content){.size = sizeof header, .stated_size = sizeof header, .has_seal = true};
     return status == 0 ? GB_OK
                        : gb_err_info_set(info, GB_EIO, status, "cannot write the journal: %s",
                                          uv_strerror(status));
@@ -54,7 +61,7 @@ static int recover_missing(gb_store *store, store_journal *journal)
     /* A new directory gets its journal before its generation, and `shared` before the mark. The
      * mark is removed, so that the loss is reported once. */
     bool is_lost = journal->kind == GB_JOURNAL_OWN ? has_copy || store->generation != 0
-                                                   : unlinkat(dir, SHARED_MARK, 0) == 0;
+                                                   : unlinkat(dir, marks[journal->kind], 0) == 0;
     journal->loss = !is_lost   ? GB_JOURNAL_NOT_LOST
                     : has_copy ? GB_JOURNAL_LOST_PARTLY
                                : GB_JOURNAL_LOST;
@@ -100,18 +107,33 @@ static gb_err load(gb_store *store, store_journal *journal, int fd, gb_err_info 
     return err;
 }
 
+/* Whether the file lacks something that was once on the disk. */
+static bool was_cut(const gb_store *store, const store_journal *journal)
+{
+    const gb_journal_content *loaded = &journal->loaded;
+    if (loaded->has_seal || loaded->has_gap) {
+        return loaded->size < loaded->stated_size;
+    }
+    /* Every release creates `shared` with a seal, but up to 0.3 a new `journal` had only a header.
+     */
+    struct stat mark;
+    return journal->kind == GB_JOURNAL_SHARED ||
+           (loaded->size == GB_JOURNAL_HEADER_SIZE &&
+            fstatat(store->directory.fd, marks[journal->kind], &mark, 0) == 0);
+}
+
 /* Also cuts off what was torn. Returns 0 or -errno. */
 static int open_for_appending(const gb_store *store, store_journal *journal)
 {
-    journal->fd = gb_fd_open(store->directory.fd, gb_journal_name(journal->kind),
-                             O_WRONLY | O_APPEND | O_CLOEXEC);
+    journal->fd =
+        gb_fd_open(store->directory.fd, gb_journal_name(journal->kind), O_WRONLY | O_CLOEXEC);
     if (journal->fd < 0 ||
         (journal->loaded.torn_size > 0 &&
          (ftruncate(journal->fd, (off_t)journal->size) != 0 || gb_os_sync(journal->fd) != 0))) {
         return -errno;
     }
-    if (journal->kind == GB_JOURNAL_SHARED) {
-        (void)gb_store_mark_shared(store); /* a node must start on a full disk */
+    if (journal->kind == GB_JOURNAL_SHARED || journal->states_length) {
+        gb_store_mark(store, journal->kind);
     }
     return 0;
 }
@@ -138,6 +160,12 @@ gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_inf
     journal->has_gap = journal->loaded.has_gap;
     journal->size = journal->loaded.size;
     store_plan_compaction(journal, journal->loaded.live_size);
-    return fd >= 0 || is_own ? open_result(journal, open_for_appending(store, journal), info)
-                             : GB_OK;
+    if (fd < 0 && !is_own) {
+        return GB_OK;
+    }
+    journal->states_length = journal->loaded.stated_size != 0;
+    journal->is_damaged = journal->loss == GB_JOURNAL_LOST_PARTLY || was_cut(store, journal);
+    journal->should_rewrite = journal->is_damaged || !journal->states_length;
+    journal->is_behind = journal->is_damaged && !is_own;
+    return open_result(journal, open_for_appending(store, journal), info);
 }

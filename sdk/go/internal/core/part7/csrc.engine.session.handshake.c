@@ -36,7 +36,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define FOREIGN_CLUSTER_TEXT "the address now belongs to another unnamed cluster"
 #define GENERATION_LEAP_TEXT                                                                       \
     "the generation is more than 2^44 above the known generations; check the system clock"
 
@@ -262,6 +261,11 @@ static void welcome_held(gb_engine *e, gb_link *link)
     gb_identity identity;
     gb_slice payload = gb_slice_make(link->handshake.held_bytes, link->handshake.held_size);
     (void)identity_decode(e, payload, &identity); /* it was checked when it arrived */
+    /* This node may have joined a cluster since then. */
+    if (gb_identity_refuses_directory(e, link->handshake.held, &identity)) {
+        reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_DIRECTORY_TEXT);
+        return;
+    }
     identity_merge(e, &identity);
     if (send_welcome(e, link, link->handshake.held)) {
         link->state = LINK_WELCOMED;
@@ -470,6 +474,10 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
     if (identity_refuses_hello(e, &hello, &identity)) {
         reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_CLUSTER_TEXT);
+        return;
+    }
+    if (gb_identity_refuses_directory(e, &hello, &identity)) {
+        reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_DIRECTORY_TEXT);
         return;
     }
     char mismatch[SCOPE_TEXT_SIZE];
@@ -684,6 +692,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
     if (e->is_leaving) {
         return; /* with a higher generation it would take the name from its successor */
     }
+    gb_identity_rejected(e, link, &notice);
     switch (notice.code) {
     case GB_EREJECTED_SELF:
         if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {

@@ -133,10 +133,14 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
     /* Only the reference count of a record is ever written. */
     gb_record *before =
         atomic_exchange(&(*entry)->record, gb_record_ref((gb_record *)(uintptr_t)record));
-    (*entry)->short_since = GB_NO_TIME;
-    (*entry)->copy_count = 0;
-    (*entry)->has_more_copies = false;
-    (*entry)->is_marked = false;
+    if (before == NULL || !gb_slice_equal(gb_record_value(before), gb_record_value(record))) {
+        (*entry)->short_since = GB_NO_TIME;
+        (*entry)->copy_count = 0;
+        (*entry)->has_more_copies = false;
+        (*entry)->is_obsolete = false;
+        (*entry)->is_marked = false;
+        (*entry)->ends_at = 0;
+    }
     if (before == NULL) {
         insert(table, *entry);
     }

@@ -29,14 +29,22 @@ static bool is_out_of_room(int status)
     return gb_is_disk_full(status) || status == -EFBIG;
 }
 
-/* Without a seal, a later load cannot tell damage from a torn write, so failing is harmless. */
+/* Records that all entries are on the disk. Without that, a later load only takes damage of the
+ * latest ones for a torn write, so this needs no sync and may fail. */
 static void job_seal(gb_store *store, store_journal *journal)
 {
     store_job *job = &journal->job;
+    if (journal->states_length) {
+        uint8_t length[GB_JOURNAL_ENTRY_FIXED_SIZE];
+        gb_journal_encode_length(length, job->journal_size);
+        (void)gb_write_at(journal->fd, GB_JOURNAL_HEADER_SIZE,
+                          gb_slice_make(length, sizeof length));
+    }
     gb_buf seal;
     gb_buf_init(&seal, store->allocator, 64);
     gb_journal_append_seal(&seal, job->journal_size);
-    if (seal.err == GB_OK && gb_write_all(journal->fd, gb_buf_slice(&seal)) == 0) {
+    if (seal.err == GB_OK &&
+        gb_write_at(journal->fd, job->journal_size, gb_buf_slice(&seal)) == 0) {
         job->journal_size += seal.len;
     }
     gb_buf_deinit(&seal);
@@ -69,7 +77,7 @@ static int job_write_entries(gb_store *store, store_journal *journal, bool keeps
     if (status != 0) {
         return status;
     }
-    status = gb_write_all(journal->fd, gb_buf_slice(&job->bytes));
+    status = gb_write_at(journal->fd, job->journal_size, gb_buf_slice(&job->bytes));
     size_t size = status == 0 ? job->bytes.len : 0;
     if (keeps_part && is_out_of_room(status)) {
         size = job_written_size(journal, job);
@@ -116,6 +124,9 @@ static int job_write_deltas(gb_store *store, store_journal *journal, int fd)
     gb_buf chunk;
     gb_buf_init(&chunk, store->allocator, GB_JOURNAL_BUFFER_MAX);
     gb_journal_append_header(&chunk, journal->kind);
+    uint8_t length[GB_JOURNAL_ENTRY_FIXED_SIZE];
+    gb_journal_encode_length(length, GB_JOURNAL_EMPTY_SIZE + job->delta_size);
+    gb_buf_append(&chunk, length, sizeof length);
     int status = 0;
     uint64_t size = 0;
     for (size_t i = 0; i < job->delta_count && status == 0; i++) {
@@ -155,7 +166,7 @@ static int job_rewrite(gb_store *store, store_journal *journal)
     if (!has_room(dir, job->delta_size)) {
         return -ENOSPC;
     }
-    int fd = gb_fd_open(dir, new_name, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC);
+    int fd = gb_fd_open(dir, new_name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
     }
@@ -180,13 +191,11 @@ static int job_rewrite(gb_store *store, store_journal *journal)
     if (gb_os_sync(dir) != 0) {
         return -errno;
     }
-    if (journal->kind == GB_JOURNAL_SHARED) {
-        (void)gb_store_mark_shared(store); /* the next rewrite or start tries again */
-    }
+    gb_store_mark(store, journal->kind);
     return 0;
 }
 
-/* Opens the journal a second time, because `journal->fd` can only append. Returns it or -errno. */
+/* Opens the journal a second time, because `journal->fd` cannot read. Returns it or -errno. */
 static int journal_reopen(const gb_store *store, const store_journal *journal)
 {
     int fd = gb_fd_open(store->directory.fd, gb_journal_name(journal->kind), O_RDWR | O_CLOEXEC);
@@ -309,6 +318,10 @@ static void job_append_own(gb_store *store, store_journal *journal, int rewrite_
 static void job_write_in_place(gb_store *store, store_journal *journal, int rewrite_status)
 {
     store_job *job = &journal->job;
+    if (journal->kind == GB_JOURNAL_SHARED && journal->is_damaged) {
+        job->status = rewrite_status; /* any write would make the file look whole */
+        return;
+    }
     int status = journal->has_gap && job->is_rewrite ? job_compact(store, journal) : 0;
     if (journal->has_gap) {
         job->status = status != 0 ? status : rewrite_status;
@@ -352,7 +365,7 @@ void gb_store_job_run(void *user)
 static bool wants_rewrite(const gb_store *store, const store_journal *journal)
 {
     return store->engine != NULL &&
-           (journal->is_behind || journal->has_gap || journal->should_shrink ||
+           (journal->is_behind || journal->has_gap || journal->should_rewrite ||
             journal->size >= journal->compact_at);
 }
 
@@ -378,7 +391,7 @@ static void job_prepare(gb_store *store, store_journal *journal)
     job->is_retry = journal->status != 0;
     job->was_behind = journal->is_behind;
     journal->is_behind = false;
-    journal->should_shrink = false;
+    journal->should_rewrite = false;
     job->bytes = journal->buffer;
     gb_buf_init(&journal->buffer, store->allocator, GB_JOURNAL_BUFFER_MAX);
     gb_buf_init(&job->ids, store->allocator, SMALL_FILE_SIZE_MAX);
@@ -453,6 +466,8 @@ static void job_finish(gb_store *store, store_journal *journal)
     journal->size = job->journal_size;
     if (job->new_fd >= 0) {
         journal->fd = job->new_fd;
+        journal->states_length = true;
+        journal->is_damaged = false;
         store_plan_compaction(journal, journal->size);
         /* After a crash the former one might be there. */
         journal->is_behind = journal->is_behind || job->status != 0;

@@ -146,14 +146,6 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     if (mistake != NULL) {
         return gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
     }
-    gb_slice comment = gb_text_trim(rest);
-    comment = gb_text_skip(comment, gb_text_has_prefix(comment, "#") ? 1 : comment.len);
-    if (origin != GB_TOKENS_OF_CLIENT &&
-        gb_text_equal_folded(gb_text_take_word(&comment), "read-only")) {
-        return gb_err_info_set(
-            info, GB_ETLS, 0, "line %u has its role only in a comment; write the role before the #",
-            number);
-    }
     gb_slice role = gb_text_take_word(&rest);
     bool is_read_only = gb_text_equal_folded(role, "read-only");
     if ((role.len > 0 && !is_read_only && !gb_text_equal_folded(role, "read-write")) ||
@@ -178,18 +170,55 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     return GB_OK;
 }
 
+/* The roles that a comment line gives the next tokens. A disabled token's role is its own. */
+static unsigned heading_roles(gb_slice line)
+{
+    gb_slice rest = gb_text_trim(line);
+    rest = gb_text_skip(rest, rest.len > 0 ? 1 : 0);
+    gb_slice word = gb_text_take_word(&rest);
+    bool is_token = word.len >= GB_TOKEN_SIZE_MIN && gb_token_looks_generated(word);
+    return is_token ? 0 : gb_token_comment_roles(line);
+}
+
+/* Refuses a token that would write although a comment says otherwise. `rest` follows the token.
+ * A comment above it that names both roles only explains the format. */
+static gb_err check_comments(gb_slice rest, unsigned roles_above, unsigned number,
+                             gb_err_info *info)
+{
+    unsigned roles = gb_token_comment_roles(rest);
+    bool seems_read_only =
+        roles == 0 ? roles_above == GB_COMMENT_READ_ONLY : (roles & GB_COMMENT_READ_ONLY) != 0;
+    if (!seems_read_only || gb_text_take_word(&rest).len > 0) {
+        return GB_OK;
+    }
+    return gb_err_info_set(info, GB_ETLS, 0,
+                           "line %u has its role only in a comment%s; write read-only or "
+                           "read-write directly after the token",
+                           number, roles == 0 ? " above it" : "");
+}
+
 static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *items,
                            gb_err_info *info)
 {
     gb_tokens earlier = {.items = items};
+    unsigned roles_above = 0; /* of the heading of this run of tokens */
+    bool follows_token = false;
     gb_lines lines = gb_lines_make(text);
     for (gb_slice line; gb_lines_next(&lines, &line);) {
-        gb_slice word = gb_text_take_word(&line);
+        gb_slice rest = line;
+        gb_slice word = gb_text_take_word(&rest);
         if (word.len == 0) {
+            unsigned roles = heading_roles(line);
+            roles_above = roles != 0 || follows_token ? roles : roles_above;
+            follows_token = false;
             continue;
         }
         gb_token *token = &items[earlier.count];
-        gb_err err = parse_token(word, line, lines.number, origin, token, info);
+        gb_err err = parse_token(word, rest, lines.number, origin, token, info);
+        if (err == GB_OK && origin != GB_TOKENS_OF_CLIENT) {
+            err = check_comments(rest, roles_above, lines.number, info);
+        }
+        follows_token = true;
         if (err != GB_OK) {
             return err;
         }

@@ -47,6 +47,14 @@ gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count
  * False in a named cluster, and until the node has met a member. */
 bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 
+#define GB_BRIDGE_IDENTITY_SIZE 64
+/* For a simulated data directory: writes the cluster ids to store, and returns their size. */
+size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);
+/* Takes them back, with the stored addresses of members. Call it after gb_engine_restore_shared
+ * and before gb_engine_join. Malformed ids count as none. */
+void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
+                                uint32_t count);
+
 /* Describes the problem code with this index, without `detail` and `since_ms`. Its texts are
  * static. False beyond the last code. */
 bool gb_bridge_problem_kind(size_t index, gb_problem *out);

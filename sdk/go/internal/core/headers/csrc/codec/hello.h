@@ -14,11 +14,17 @@
 /* The node may omit I-HAVE on a link, except between an empty GRAFT and an empty PRUNE. */
 #define GB_FEATURE_QUIET_LINKS UINT64_C(0x40)
 
+#define GB_IDENTITY_FORMER_SIZE_MAX 512u
+
 typedef struct gb_identity {
     bool is_present; /* set by decoding: the frame has these fields */
     bool is_to_seed; /* HELLO: the sender dialled a configured seed, not a remembered address */
+    /* The sender, or a member that it has met, restored shared values together with ids. */
+    bool is_guarded;
+    bool is_new; /* the sender's cluster is just forming, or has no shared values */
     gb_cluster_ids ids;
     gb_slice expected; /* HELLO: the name of the member that the sender looks for; may be empty */
+    gb_slice former;   /* if guarded and to a seed: be32 hashes that identify its former members */
 } gb_identity;
 
 /* Appends the fields to the HELLO or WELCOME that starts at offset `start` of `out` and ends it.

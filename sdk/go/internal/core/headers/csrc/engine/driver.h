@@ -19,8 +19,16 @@ void gb_engine_set_strict_scope(gb_engine *engine, uint32_t scope);
 
 /* The ids of an unnamed cluster, lent. Empty for a named one, and until a member is met. */
 const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *engine);
-/* Call before joining, with the ids that an earlier process stored. */
-void gb_engine_restore_cluster_ids(gb_engine *engine, const gb_cluster_ids *ids);
+/* The same, except that a cluster of one with shared values has an id for its directory. They
+ * replace the stored ids, unless they are empty. */
+gb_cluster_ids gb_engine_ids_to_store(const gb_engine *engine);
+/* For a node with a data directory, with the stored ids and member addresses. Call it after
+ * restoring the shared values, and before joining. */
+void gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
+                                const gb_address *addresses, uint32_t count);
+/* If a connection was refused since the last call because of another cluster's data directory,
+ * gives the peer's name or host. */
+bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
 /* See gb_node_join_stored. */
 void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *stored,
                            uint32_t count);

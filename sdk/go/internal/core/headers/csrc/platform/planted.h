@@ -36,6 +36,14 @@ enum {
     GB_PLANTED_CONFIG_NOT_HELD = 12,
     /* A leave ends after any two acknowledgements, even from nodes that are leaving too. */
     GB_PLANTED_LEAVE_SWALLOWED = 13,
+    /* A shared value ends for all members when one node's wall clock says so after a restart. */
+    GB_PLANTED_STORED_EXPIRY_TRUSTED = 14,
+    /* Every stamp is raised above the purged deletions, however far ahead those are. */
+    GB_PLANTED_PURGE_SPREADS_CLOCK = 15,
+    /* A purge removes the writes that its node lacks. */
+    GB_PLANTED_PURGE_WITHOUT_PROOF = 16,
+    /* A departed member's copies of shared values stay until it is reaped. */
+    GB_PLANTED_DEPARTED_COPIES_KEPT = 17,
 };
 
 #ifdef GB_PLANTED_BUGS

@@ -161,6 +161,10 @@ gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max);
  * that leaves in pieces needs the tombstones behind its place. Only a lane that is replaced as a
  * whole takes its new floor. */
 void gb_map_hold_floors(gb_map *map, bool are_held);
+/* Removes the tombstones and the selected records from another participant's lane, and reports
+ * those as deleted. The floor rises to the version. False: floors are held, and nothing changed. */
+bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
+                         bool (*is_selected)(const gb_record *record));
 
 /* ---- Own changes that wait for a version (waiting.c) ------------------------------------------
  */

@@ -121,6 +121,9 @@ typedef struct gb_engine_options {
 /* join_flags: report a restart in one GB_CHANGE_RESTARTED, which has the new address and tags. The
  * host's own detector learns of the generation earlier, from a provisional GB_CHANGE_UPDATED. */
 #define GB_JOIN_LATE_RESTARTS 0x02u
+/* join_flags: a node that starts a cluster may be a restarted seed. It is not synced until a former
+ * member has found it, or has had just under 3 s to do so. */
+#define GB_JOIN_AWAITS_FORMER_MEMBERS 0x04u
 
 /* Errors: GB_EINVAL (with a sentence in `info`), GB_ENAME, GB_ENOMEM. On error `out` is unchanged.
  */

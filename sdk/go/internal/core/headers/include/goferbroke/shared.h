@@ -94,13 +94,18 @@ typedef struct gb_shared_stats {
 GB_EXTERN gb_err gb_engine_read_shared(const gb_engine *engine, gb_shared_stats *out);
 
 /* For a host that stores shared values: visits all that it must keep, as opaque deltas. They
- * include deletions and the records of purges. `ttl_ms` is the time that is left. Slices are lent
- * for the call. `visit` returns false to stop. */
+ * include deletions and the records of purges. `ttl_ms` is the time that is left, and `version` the
+ * most milliseconds that can be left, whatever the clocks say. Slices are lent for the call.
+ * `visit` returns false to stop. */
 GB_EXTERN void gb_engine_save_shared(const gb_engine *engine, gb_time_us now,
                                      bool (*visit)(void *user, const gb_delta *delta), void *user);
 /* Merges such a delta, before gb_engine_join. Order, duplicates and outdated deltas do not matter.
  * Reduce `ttl_ms` by the time that has passed. If that uses it up, set `has_expired`: the delta
- * must still be restored, because it counts as a deletion.
+ * must still be restored, because it counts as a deletion. Pass `version` unchanged: until that
+ * much time has passed, a wrong wall clock can only hide the value, and a running member's copy
+ * shows it again. With `version` 0, the expiry is final for all members.
+ * If some stored deltas were lost, also leave out those whose whole group is GB_GROUP_SHARED. They
+ * may say that a value was replaced by one that is missing.
  * Errors: GB_EMALFORMED, GB_EKEYS, GB_EINVAL (the engine keeps no shared values), GB_ENOMEM. */
 GB_EXTERN gb_err gb_engine_restore_shared(gb_engine *engine, gb_time_us now, const gb_delta *delta,
                                           bool has_expired);

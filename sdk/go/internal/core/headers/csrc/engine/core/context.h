@@ -32,6 +32,7 @@
 /* The value of the membership lane in which a node publishes the cluster ids that it has merged. */
 #define ENGINE_IDS_GROUP "cluster"
 #define ENGINE_IDS_KEY "ids"
+#define ENGINE_FORMER_MAX 64u
 
 typedef struct gb_link_place {
     uint64_t id;
@@ -146,6 +147,7 @@ struct gb_engine {
         bool should_leave;    /* the engine leaves by itself afterwards, and not its driver */
         bool has_no_handlers; /* the host will answer no more calls */
         gb_time_us deadline;
+        gb_time_us seeds_dialled_at; /* session/last_holder.c; GB_NO_TIME: none was */
     } drain;
     bool is_leaving;
     bool is_stopping; /* stop after the present event */
@@ -178,10 +180,17 @@ struct gb_engine {
     } authorizer;
     uint32_t strict_scope; /* session/scope.c: the GB_SCOPE_… that members must have; 0: any */
 
-    /* session/identity.c */
+    /* session/identity.c, directory_guard.c */
     struct {
         gb_cluster_ids ids;
         bool was_restored; /* the data directory had ids */
+        bool has_directory;
+        bool has_stored_values; /* it had shared values, with or without ids */
+        bool is_guarded;        /* see gb_identity */
+        bool has_met_values; /* a member's cluster had shared values, which may still be coming */
+        uint32_t former_count;
+        uint32_t former[ENGINE_FORMER_MAX]; /* hashes of the stored addresses */
+        char refused[GB_NAME_SIZE_MAX + 1]; /* see gb_engine_take_foreign_peer */
     } identity;
 
     /* membership/self.c */
@@ -324,6 +333,8 @@ struct gb_engine {
     /* messaging/sync.c */
     struct {
         bool is_synced;
+        bool awaits_former;         /* GB_JOIN_AWAITS_FORMER_MEMBERS */
+        gb_time_us former_until;    /* the end of that wait; 0: there is none */
         uint32_t awaited_members;   /* MinimumMembers; 0 once so many were alive together */
         struct gb_sync_goal *goals; /* by slot */
         uint32_t goal_count;
@@ -338,7 +349,6 @@ struct gb_engine {
         _Atomic(struct gb_shared_values *) values; /* NULL until the first one */
         bool is_kept;                              /* otherwise the engine only relays them */
         bool is_used;          /* it keeps them and has seen one, so system lanes are pushed */
-        bool was_pull_cut;     /* of a system lane, since shared/completeness.c last looked */
         atomic_bool is_synced; /* the latest result of sync_check, for other threads */
         uint64_t clock_offset; /* from `now` to the wall clock, modulo 2^64 */
         void (*observer)(void *user, const gb_record *record);

@@ -8,6 +8,13 @@
 #include "codec/hello.h"
 #include "engine/core/link.h"
 
+#define FOREIGN_CLUSTER_TEXT "the address now belongs to another unnamed cluster"
+/* Diallers recognise both texts, so they are part of the protocol. */
+#define FOREIGN_DIRECTORY_TEXT                                                                     \
+    "one of the two nodes has shared values from another cluster's data directory; empty the "     \
+    "directory of the node that was moved, or remove its files cluster-id and addresses to "       \
+    "merge the values"
+
 /* Offers GB_FEATURE_CLUSTER_ID if the cluster is unnamed. */
 void identity_init(gb_engine *e);
 
@@ -21,6 +28,12 @@ gb_err identity_decode(const gb_engine *e, gb_slice payload, gb_identity *out);
 
 /* Whether a member's HELLO must be refused because it may come from another cluster. */
 bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs);
+
+/* Whether it must be refused although it is to a seed; see directory_guard.h. Notes the peer. */
+bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb_identity *theirs);
+
+/* Notes a REJECT for that cause, and improves the text of an earlier release. */
+void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice);
 
 /* Whether the WELCOME on a dialled link, of a member or a probe, comes from another cluster. */
 bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_hello *hello,

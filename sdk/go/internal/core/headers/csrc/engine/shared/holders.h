@@ -25,6 +25,13 @@ void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry
 gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table);
 /* The number of other holders, which may be too low above 2. */
 uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry);
+/* Whether two live members hold it, or this node if no other member can. */
+bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table,
+                           gb_shared_entry *entry);
+/* Whether all other members are suspect or dead. */
+bool gb_holders_is_cut_off(const gb_engine *e);
+/* Errors: as gb_engine_set. */
+gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry);
 /* Publishes the winner now, unless some lane has it. Errors: as gb_engine_set. */
 gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
                               const gb_shared_entry *entry);

@@ -30,7 +30,9 @@ typedef struct gb_shared_entry {
     bool has_more_copies;      /* `copies` was full when one came */
     bool has_own_copy_expired; /* and its tombstone has no holder yet */
 
-    bool is_marked; /* for the table's owner; cleared when the winner changes */
+    bool is_obsolete;   /* the winner is still read, but no longer published */
+    bool is_marked;     /* for the table's owner; cleared when the winner changes */
+    gb_time_us ends_at; /* see lifetime.h; 0: when the record expires */
 } gb_shared_entry;
 
 typedef struct gb_shared_rules {
@@ -60,6 +62,7 @@ typedef struct gb_shared_table {
     gb_time_us waiting_at;
     uint64_t epoch;           /* gb_engine.calls.epoch when the members were last looked at */
     uint64_t candidates_hash; /* of the members that can hold entries, and their zones */
+    bool is_alone;            /* this node is the only one */
     bool has_zones;           /* they are in at least two */
 } gb_shared_table;
 
@@ -86,8 +89,8 @@ bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value);
 /* Ensures that the next new key needs no memory. Errors: GB_EKEYS, GB_ENOMEM. */
 gb_err gb_shared_reserve(gb_shared_table *table);
 /* Makes `record` the winner of its key. `*entry` is that key's entry, or NULL and then gets a new
- * one. A record that is in no lane needs the `hash` of gb_map_key_hash.
- * Errors (nothing changed): as gb_shared_reserve. */
+ * one. A record with the same bytes keeps the state of the entry. A record that is in no lane needs
+ * the `hash` of gb_map_key_hash. Errors (nothing changed): as gb_shared_reserve. */
 gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_record *record);
 /* A walk of `index` may go on after it. */
 void gb_shared_remove(gb_shared_table *table, gb_shared_entry *entry);

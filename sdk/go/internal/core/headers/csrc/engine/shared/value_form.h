@@ -3,21 +3,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* value_form.h: the deltas that carry shared values (docs/WIRE.md).
  *
- * The group "shared/GROUP" has the writes of users. The group "shared/" itself has two kinds of
- * bookkeeping, which purge.h explains: marks and purge records. */
+ * The group "shared/GROUP" has the writes of users. The group "shared/" itself has bookkeeping:
+ * marks (marks.h), purge records (purge.h) and notes (lifetime.c). */
 #ifndef GB_ENGINE_SHARED_VALUE_FORM_H
 #define GB_ENGINE_SHARED_VALUE_FORM_H
 
 #include <goferbroke/shared.h>
 
 #include "engine/shared/stamped.h"
+#include "platform/hash.h"
 #include "state/record.h"
 
 #define GB_SHARED_PREFIX_SIZE (sizeof GB_GROUP_SHARED - 1)
 /* Everything in a delta's value except the user's bytes. */
 #define GB_WRITE_HEADER_SIZE_MAX (GB_STAMPED_HEADER_SIZE + GB_NAME_SIZE_MAX + 1 + 8 + 5 + 10)
-/* Room for the key of a mark or a purge record. */
+/* Room for a key of the bookkeeping. */
 #define GB_WRITE_OWN_KEY_SIZE 32u
+#define GB_MARK_SIZE_MAX 140u
+
+/* In gb_write_id.process: it marks every write that it replaces, which release 0.3 does not. */
+#define GB_PROCESS_MARKS_ALL (UINT64_C(1) << 63)
+/* Likewise: a purged deletion from a wrong clock may have a greater stamp than these writes. */
+#define GB_PROCESS_BELOW_PURGE (UINT64_C(1) << 62)
 
 /* Beside GB_VALUE_… in gb_write.type. */
 enum {
@@ -27,7 +34,7 @@ enum {
 
 /* Identifies a write. */
 typedef struct gb_write_id {
-    uint64_t process; /* its high half is the second of that process's first write */
+    uint64_t process; /* its high half has the two flags, and the time of the first write */
     uint32_t number;  /* counts the writes of the process, from 1 */
 } gb_write_id;
 
@@ -40,6 +47,15 @@ typedef struct gb_write {
     gb_slice value;
 } gb_write;
 
+static inline bool gb_write_id_equal(gb_write_id a, gb_write_id b)
+{
+    return a.process == b.process && a.number == b.number;
+}
+/* Stands for a process in the id of a mark. It sorts before the real ones. */
+static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)
+{
+    return gb_hash_mix(gb_hash_mix(a) + b) >> 2;
+}
 static inline bool gb_is_shared_group(gb_slice group)
 {
     return group.len >= GB_SHARED_PREFIX_SIZE &&
@@ -52,9 +68,9 @@ static inline bool gb_write_is_value(const gb_write *write)
 
 /* The group of the deltas, in `buffer`; empty if `group` is empty or too long. */
 gb_slice gb_shared_group(gb_slice group, uint8_t buffer[GB_GROUP_SIZE_MAX]);
-/* The key of a mark or a purge record, in `buffer`. */
+/* The key of a mark, of a purge record, or of the note of a value, in `buffer`. */
 gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE]);
-/* Checks any record of a shared group, except the value of a purge record. */
+/* Checks any record of a shared group, except the value of a mark or a purge record. */
 bool gb_write_is_valid(const gb_record *record);
 /* For a valid record. The slices point into it. */
 gb_write gb_write_view(const gb_record *record);

@@ -7,6 +7,9 @@
  *   values_write.c  this node's writes, with their stamps and limits
  *   values_read.c   reads, statistics and receipts
  *   value_form.c    the bytes of a write
+ *   lifetime.c      the expiry of restored values
+ *   marks.c         the evidence that writes were replaced
+ *   departed.c      drops the copies of departed members
  *   purge.c         forgets old deletions
  *   completeness.c  whether this node and the cluster have each other's values */
 #ifndef GB_ENGINE_SHARED_VALUES_H
@@ -14,6 +17,8 @@
 
 #include "engine/core/context.h"
 #include "engine/shared/completeness.h"
+#include "engine/shared/departed.h"
+#include "engine/shared/lifetime.h"
 #include "engine/shared/purge.h"
 #include "engine/shared/table.h"
 
@@ -26,6 +31,8 @@
 /* In the version of a receipt on the wire: the other bits are a stamp. */
 #define GB_SHARED_RECEIPT_BIT (UINT64_C(1) << 63)
 
+#define GB_SHARED_FLAG_GROUP "shared"
+
 #define GB_LIMIT_KEYS "Cluster.MaxSharedKeys"
 #define GB_LIMIT_SIZE "Cluster.MaxSharedSize"
 #define GB_LIMIT_TOMBSTONES "Cluster.MaxSharedTombstones"
@@ -35,12 +42,15 @@ typedef struct gb_shared_values {
     bool needs_rescan; /* the table may lack entries that are in the map */
     bool is_restoring;
     gb_completeness completeness;
-    gb_time_us restored_expiry; /* the next end of a restored TTL; GB_NO_TIME: there is none */
+    gb_lifetimes lifetimes;
+    gb_departed departed;
 
     uint64_t key_count;
     uint64_t bytes;
     uint64_t tombstone_count;
+    uint64_t hidden_count;
     uint64_t mark_count;
+    uint64_t lasting_mark_count; /* those that this node's latest purge could not remove */
     /* From the cluster configuration. */
     uint64_t key_limit;
     uint64_t bytes_limit;
@@ -51,11 +61,11 @@ typedef struct gb_shared_values {
     uint32_t purge_count;
     uint64_t purged_until;
     gb_purge_plan plan;
-    gb_time_us purge_waits_since; /* a purge record is in the map only; GB_NO_TIME: none is */
-    bool takes_purges;            /* purge records are merged instead of waiting */
+    bool has_refused_marked; /* a write in the map was replaced, but its key has no entry */
 
-    uint64_t clock;      /* the greatest credible stamp */
-    gb_write_id last_id; /* of this process; number 0: it has not written yet */
+    uint64_t clock; /* the greatest credible stamp */
+    /* Of this process, without and with GB_PROCESS_BELOW_PURGE; number 0: there is none yet. */
+    gb_write_id last_ids[2];
     uint64_t writes;
     uint64_t refused;
 
@@ -98,12 +108,21 @@ void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits);
 void gb_values_hand_over(gb_engine *e);
 /* One of GB_LIMIT_…, by the cluster configuration, else `own` unless it is 0, else its default. */
 uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own);
-/* Notes that this write was replaced. `*mark` (may be NULL) gets the mark's entry, or NULL if a
- * purge record covers the write. Errors: GB_ENOMEM, GB_EKEYS. */
-gb_err gb_values_mark(gb_engine *e, gb_write_id replaced, gb_shared_entry **mark);
+/* A record that is in no lane. Errors: GB_ENOMEM. */
+gb_err gb_values_open_record(const gb_engine *e, const gb_delta *delta, gb_record **out);
+/* As gb_shared_put, and also counts, stores and reports the change. */
+gb_err gb_values_put(gb_engine *e, gb_shared_entry **entry, const gb_record *record);
+/* The same for a mark or a tombstone, whose bytes every node derives by itself. */
+gb_err gb_values_derive(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                        gb_shared_entry *entry);
+/* Removes what purge records name. Without `has_all`, values stay; see completeness.h. */
+void gb_values_remove_obsolete(gb_engine *e, bool has_all);
 
 /* values_write.c. Errors: as gb_engine_set. */
 gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record);
+/* A flag is a key in a member's system lane. */
+gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set);
+bool gb_values_has_flag(const gb_participant *member, const char *group_name, const char *name);
 
 /* values_read.c. Any thread inside a read section, with the errors of gb_engine_get_shared. The
  * record is not referenced. */

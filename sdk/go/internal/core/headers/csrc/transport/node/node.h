@@ -519,6 +519,10 @@ void gb_node_store_generation(gb_node *node, uint64_t generation);
 void gb_node_use_stored_seeds(gb_node *node);
 /* Carries out gb_node_join_stored. Loop thread. */
 void gb_node_dial_stored(gb_node *node, gb_time_us now);
+/* Call after gb_node_restore. */
+void gb_node_restore_identity(gb_node *node);
+/* Writes the cluster ids if they have changed. Loop thread. */
+void gb_node_store_identity(gb_node *node);
 void gb_node_store_addresses(gb_node *node, gb_time_us now);
 
 /* ---- addresses.c: threads of the host.

@@ -45,6 +45,9 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 /* Returns whether a problem may exist. Time alone can end it, so the check must then be repeated.
  */
 bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
+/* The same for the fields of gb_shared_doubts. */
+bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
+                            uint64_t clock_error_us);
 
 /* ---- security.c ------------------------------------------------------------------------------ */
 

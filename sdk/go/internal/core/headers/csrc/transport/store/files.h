@@ -34,6 +34,7 @@ bool gb_directory_overwrite(const gb_directory *directory, const char *name, gb_
 bool gb_is_disk_full(int status);
 /* Write everything. 0 or -errno. */
 int gb_write_all(int fd, gb_slice bytes);
+int gb_write_at(int fd, uint64_t at, gb_slice bytes);
 
 /* `generation`. Decoding errors: GB_ESTORE. */
 void gb_generation_encode(gb_buf *out, uint64_t generation, gb_slice cluster, gb_slice name);

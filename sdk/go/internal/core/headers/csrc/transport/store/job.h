@@ -55,11 +55,14 @@ typedef struct store_journal {
     store_contents incompressible; /* when the latest one found nothing to remove */
     gb_journal_content loaded;
     gb_journal_loss loss;
+    /* These two change only between jobs. */
+    bool states_length; /* false for an earlier release's file until it is rewritten */
+    bool is_damaged;    /* a part was missing at the start, and it has not been rewritten */
     /* loop */
     gb_buf buffer;
     bool is_behind;        /* the journal lacks what no longer waits: only writing it anew helps */
     gb_key_filter omitted; /* the keys for which it is behind */
-    bool should_shrink;    /* a purge has removed keys since the last snapshot */
+    bool should_rewrite;   /* once, if there is room: after a purge, damage or an upgrade */
     uint64_t change_count;
     int status; /* of the latest job, with the small files */
     store_job job;
@@ -112,8 +115,9 @@ static inline uint64_t wall_ms(void)
 /* journal_open.c. Repairs what a crash has left, loads the journal, and opens it for appending.
  * Errors: GB_ESTORE, GB_EIO, GB_ENOMEM. */
 gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_info *info);
-/* Records that the directory has had the file `shared`. Returns 0 or -errno. */
-int gb_store_mark_shared(const gb_store *store);
+/* Records that the directory has had this file, with a seal in it. A failure is ignored, because a
+ * node must run on a full disk, and the next rewrite or start tries again. */
+void gb_store_mark(const gb_store *store, gb_journal_kind kind);
 
 /* snapshot.c. Fills `journal->job.deltas` with all that the journal must hold. Errors: GB_ENOMEM.
  */

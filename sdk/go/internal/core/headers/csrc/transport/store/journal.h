@@ -13,6 +13,11 @@
  * being written when the power went, whichever of its pages came first: the journal ends there, and
  * the rest is cut off. Before a seal it is damage, and refused.
  *
+ * A seal's value type and TTL form a u40: how many bytes of the file are on the disk. The first
+ * entry is a seal that is overwritten after each sync, so a shorter file was cut, and not by a
+ * crash. It lies in one sector with the header. Releases up to 0.3 ignore that number and write 0.
+ * They may have shrunk the file, so a file with one of their seals states no length.
+ *
  * While the journal is compacted in place (compact.h), its header is a gap header: u8 2 or 3, u40
  * start and u40 end of the gap, and the low byte of the CRC-32C of these 11 bytes. The entries are
  * then the file without the gap, which may lie inside an entry. Such a file has no torn end. */
@@ -27,6 +32,8 @@
 #define GB_JOURNAL_HEADER_SIZE 12u
 /* The size of an entry without its group, key and value. */
 #define GB_JOURNAL_ENTRY_FIXED_SIZE 33u
+/* The header and the seal that states the length. */
+#define GB_JOURNAL_EMPTY_SIZE (GB_JOURNAL_HEADER_SIZE + GB_JOURNAL_ENTRY_FIXED_SIZE)
 /* The largest offset that a gap header can hold. */
 #define GB_JOURNAL_GAP_END_MAX ((UINT64_C(1) << 40) - 1)
 
@@ -67,10 +74,12 @@ typedef struct gb_journal_delta {
 typedef struct gb_journal_content {
     gb_journal_delta *deltas; /* in the order of their last change; without expired own ones */
     size_t count;
-    uint64_t size;      /* of the file up to the last whole entry */
-    uint64_t live_size; /* of the entries of `deltas` */
-    uint64_t torn_size; /* bytes after `size` that are to be cut off */
-    bool has_gap;       /* a compaction is unfinished, and nothing may be appended */
+    uint64_t size;        /* of the file up to the last whole entry */
+    uint64_t live_size;   /* of the entries of `deltas` */
+    uint64_t torn_size;   /* bytes after `size` that are to be cut off */
+    uint64_t stated_size; /* the file was cut if this exceeds `size`; 0: it states none */
+    bool has_seal;
+    bool has_gap; /* a compaction is unfinished, and nothing may be appended */
 } gb_journal_content;
 
 /* Bytes that a delta's entry takes. */
@@ -80,6 +89,8 @@ void gb_journal_append_set(gb_buf *out, const gb_record *record, uint64_t expire
 void gb_journal_append_delete(gb_buf *out, gb_slice group, gb_slice key);
 /* `at`: where it will stand in the file. */
 void gb_journal_append_seal(gb_buf *out, uint64_t at);
+/* Encodes the seal that follows the header, and states that `size` bytes are on the disk. */
+void gb_journal_encode_length(uint8_t out[GB_JOURNAL_ENTRY_FIXED_SIZE], uint64_t size);
 
 /* An entry in memory. The slices point into it. */
 typedef struct gb_journal_entry {

@@ -6,6 +6,7 @@
  *   lock        held by flock while a node uses the directory
  *   generation  the last one used, with the names that it belongs to; on disk before it is used
  *   journal     own user deltas (journal.h)
+ *   has-journal empty; shows that `journal` has stated its length, so a bare header is damage
  *   shared      the cluster's shared values (journal.h); absent until there is one
  *   has-shared  empty; shows that `shared` has existed, so that its loss is noticed
  *   addresses   where members were last seen: additional seeds. Hints: a damaged file is warned of
@@ -54,6 +55,9 @@ void gb_store_forget_loaded(gb_store *store);
  * the store's life. */
 const char *gb_store_warning(const gb_store *store);
 gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
+/* Whether a part of the file was missing at the start, and it has not been rewritten since. That
+ * happens as soon as the loop runs. Until then a damaged `shared` takes no other write. */
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
 /* Known addresses, lent; false: no more. */
 bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
 
@@ -90,8 +94,8 @@ bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
 int gb_store_status(const gb_store *store);
 /* Any thread: describes such a result in `info`, and returns GB_OK or GB_ESTORE. */
 gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
-/* Adds these ids to the stored ones, and writes the file if that changes them. */
-void gb_store_add_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
+/* Replaces the stored ids, unless these are empty or the same. */
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
 /* Remember these addresses (encoded with gb_store_encode_address). */
 void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);

@@ -3,8 +3,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pem_text.h: finds the blocks of PEM text as people save it. It needs no OpenSSL.
  *
- * Text between blocks is skipped, but every block must be complete. Error texts give line numbers
- * and never the content. */
+ * Text between blocks is skipped unless it may hold a credential in another format, and every block
+ * must be complete. Error texts give line numbers and never the content. */
 #ifndef GB_TRANSPORT_TLS_PEM_TEXT_H
 #define GB_TRANSPORT_TLS_PEM_TEXT_H
 

@@ -20,4 +20,8 @@ bool gb_token_may_be_chosen(gb_slice word);
  * path or other text that people write. */
 bool gb_token_looks_generated(gb_slice word);
 
+/* The roles that a comment names in any usual spelling, as a sum of these flags. */
+enum { GB_COMMENT_READ_ONLY = 1, GB_COMMENT_READ_WRITE = 2 };
+unsigned gb_token_comment_roles(gb_slice comment);
+
 #endif
