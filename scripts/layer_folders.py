@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The direction of includes and calls between the folders of the engine and of the transport.
+"""The direction of includes and calls between the C layers and between their folders.
 
 This is a part of scripts/layers. It reads the source as text, which clang-format keeps regular
 enough: a function definition starts in column 0 and its opening brace has a line of its own.
@@ -7,11 +7,16 @@ enough: a function definition starts in column 0 and its opening brace has a lin
 import re
 from collections.abc import Iterator, Mapping
 
+# Layers from bottom to top. Only the system layers may use libuv and the operating system.
+SYSTEM_LAYERS = ["runtime", "tls", "net", "store", "client", "monitor", "node", "api"]
+C_LAYERS = ["platform", "placement", "codec", "state", "engine", "detector", *SYSTEM_LAYERS]
+
 # Folders from top to bottom. "" stands for the files directly in the layer's folder. A file may
 # use its own folder and the folders after it.
-ORDER = {
+ORDER = {layer: [""] for layer in C_LAYERS} | {
     "engine": ["", "session", "messaging", "traversal", "membership", "shared", "replication", "overlay", "core"],
-    "transport": ["", "api", "node", "client", "inspect", "metrics", "store", "problems", "handoff", "net", "tls", "loop"],
+    "runtime": ["", "handoff", "loop"],
+    "monitor": ["inspect", "metrics", "problems"],
 }
 
 # The end of a member closes its connections at once, because deferring that would reorder effects.
@@ -27,7 +32,7 @@ Offence = tuple[str, int, str]
 
 
 def place(path: str) -> tuple[str, str] | None:
-    """The layer and the folder of a path below csrc/, or None if that layer has no folders."""
+    """The layer and the folder of a path below csrc/, or None outside the layers."""
     parts = path.split("/")
     if parts[0] not in ORDER:
         return None
@@ -35,10 +40,12 @@ def place(path: str) -> tuple[str, str] | None:
 
 
 def is_above(path: str, layer: str, folder: str) -> bool:
-    """Whether a path below csrc/ is in the same layer as the folder, and higher."""
+    """Whether a path below csrc/ is in a higher layer, or in a higher folder of the same layer."""
     other = place(path)
-    if other is None or other[0] != layer or other[1] not in ORDER[layer]:
+    if other is None or other[1] not in ORDER[other[0]]:
         return False
+    if other[0] != layer:
+        return C_LAYERS.index(other[0]) > C_LAYERS.index(layer)
     return ORDER[layer].index(other[1]) < ORDER[layer].index(folder)
 
 
@@ -60,9 +67,9 @@ def check_folders(sources: Mapping[str, list[str]]) -> Iterator[Offence]:
         allowed = UPCALLS | set(STATIC.findall("\n".join(lines)))
         for number, line in enumerate(lines, 1):
             include = INCLUDE.match(line)
-            if include and is_above(include[1], layer, folder):
-                yield path, number, f"{folder}/ may not include {include[1]}, which is above it"
+            if include and include[1].startswith(f"{layer}/") and is_above(include[1], layer, folder):
+                yield path, number, f"{folder or layer}/ may not include {include[1]}, which is above it"
             for name in re.findall(r"\w+", NOT_A_USE.sub(" ", line)):
                 owner = defined_in.get(name)
                 if owner and name not in allowed and is_above(owner, layer, folder):
-                    yield path, number, f"{folder}/ may not call {name} of {owner}, which is above it"
+                    yield path, number, f"{folder or layer}/ may not call {name} of {owner}, which is above it"

@@ -6,7 +6,7 @@
 
 #include "platform/assert.h"
 #include "platform/bytes.h"
-#include "transport/node/test_hooks.h"
+#include "node/test_hooks.h"
 
 #include <goferbroke/node.h>
 

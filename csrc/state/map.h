@@ -2,7 +2,7 @@
 /* map.h: the cluster map: participants, their lanes, their deltas.
  *
  * One thread, the owner, calls everything here. Beside it, any thread may *read* (functions named
- * gb_map_read_…) inside a read section that the host provides (transport/handoff/epoch.h; a test
+ * gb_map_read_…) inside a read section that the host provides (runtime/handoff/epoch.h; a test
  * without threads needs none): tables and participants are published through atomic pointers, and
  * what was unpublished goes to `reclaim`, which the host may postpone until no reader can see it.
  *

@@ -30,9 +30,12 @@ run_unit() {
 
 unit_programs() { (cd "$c_scratch/$1" && compgen -G 'test_*[a-z]' | grep -v '\.' | sort); }
 
+# The test programs of the layers that use threads, sockets and files. The CMake target system_tests builds them.
+readonly system_tests=(test_runtime test_tls test_net test_store test_monitor test_node test_api)
+
 build_asan() { configure asan -DGB_SANITIZE=address,undefined && cmake --build "$c_scratch/asan"; }
 
-build_tsan() { configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target test_transport; }
+build_tsan() { configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target system_tests; }
 
 # The gate runs the unit tests under the sanitizers, so only a long run builds and runs them once more with this compiler.
 build_user() {
@@ -48,11 +51,11 @@ stage_c-asan() {
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
     local pure process status=0
     build_asan || return 1
-    # The layers below the transport only compute. They use the CPU that the transport's tests leave free while they wait.
-    mapfile -t pure < <(unit_programs asan | grep -vx test_transport)
+    # The layers below runtime only compute. They use the CPU that the other tests leave free while they wait.
+    mapfile -t pure < <(unit_programs asan | grep -vxFf <(printf '%s\n' "${system_tests[@]}"))
     (renice -n 19 -p "$BASHPID" && run_unit asan "${pure[@]}") >"$logs/c-asan-pure.out" 2>&1 &
     process=$!
-    run_unit asan test_transport || status=1
+    run_unit asan "${system_tests[@]}" || status=1
     wait "$process" || status=1
     cat "$logs/c-asan-pure.out"
     return $status
@@ -60,14 +63,14 @@ stage_c-asan() {
 
 stage_c-tsan() {
     build_tsan || return 1
-    run_unit tsan test_transport
+    run_unit tsan "${system_tests[@]}"
 }
 
 # The linker refuses undefined symbols in the shared library, so this also shows that nothing needs OpenSSL.
 check_without_tls() {
     configure without-tls -DGB_TLS=OFF -DCMAKE_BUILD_TYPE=Debug -DCMAKE_DISABLE_FIND_PACKAGE_OpenSSL=ON --no-warn-unused-cli &&
-        cmake --build "$c_scratch/without-tls" --target goferbroke test_transport &&
-        run_unit without-tls "test_transport tls_text."
+        cmake --build "$c_scratch/without-tls" --target goferbroke system_tests &&
+        run_unit without-tls "test_tls tls_text."
 }
 
 # The build that users make, with the system's compiler and generator, its own tests through ctest, and the installed package used

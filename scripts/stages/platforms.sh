@@ -7,11 +7,11 @@
 
 readonly cross_targets=(aarch64-macos x86_64-macos x86_64-linux-musl aarch64-linux-gnu)
 
-# Runs the transport with the fallbacks that csrc/transport/loop/os.c has for systems other than Linux.
+# Runs the system layers with the fallbacks that csrc/runtime/loop/os.c has for systems other than Linux.
 stage_c-portable() {
     configure portable -DGB_SANITIZE=address,undefined -DCMAKE_C_FLAGS=-DGB_PORTABLE &&
-        cmake --build "$c_scratch/portable" --target test_transport &&
-        run_unit portable test_transport
+        cmake --build "$c_scratch/portable" --target system_tests &&
+        run_unit portable "${system_tests[@]:?}"
 }
 
 # copy_library_headers FOLDER: those of libuv, c-ares, ldns and OpenSSL, which suit every 64-bit target. The rest of /usr/include does not.

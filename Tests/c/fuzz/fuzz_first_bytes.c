@@ -7,7 +7,7 @@
 
 #include "goferbroke/frame.h"
 #include "platform/assert.h"
-#include "transport/net/first_bytes.h"
+#include "net/first_bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

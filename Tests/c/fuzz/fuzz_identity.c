@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "platform/assert.h"
-#include "transport/tls/identity.h"
+#include "tls/identity.h"
 
 #define FIELD_SIZE_MAX 24
 

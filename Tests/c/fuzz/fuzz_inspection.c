@@ -8,9 +8,9 @@
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/utf8.h"
-#include "transport/inspect/json_reader.h"
-#include "transport/inspect/json_writer.h"
-#include "transport/inspect/question.h"
+#include "monitor/inspect/json_reader.h"
+#include "monitor/inspect/json_writer.h"
+#include "monitor/inspect/question.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

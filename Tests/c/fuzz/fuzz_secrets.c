@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "platform/assert.h"
-#include "transport/tls/secrets.h"
+#include "tls/secrets.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

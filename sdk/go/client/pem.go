@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// This file reads PEM by the rules of a node (csrc/transport/tls/pem_text.c). encoding/pem alone skips a damaged or
+// This file reads PEM by the rules of a node (csrc/tls/pem_text.c). encoding/pem alone skips a damaged or
 // indented block without an error, which would silently drop a CA.
 
 const (

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* conditions.h: turns facts about a node into problems. Each check observes the conditions that
+ * hold and resolves the others. */
+#ifndef GB_TRANSPORT_PROBLEMS_CONDITIONS_H
+#define GB_TRANSPORT_PROBLEMS_CONDITIONS_H
+
+#include <goferbroke_bridge.h>
+
+#include "monitor/problems/problems.h"
+
+/* Room for "[HOST]:PORT" and a NUL. */
+#define GB_ENDPOINT_TEXT_SIZE (GB_HOST_SIZE_MAX + 9)
+
+/* ---- operation.c ----------------------------------------------------------------------------- */
+
+/* Hashes of the seeds whose latest failure decides the wording of no_seed_answers; 0: none. */
+typedef struct gb_seed_causes {
+    uint64_t misfit;
+    uint64_t leads_back;
+} gb_seed_causes;
+
+/* For GB_EVENT_SEED_FAILED. `is_default`: nobody gave this seed. */
+void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const gb_event *event,
+                           bool is_default);
+/* For GB_EVENT_LIMIT, which also carries I/O errors. */
+void gb_check_limit(gb_problems *problems, const gb_event *event);
+/* For GB_EVENT_LINK_STALLED. */
+void gb_check_stall(gb_problems *problems, const gb_event *event);
+/* `result` is that of the latest write to the data directory. */
+void gb_check_storage(gb_problems *problems, const gb_err_info *result);
+/* `awaited` is 0 once the node has seen enough members. */
+void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
+/* Call once a second while gb_is_held_back. */
+void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats);
+
+static inline bool gb_is_held_back(const gb_engine_stats *stats)
+{
+    return stats->is_pacing && stats->pending_count > 0;
+}
+
+/* ---- shared.c -------------------------------------------------------------------------------- */
+
+/* Returns whether a problem may exist. Time alone can end it, so the check must then be repeated.
+ */
+bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
+/* The same for the fields of gb_shared_doubts. */
+bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
+                            uint64_t clock_error_us);
+
+/* ---- security.c ------------------------------------------------------------------------------ */
+
+/* Each address is NULL unless other machines can reach that port. */
+void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
+                       const char *gossip_address, const char *client_address);
+/* Checks certificates and revocation lists at the wall clock's `second`. Returns the next second at
+ * which the result changes; INT64_MAX: never. */
+int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,
+                             const gb_revocation_status *lists, int64_t second);
+
+/* ---- network.c. A type is a GB_BRIDGE_NETWORK_…, and UNDEFINED accepts every address. ---------
+ */
+
+void gb_check_own_addresses(gb_problems *problems, const gb_network_status *status,
+                            uint32_t own_type, uint32_t cluster_type);
+void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
+                               uint32_t type);
+/* Describes how the advertised addresses contradict `type`. Returns false if they fit. */
+bool gb_describe_own_mismatch(const gb_network_status *status, uint32_t type, char *out,
+                              size_t capacity);
+
+#endif

@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kinds.c: see kinds.h. Advice names the setting first, because a library has no flags. */
+#include "monitor/problems/kinds.h"
+
+#include <goferbroke_bridge.h>
+
+#include <string.h>
+
+#define SECONDS(count) ((count)*UINT64_C(1000000))
+
+static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
+    [GB_PROBLEM_NO_SEED_ANSWERS] =
+        {
+            .code = "no_seed_answers",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "cannot join the cluster: no seed answers",
+            .advice = "check that a seed is running, that its address and port are reachable from "
+                      "this host, and that it has matching TLS settings",
+            .delay_us = SECONDS(5),
+        },
+    /* A seed does answer, but it or this node refuses the other's address. */
+    [GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK] =
+        {
+            .code = "no_seed_answers",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "cannot join the cluster: a seed answers, but an address does not fit the "
+                       "network type",
+            .advice = "set AdvertiseAddresses (--advertise) to an address that fits, or restart "
+                      "the node that refuses it without Cluster.StrictNetworkType",
+            .delay_us = SECONDS(5),
+        },
+    /* This node itself answers at a seed that is not its own address. */
+    [GB_PROBLEM_SEED_LEADS_BACK] =
+        {
+            .code = "no_seed_answers",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "cannot join the cluster: a seed leads back to this node",
+            .advice = "add a seed that reaches another member, or set IsSeed (--mode seed) if this "
+                      "node is to start the cluster",
+            .delay_us = SECONDS(5),
+        },
+    [GB_PROBLEM_TOO_FEW_MEMBERS] =
+        {
+            .code = "too_few_members",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node is not ready because it has not seen enough members",
+            .advice = "start the other nodes and check their seeds, or restart this node with a "
+                      "lower MinimumMembers",
+            .delay_us = SECONDS(10),
+        },
+    [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
+        {
+            .code = "foreign_data_directory",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "shared values from another cluster's data directory keep this node and a "
+                       "peer apart",
+            .advice = "stop the node that was moved and empty its data directory, or remove the "
+                      "files cluster-id and addresses there to merge the values",
+            .quiet_us = SECONDS(60),
+        },
+    [GB_PROBLEM_DATA_DIRECTORY_FULL] =
+        {
+            .code = "data_directory_full",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "the disk is full; some changes are in memory only",
+            .advice = "free disk space or delete large values before you stop this node",
+        },
+    [GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE] =
+        {
+            .code = "data_directory_unwritable",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "disk writes are failing; some changes are in memory only",
+            .advice =
+                "check the directory's permissions and its file system before you stop this node",
+        },
+    [GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "some or all of this node's stored values may be lost",
+            .advice = "set this node's values again, or stop it and restore the journal",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_STORED_FILE_IGNORED] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a damaged file was ignored",
+            .advice = "check the disk, and that this node has rejoined its cluster",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_SHARED_FILE_LOST] =
+        {
+            .code = "data_directory_incomplete",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the data directory had lost some or all of its shared values",
+            .advice = "other members send them again; if none has them, stop this node and restore "
+                      "the file \"shared\"",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_SHARED_CLOCK_SKEW] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a shared value is dated in the future, so its writer's clock or this "
+                       "node's clock is wrong",
+            .advice = "synchronize the clocks of both machines; until then, the faster clock wins "
+                      "concurrent writes",
+        },
+    [GB_PROBLEM_STORED_EXPIRY_EARLY] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "stored shared values expired earlier than another member's copies, so a "
+                       "clock is or was wrong",
+            .advice = "check that the clock is set before the node starts; the values were kept",
+            .quiet_us = SECONDS(3600),
+        },
+    [GB_PROBLEM_SHARED_VALUES_OUTDATED] =
+        {
+            .code = "shared_values_outdated",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node still shows shared values that were deleted or replaced, because "
+                       "it lacks writes that another member may have",
+            .advice = "bring the dead members back, or remove them with gofer forget",
+            .delay_us = SECONDS(60),
+        },
+    [GB_PROBLEM_SHARED_NEAR_LIMIT] =
+        {
+            .code = "shared_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the shared values are near a limit, beyond which writes are refused",
+            .advice = "delete shared values, or raise the limit in the cluster configuration",
+        },
+    /* Some refusals are repeated only once a minute, so a shorter quiet time would flap. */
+    [GB_PROBLEM_LIMIT_REACHED] =
+        {
+            .code = "limit_reached",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "limit reached",
+            .advice = "reduce the number of connections, members or keys, or raise the limit in "
+                      "the cluster configuration",
+            .quiet_us = SECONDS(120),
+        },
+    /* Flow control switches on and off under a steady overload, so a short gap is not an end. */
+    [GB_PROBLEM_SUSTAINED_PACING] =
+        {
+            .code = "sustained_pacing",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "changes are set faster than the cluster can replicate them",
+            .advice = "set fewer or smaller values, or look for a slow member or network link",
+            .delay_us = SECONDS(30),
+            .quiet_us = SECONDS(5),
+        },
+    [GB_PROBLEM_GOSSIP_NOT_ENCRYPTED] =
+        {
+            .code = "gossip_not_encrypted",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the gossip port accepts plain TCP, so any host that reaches it can join, "
+                       "read and write",
+            .advice =
+                "give every node a shared key (TLS.ClusterKeyFile, from gofer keygen) or a "
+                "certificate (TLS.CertFile, from gofer cert), and move to the TLS mode require",
+        },
+    [GB_PROBLEM_CLIENT_PORT_OPEN] =
+        {
+            .code = "client_port_open",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the client port needs no authentication, so any host that reaches it can "
+                       "control this node",
+            .advice = "set ClientTokenFile (--client-token-file), move to the TLS mode require, or "
+                      "turn the client port off",
+        },
+    [GB_PROBLEM_CLIENT_TOKEN_NOT_ENCRYPTED] =
+        {
+            .code = "client_token_not_encrypted",
+            .severity = GB_SEVERITY_WARNING,
+            .message =
+                "the client port accepts tokens without TLS, so they can be read on the network",
+            .advice = "give this node a certificate (TLS.CertFile, from gofer cert) and move to "
+                      "the TLS mode require",
+        },
+    [GB_PROBLEM_TLS_RELOAD_FAILED] =
+        {
+            .code = "tls_reload_failed",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "new credentials or security settings were refused; the previous ones stay "
+                       "in force",
+            .advice = "correct the files or settings before you restart this node; it reloads "
+                      "files by itself, and gofer node reloads settings on SIGHUP",
+        },
+    [GB_PROBLEM_CERTIFICATE_EXPIRING] =
+        {
+            .code = "certificate_expiring",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a certificate expires soon",
+            .advice = "renew it and replace the files; the node reloads them without a restart",
+        },
+    [GB_PROBLEM_CERTIFICATE_EXPIRED] =
+        {
+            .code = "certificate_expired",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "a certificate has expired, so TLS connections that depend on it fail",
+            .advice = "renew it and replace the files, or correct this machine's clock",
+        },
+    [GB_PROBLEM_REVOCATION_LIST_UNMATCHED] =
+        {
+            .code = "revocation_list_unmatched",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "no revocation list is from a CA that this node knows, so the file may "
+                       "revoke nothing",
+            .advice = "add the current CA's list to the CRL file, or add the intermediate CA that "
+                      "signed the list to the CA file",
+        },
+    [GB_PROBLEM_REVOCATION_LIST_OUTDATED] =
+        {
+            .code = "revocation_list_outdated",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a revocation list is outdated; it still applies, but later revocations are "
+                       "unknown here",
+            .advice = "get the current list from the CA and replace the file of TLS.CRLFile "
+                      "(--tls-crl); the node reloads it without a restart",
+        },
+    [GB_PROBLEM_TLS_FILES_UNUSABLE] =
+        {
+            .code = "tls_files_unusable",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the configured certificate files cannot be used; running without TLS",
+            .advice = "correct Internal.CACertFilePath, Internal.CertFilePath and "
+                      "Internal.KeyFilePath and send SIGHUP, or remove these keys",
+        },
+    [GB_PROBLEM_ADDRESS_LOOPBACK] =
+        {
+            .code = "advertised_address_loopback",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node advertises a loopback address, which other machines cannot dial",
+            .advice = "set Host (--node-ip) or AdvertiseAddresses (--advertise) to a reachable "
+                      "address, or correct the name in /etc/hosts",
+        },
+    [GB_PROBLEM_ADDRESS_LOST] =
+        {
+            .code = "advertised_address_lost",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "an address of this node is no longer assigned to this host",
+            .advice = "restore the address, or restart the node with the host's new address",
+        },
+    [GB_PROBLEM_ADDRESS_UNREACHABLE] =
+        {
+            .code = "advertised_address_unreachable",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "other members cannot dial this node",
+            .advice = "open or forward the gossip port, correct AdvertiseAddresses (--advertise), "
+                      "or use the network type DYNAMIC behind NAT",
+            .delay_us = SECONDS(15),
+        },
+    /* A wildcard needs no failed dial as evidence, so there is no delay. */
+    [GB_PROBLEM_ADDRESS_WILDCARD] =
+        {
+            .code = "advertised_address_unreachable",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node advertises a wildcard address, which other machines cannot dial",
+            .advice = "set AdvertiseAddresses (--advertise) to an address that they can reach, or "
+                      "omit it and set Host (--node-ip) to the wildcard",
+        },
+    [GB_PROBLEM_NETWORK_TYPE_MISMATCH] =
+        {
+            .code = "network_type_mismatch",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "an advertised address does not fit the network type",
+            .advice = "set AdvertiseAddresses (--advertise) to an address that fits; the type is "
+                      "the cluster's and cannot change while the cluster runs, so to allow any "
+                      "address, stop all nodes and start each with Cluster.ClusterNetworkType "
+                      "(--cluster-network) DYNAMIC",
+        },
+    [GB_PROBLEM_LINK_STALLS] =
+        {
+            .code = "link_stalls",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "links to a member stall after they open",
+            .advice = "check the MTU on the path to that member: allow ICMP, clamp the TCP MSS, or "
+                      "lower the interface's MTU",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_DISCOVERY_FAILED] =
+        {
+            .code = "discovery_failed",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "cannot discover seeds; any addresses found earlier stay in use",
+            .advice = "correct the file or the command; it must give addresses that are separated "
+                      "by white space or commas",
+        },
+};
+
+const gb_problem_kind *gb_problem_kind_of(gb_problem_id id)
+{
+    return &kinds[id];
+}
+
+const gb_problem_kind *gb_problem_kind_find(const char *code)
+{
+    for (size_t i = 0; i < GB_PROBLEM_CODE_COUNT; i++) {
+        if (strcmp(kinds[i].code, code) == 0) {
+            return &kinds[i];
+        }
+    }
+    return NULL;
+}
+
+bool gb_bridge_problem_kind(size_t index, gb_problem *out)
+{
+    if (index >= GB_PROBLEM_CODE_COUNT) {
+        return false;
+    }
+    *out = (gb_problem){
+        .code = gb_slice_from_str(kinds[index].code),
+        .message = gb_slice_from_str(kinds[index].message),
+        .advice = gb_slice_from_str(kinds[index].advice),
+        .severity = kinds[index].severity,
+    };
+    return true;
+}

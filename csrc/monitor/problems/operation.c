@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* operation.c: problems of joining, the data directory, limits, pacing and links. */
+#include "monitor/problems/conditions.h"
+
+#include "platform/hash.h"
+#include "net/address.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+/* The arguments of "%.*s". */
+#define SHOWN(slice) (int)(slice).len, (slice).len > 0 ? (const char *)(slice).base : ""
+
+static void note_cause(uint64_t *cause, uint64_t seed, bool applies)
+{
+    if (applies || *cause == seed) {
+        *cause = applies ? seed : 0;
+    }
+}
+
+void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const gb_event *event,
+                           bool is_default)
+{
+    uint64_t seed = gb_hash_bytes(event->port, event->host) | 1;
+    note_cause(&causes->misfit, seed, event->code == GB_EREJECTED_NETWORK);
+    note_cause(&causes->leads_back, seed, event->code == GB_EREJECTED_SELF);
+    char host[GB_HOST_SIZE_MAX + 1];
+    char address[GB_ENDPOINT_TEXT_SIZE];
+    char attempt[1024];
+    (void)snprintf(host, sizeof host, "%.*s", SHOWN(event->host));
+    gb_address_text(host, event->port, address, sizeof address);
+    (void)snprintf(attempt, sizeof attempt, "%s: %.*s%s%s", address, SHOWN(event->text),
+                   event->code == GB_ETLS
+                       ? "; give both nodes the same TLS.ClusterKeyFile (--cluster-key-file) or "
+                         "TLS.CAFile (--tls-ca), and compare their TLS.Mode (--tls-mode)"
+                       : "",
+                   is_default ? "; this address is the default when no seed is given" : "");
+    gb_problems_note_joining(problems,
+                             causes->misfit != 0       ? GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK
+                             : causes->leads_back != 0 ? GB_PROBLEM_SEED_LEADS_BACK
+                                                       : GB_PROBLEM_NO_SEED_ANSWERS,
+                             attempt);
+}
+
+void gb_check_limit(gb_problems *problems, const gb_event *event)
+{
+    if (event->code == GB_ESTORE || event->code == GB_EIO || event->code == GB_EACCES) {
+        return;
+    }
+    gb_slice reason =
+        event->text.len > 0 ? event->text : gb_slice_from_str(gb_strerror(event->code));
+    bool has_member = event->name.len > 0;
+    char detail[1024];
+    (void)snprintf(detail, sizeof detail, "%s%.*s%s%.*s", has_member ? "member " : "",
+                   SHOWN(event->name), has_member ? ": " : "", SHOWN(reason));
+    gb_problems_observe(problems, GB_PROBLEM_LIMIT_REACHED, gb_err_name(event->code), detail);
+}
+
+void gb_check_stall(gb_problems *problems, const gb_event *event)
+{
+    char member[GB_NAME_SIZE_MAX + 1];
+    char detail[sizeof member + 64];
+    (void)snprintf(member, sizeof member, "%.*s", SHOWN(event->name));
+    (void)snprintf(detail, sizeof detail, "member %s, stalls in a row: %" PRIu64, member,
+                   event->count);
+    gb_problems_observe(problems, GB_PROBLEM_LINK_STALLS, member, detail);
+}
+
+void gb_check_storage(gb_problems *problems, const gb_err_info *result)
+{
+    bool is_full = result->system_code == -ENOSPC || result->system_code == -EDQUOT;
+    const char *detail = result->code != GB_OK ? result->text : NULL;
+    gb_problems_set(problems, GB_PROBLEM_DATA_DIRECTORY_FULL, "", is_full ? detail : NULL);
+    gb_problems_set(problems, GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE, "", is_full ? NULL : detail);
+}
+
+void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited)
+{
+    char detail[64];
+    (void)snprintf(detail, sizeof detail, "%" PRIu32 " of %" PRIu32 " members are alive", alive,
+                   awaited);
+    gb_problems_set(problems, GB_PROBLEM_TOO_FEW_MEMBERS, "", alive < awaited ? detail : NULL);
+}
+
+void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats)
+{
+    if (gb_is_held_back(stats)) {
+        char detail[96];
+        (void)snprintf(detail, sizeof detail,
+                       "%" PRIu32 " changes are waiting; %" PRIu64 " are sent each second",
+                       stats->pending_count, (stats->tau_micro + 500000) / 1000000);
+        gb_problems_observe(problems, GB_PROBLEM_SUSTAINED_PACING, "", detail);
+    }
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* shared.c: problems of shared values. */
+#include "monitor/problems/conditions.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* They differ, so that a use that hovers around one of them is one problem. */
+#define BEGIN_PERCENT 90
+#define END_PERCENT 85
+
+static bool check_limit(gb_problems *problems, const char *setting, uint64_t used, uint64_t limit,
+                        const char *unit)
+{
+    if (used * 100 < limit * END_PERCENT) {
+        gb_problems_resolve(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, setting);
+        return false;
+    }
+    if (used * 100 >= limit * BEGIN_PERCENT) {
+        char detail[128];
+        (void)snprintf(detail, sizeof detail, "%" PRIu64 " of %" PRIu64 " %s; %s", used, limit,
+                       unit, setting);
+        gb_problems_observe(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, setting, detail);
+    }
+    return true;
+}
+
+static bool check_clock(gb_problems *problems, const gb_shared_stats *stats)
+{
+    if (stats->clock_lead_us == 0) {
+        gb_problems_resolve(problems, GB_PROBLEM_SHARED_CLOCK_SKEW, "");
+        return false;
+    }
+    char detail[sizeof stats->clock_writer + 96];
+    (void)snprintf(detail, sizeof detail,
+                   "the latest write of member %s is %" PRIu64 " s ahead of this node's clock",
+                   stats->clock_writer, stats->clock_lead_us / 1000000);
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_CLOCK_SKEW, "", detail);
+    return true;
+}
+
+bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats)
+{
+    bool has_many = check_limit(problems, "Cluster.MaxSharedKeys", stats->key_count,
+                                stats->key_count_max, "keys");
+    bool is_large =
+        check_limit(problems, "Cluster.MaxSharedSize", stats->bytes, stats->bytes_max, "bytes");
+    return check_clock(problems, stats) || has_many || is_large;
+}
+
+bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint64_t clock_error_us)
+{
+    char detail[64];
+    if (clock_error_us != 0) {
+        (void)snprintf(detail, sizeof detail, "by at least %" PRIu64 " s",
+                       clock_error_us / 1000000);
+        gb_problems_observe(problems, GB_PROBLEM_STORED_EXPIRY_EARLY, "expiry", detail);
+    }
+    if (outdated_count == 0) {
+        gb_problems_resolve(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "");
+        return false;
+    }
+    (void)snprintf(detail, sizeof detail, "%" PRIu32 " values", outdated_count);
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "", detail);
+    return true;
+}

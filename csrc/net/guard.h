@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* guard.h: the security state of one TCP connection. A node without security options makes none.
+ *
+ *   guard.c       its life, the limits before authentication, and refusals
+ *   guard_tls.c   protocol detection, the TLS handshake, and encryption
+ *
+ * An accepted connection gets a link of the engine only once it has turned out to be plain TCP or
+ * has finished its TLS handshake. It counts against the limits until its HELLO is accepted. All
+ * functions are the loop thread's. */
+#ifndef GB_TRANSPORT_NET_GUARD_H
+#define GB_TRANSPORT_NET_GUARD_H
+
+#include "net/conn.h"
+#include "net/first_bytes.h"
+#include "tls/session.h"
+
+typedef enum gb_guard_phase {
+    GB_GUARD_DETECTING,
+    GB_GUARD_HANDSHAKING,
+    GB_GUARD_TLS,
+    GB_GUARD_PLAIN,
+} gb_guard_phase;
+
+typedef struct gb_guard {
+    gb_conn *conn;
+    gb_guard_phase phase;
+    gb_list_node unauthenticated; /* in set->unauthenticated[], oldest first */
+    gb_list_node handshaking;     /* in loop->handshaking: has bytes for the handshake */
+    gb_timer timer;               /* the handshake's limit, then the peer certificate's expiry */
+    gb_tls_session *session;
+    gb_first_bytes first;
+    gb_out early;    /* what the owner sent while the handshake was running */
+    size_t received; /* bytes before authentication */
+    int end_status;  /* see gb_guard_defer_end; 0: reading has not ended */
+    bool is_paused;  /* reading waits for the handshake's next step */
+    bool is_stale;   /* the credentials were replaced during the handshake */
+    bool is_decided; /* its HELLO was accepted, or a refusal was reported */
+    uint16_t port;
+    char host[64];
+    uint8_t source[16]; /* what the limit per address counts */
+    uint8_t bucket;     /* a hash of it */
+
+    /* What the peer claimed, to be checked again after a reload: a member's name or a token. */
+    gb_access access; /* of a client */
+    uint8_t claim_size;
+    uint8_t claim[GB_NAME_SIZE_MAX];
+} gb_guard;
+
+static inline bool gb_conn_is_tls(const gb_conn *conn)
+{
+    return conn->guard != NULL && conn->guard->session != NULL;
+}
+
+/* ---- guard.c --------------------------------------------------------------------------------- */
+
+/* Guards an accepted connection, and closes an older one if a limit is reached. Returns false if
+ * there is no memory. */
+bool gb_guard_accepted(gb_conn *conn, const struct sockaddr_storage *peer);
+/* Guards a dialled connection. Returns false if there is no memory. */
+bool gb_guard_dialled(gb_conn *conn, const struct sockaddr_storage *peer);
+/* The connection was closed: it no longer counts against a limit. */
+void gb_guard_detach(gb_guard *guard);
+void gb_guard_free(gb_guard *guard);
+
+/* The peer's HELLO was accepted: the limits no longer apply. */
+void gb_guard_authenticated(gb_guard *guard);
+static inline bool gb_guard_is_unauthenticated(const gb_guard *guard)
+{
+    return guard != NULL && gb_list_node_is_linked(&guard->unauthenticated);
+}
+/* Whether it has sent more than an unauthenticated connection may. */
+bool gb_guard_is_over_limit(const gb_guard *guard);
+/* How many bytes the next read may take, at most `size`. */
+size_t gb_guard_read_size(const gb_guard *guard, size_t size);
+
+/* Tells the owner of a refusal, once for each connection. `text` NULL: it is only counted. */
+void gb_guard_report(gb_guard *guard, uint8_t reason, const char *text);
+/* Reports a refusal and closes the connection after its queued bytes. */
+void gb_guard_refuse(gb_guard *guard, uint8_t reason, const char *text);
+/* Refuses the connection if gb_guard_is_over_limit. */
+void gb_guard_enforce_size(gb_guard *guard);
+/* Sets the timer for the expiry of the peer's certificate. */
+void gb_guard_watch_expiry(gb_guard *guard);
+
+/* ---- guard_tls.c ----------------------------------------------------------------------------- */
+
+/* Begins the handshake of a dialled connection. */
+void gb_guard_start_tls(gb_guard *guard);
+/* Bytes from the socket. They may lie in loop->read_buffer, which this overwrites. */
+void gb_guard_received(gb_guard *guard, gb_slice bytes);
+/* Reading has ended with this libuv status. Returns true if a queued handshake step will close the
+ * connection, after it has read the peer's last bytes. They may be an alert that says why. */
+bool gb_guard_defer_end(gb_guard *guard, int status);
+/* Encrypts and queues what the owner sends, and recycles `buffer`. Needs a session. */
+void gb_guard_send(gb_guard *guard, gb_out *buffer);
+/* Queues close_notify, if the connection uses TLS. */
+void gb_guard_shutdown(gb_guard *guard);
+/* Runs waiting handshake steps, for a bounded share of the loop's turn. */
+void gb_guard_run_handshakes(gb_loop *loop);
+
+#endif

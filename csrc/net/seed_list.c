@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* seed_list.c: see seed_list.h. */
+#include "net/seed_list.h"
+
+#include <goferbroke_bridge.h>
+
+#include "platform/alloc.h"
+#include "platform/err_info.h"
+#include "platform/forms.h"
+#include "platform/utf8.h"
+#include "runtime/loop/fork.h"
+#include "tls/text.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* ---- The encoding ---------------------------------------------------------------------------- */
+
+/* The name that iconv has for the encoding, if the text begins like UTF-16 or UTF-32. */
+static const char *wide_encoding(gb_slice text)
+{
+    const uint8_t *b = text.base;
+    if (text.len >= 4 && (memcmp(b, "\xff\xfe\0\0", 4) == 0 || memcmp(b, "\0\0\xfe\xff", 4) == 0)) {
+        return "UTF-32";
+    }
+    if (text.len >= 4 && b[1] == 0 && b[2] == 0 && (b[0] == 0) != (b[3] == 0)) {
+        return b[0] == 0 ? "UTF-32BE" : "UTF-32LE";
+    }
+    if (text.len < 2 || !gb_text_is_utf16(text)) {
+        return NULL;
+    }
+    if (b[0] != 0 && b[1] != 0) {
+        return "UTF-16";
+    }
+    return b[0] == 0 ? "UTF-16BE" : "UTF-16LE";
+}
+
+static size_t valid_size(gb_slice text)
+{
+    size_t at = 0;
+    while (at < text.len) {
+        uint8_t first = text.base[at];
+        size_t size = 1u + (first >= 0xc0) + (first >= 0xe0) + (first >= 0xf0);
+        if (size > text.len - at || !gb_utf8_is_valid(gb_form_part(text, at, at + size))) {
+            break;
+        }
+        at += size;
+    }
+    return at;
+}
+
+static gb_err check_encoding(gb_slice text, gb_err_info *info)
+{
+    const char *wide = wide_encoding(text);
+    if (wide != NULL) {
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "the list is %s; convert it to UTF-8, for example with iconv -f %s -t UTF-8", wide,
+            wide);
+    }
+    if (!gb_utf8_is_valid(text)) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "the list is not UTF-8 near byte %zu; convert it, for example with "
+                               "iconv -f WINDOWS-1252 -t UTF-8",
+                               valid_size(text) + 1);
+    }
+    if (gb_form_find(text, 0) < text.len) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "the list contains a NUL byte; save all of it as UTF-8 text");
+    }
+    return GB_OK;
+}
+
+/* ---- Words ----------------------------------------------------------------------------------- */
+
+static size_t separator_size(gb_slice line, size_t at)
+{
+    /* The last one is the byte order mark of a file that was appended. */
+    static const char *const others[] = {
+        ",", "\v", "\f", "\xc2\x85", "\xe2\x80\xa8", "\xe2\x80\xa9", "\xef\xbb\xbf"};
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        if (gb_text_has_prefix(gb_text_skip(line, at), others[i])) {
+            return strlen(others[i]);
+        }
+    }
+    return gb_form_space(line, at);
+}
+
+/* Empty at the end of the line. */
+static gb_slice take_word(gb_slice *line)
+{
+    for (size_t size; (size = separator_size(*line, 0)) > 0;) {
+        *line = gb_text_skip(*line, size);
+    }
+    size_t end = 0;
+    while (end < line->len && separator_size(*line, end) == 0) {
+        end++;
+    }
+    gb_slice word = gb_form_part(*line, 0, end);
+    *line = gb_text_skip(*line, end);
+    return word;
+}
+
+/* Dashes, bullets and other symbols from U+2000 to U+2FFF, which are in no host name. */
+static bool has_symbol(gb_slice word)
+{
+    return gb_form_find(word, 0xe2) < word.len;
+}
+
+static const char *advice_for(gb_slice word)
+{
+    if (gb_form_word(word, "-") == 0 || gb_text_has_prefix(word, "---")) {
+        return "; YAML is not supported";
+    }
+    bool is_list = word.base[0] == '[' &&
+                   (gb_form_count(word, '"') > 0 || gb_form_find(word, ']') + 1 >= word.len);
+    if (is_list || word.base[0] == '{') {
+        return "; write the addresses without brackets, for example with jq -r '.[]'";
+    }
+    if (gb_form_count(word, ';') > 0) {
+        return "; separate addresses with commas or white space, and begin a comment with #";
+    }
+    uint64_t port = 0;
+    return gb_form_integer(word, &port) && port <= UINT16_MAX
+               ? "; join a host and its port with a colon"
+               : "";
+}
+
+static gb_err add_word(gb_slice word, gb_endpoint_list *out, gb_err_info *info)
+{
+    char shown[GB_SHOWN_SIZE];
+    uint32_t pasted = gb_form_find_pasted(word);
+    if (pasted >= 0x2018 && pasted <= 0x201f) {
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "expected straight quotes (\") or no quotes, found a curly quote in \"%s\"",
+            gb_form_show(word, shown));
+    }
+    if (pasted != 0) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "expected visible text, found the invisible character U+%04X; "
+                               "delete it, or type the text again",
+                               (unsigned)pasted);
+    }
+    char host[GB_HOST_SIZE_MAX + 1];
+    uint16_t port = 0;
+    if (has_symbol(word) || !gb_endpoint_read(word, true, host, &port)) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "expected HOST or HOST:PORT, found \"%s\"%s",
+                               gb_form_show(word, shown), advice_for(word));
+    }
+    gb_endpoint_list_add(out, host, port);
+    return GB_OK;
+}
+
+gb_err gb_seed_list_parse(gb_slice text, gb_endpoint_list *out, gb_err_info *info)
+{
+    out->count = 0;
+    if (text.len > GB_SEED_LIST_SIZE_MAX) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "the list has more than %d bytes",
+                               GB_SEED_LIST_SIZE_MAX);
+    }
+    gb_err err = check_encoding(text, info);
+    gb_lines lines = gb_lines_make(text);
+    for (gb_slice line; err == GB_OK && gb_lines_next(&lines, &line);) {
+        line.len = gb_form_find(line, '#');
+        for (gb_slice word; err == GB_OK && (word = take_word(&line)).len > 0;) {
+            err = add_word(word, out, info);
+        }
+        if (err != GB_OK && (lines.number > 1 || lines.rest.len > 0)) {
+            gb_err_info_wrap(info, "line %u", lines.number);
+        }
+    }
+    if (err == GB_OK && out->count == 0) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "the list has no addresses");
+    }
+    return err;
+}
+
+/* ---- Files ----------------------------------------------------------------------------------- */
+
+static gb_err fail(gb_err_info *info, const char *operation)
+{
+    int code = errno;
+    return gb_err_info_set(info, GB_EIO, -code, "%s: %s", operation, strerror(code));
+}
+
+/* Reads one byte more than a list may have, so that a longer one is noticed. */
+static gb_err read_all(int fd, uint8_t *bytes, size_t *size, gb_err_info *info)
+{
+    struct stat status;
+    if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode)) {
+        return gb_err_info_set(info, GB_EIO, 0, "it is not a regular file");
+    }
+    while (*size <= GB_SEED_LIST_SIZE_MAX) {
+        ssize_t count = read(fd, bytes + *size, GB_SEED_LIST_SIZE_MAX + 1 - *size);
+        if (count == 0) {
+            break;
+        }
+        if (count < 0 && errno != EINTR) {
+            return fail(info, "cannot read the list");
+        }
+        *size += count > 0 ? (size_t)count : 0;
+    }
+    return GB_OK;
+}
+
+gb_err gb_seed_list_read(const gb_allocator *allocator, const char *path, gb_endpoint_list *out,
+                         gb_err_info *info)
+{
+    /* Opening a named pipe would block without O_NONBLOCK. A slow mount must not delay a fork. */
+    int fd = gb_fd_own(open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
+    if (fd < 0) {
+        return fail(info, "cannot open the file");
+    }
+    size_t size = 0;
+    uint8_t *bytes = gb_alloc(allocator, GB_SEED_LIST_SIZE_MAX + 1);
+    gb_err err = bytes == NULL
+                     ? gb_err_info_set(info, GB_ENOMEM, 0, "cannot read the list: out of memory")
+                     : read_all(fd, bytes, &size, info);
+    (void)gb_fd_close(fd);
+    if (err == GB_OK) {
+        err = gb_seed_list_parse(gb_slice_make(bytes, size), out, info);
+    }
+    gb_free(allocator, bytes);
+    return err;
+}
+
+gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_visitor *visit,
+                                void *user, gb_err_info *info)
+{
+    gb_endpoint_list list = {0};
+    gb_err err = path != NULL ? gb_seed_list_read(gb_allocator_default(), path, &list, info)
+                              : gb_seed_list_parse(text, &list, info);
+    for (uint32_t i = 0; err == GB_OK && i < list.count; i++) {
+        visit(user, list.hosts[i], list.ports[i]);
+    }
+    return err;
+}

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* authorize.c: decides whether a connection's credentials allow what its HELLO claims. */
+#include "node/node.h"
+
+#include "engine/driver.h"
+#include "runtime/loop/os.h"
+#include "net/guard.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static gb_err fail(gb_tls_failure *out, gb_err code, uint8_t reason, const char *text)
+{
+    out->reason = reason;
+    (void)snprintf(out->text, sizeof out->text, "%s", text);
+    return code;
+}
+
+static gb_tls_session *session_of(const gb_conn *conn)
+{
+    return conn->guard == NULL ? NULL : conn->guard->session;
+}
+
+/* ---- Members --------------------------------------------------------------------------------- */
+
+/* An empty `name` is that of a client on the wrong port, which the engine rejects. */
+static gb_err check_member(const gb_conn *conn, gb_slice name, gb_tls_failure *failure)
+{
+    const gb_security *security = conn->set->security;
+    if (session_of(conn) != NULL) {
+        return name.len == 0 ? GB_OK : gb_tls_check_name(session_of(conn), security, name, failure);
+    }
+    if (gb_security_get_policy(security)->mode == GB_TLS_MODE_REQUIRE) {
+        return fail(failure, GB_ETLS, GB_REFUSAL_PLAIN,
+                    "TLS is required, but the connection uses plain TCP");
+    }
+    return GB_OK;
+}
+
+/* ---- The client port ------------------------------------------------------------------------- */
+
+static gb_err check_client(const gb_conn *conn, gb_slice token, gb_access *access,
+                           gb_tls_failure *failure)
+{
+    const gb_security_policy *policy = gb_security_get_policy(conn->set->security);
+    const gb_tls_session *session = session_of(conn);
+    if (session == NULL && policy->client_access == GB_CLIENT_ACCESS_TLS) {
+        return fail(failure, GB_ETLS, GB_REFUSAL_PLAIN,
+                    "the client port requires TLS, but the connection uses plain TCP");
+    }
+    *access = session == NULL ? GB_ACCESS_NONE : gb_tls_client_access(session);
+    if (*access != GB_ACCESS_NONE) {
+        return GB_OK;
+    }
+    if (policy->client_access == GB_CLIENT_ACCESS_OPEN) {
+        *access = GB_ACCESS_READ_WRITE;
+        return GB_OK;
+    }
+    if (policy->is_client_tls_required || !policy->has_tokens) {
+        return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT,
+                    policy->has_certificate ? "the client port requires a client certificate"
+                                            : "the client port requires the cluster's shared key");
+    }
+    *access = gb_security_check_token(conn->set->security, token);
+    if (*access == GB_ACCESS_NONE) {
+        return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT,
+                    token.len > 0             ? "the token is not valid"
+                    : policy->has_certificate ? "the client port requires a token or a certificate"
+                                              : "the client port requires a token");
+    }
+    return GB_OK;
+}
+
+/* ---- The Unix socket ------------------------------------------------------------------------- */
+
+static bool read_peer_user(const gb_conn *conn, uid_t *out)
+{
+    uv_os_fd_t fd;
+    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_os_peer_user(fd, out) == 0;
+}
+
+static bool user_is_allowed(const gb_node *node, uid_t user)
+{
+    const gb_security_policy *policy = gb_security_get_policy(node->net.security);
+    if (user == 0 || user == geteuid()) {
+        return true;
+    }
+    for (uint32_t i = 0; i < policy->socket_user_count; i++) {
+        if (policy->socket_user_ids[i] == user) {
+            return true;
+        }
+    }
+    /* The inode must match, or a user could put a file of their own at the path. */
+    struct stat file;
+    return lstat(node->socket_path, &file) == 0 && S_ISSOCK(file.st_mode) && file.st_uid == user &&
+           file.st_ino == node->socket_inode && (uint64_t)file.st_dev == node->socket_device;
+}
+
+static gb_err check_local_client(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)
+{
+    uid_t user;
+    if (!read_peer_user(conn, &user)) {
+        return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the user id cannot be read");
+    }
+    if (user_is_allowed(node, user)) {
+        return GB_OK;
+    }
+    char text[128];
+    (void)snprintf(text, sizeof text,
+                   "user id %u may not use the client socket; add it to ClientSocketUsers",
+                   (unsigned)user);
+    return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, text);
+}
+
+/* ---- Both ------------------------------------------------------------------------------------ */
+
+static gb_err check(const gb_node *node, const gb_conn *conn, gb_slice claim, gb_access *access,
+                    gb_tls_failure *failure)
+{
+    *access = GB_ACCESS_READ_WRITE;
+    if (conn->role != GB_ROLE_CLIENT) {
+        return check_member(conn, claim, failure);
+    }
+    return conn->uv.handle.type == UV_TCP ? check_client(conn, claim, access, failure)
+                                          : check_local_client(node, conn, failure);
+}
+
+static void report(gb_node *node, const gb_conn *conn, const gb_tls_failure *failure)
+{
+    if (conn->guard != NULL) {
+        gb_guard_report(conn->guard, failure->reason, failure->text);
+        return;
+    }
+    const gb_refusal refusal = {.reason = failure->reason,
+                                .is_dialled = !conn->is_accepted,
+                                .is_client = conn->role == GB_ROLE_CLIENT,
+                                .link = conn->link,
+                                .host = "",
+                                .text = failure->text};
+    gb_node_report_refusal(node, &refusal);
+}
+
+static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
+{
+    gb_node *node = user;
+    gb_conn *conn = gb_conn_find(&node->net, claim->link);
+    GB_ASSERT(conn != NULL); /* the engine is reading its bytes */
+    gb_slice said = conn->role == GB_ROLE_CLIENT ? claim->token : claim->name;
+    gb_access access;
+    gb_tls_failure failure;
+    gb_err err = check(node, conn, said, &access, &failure);
+    if (err != GB_OK) {
+        report(node, conn, &failure);
+        (void)snprintf(out->text, sizeof out->text, "%s", failure.text);
+        return err;
+    }
+    out->client_flags = access == GB_ACCESS_READ_ONLY ? GB_CLIENT_IS_READ_ONLY : 0;
+    gb_guard *guard = conn->guard;
+    if (guard != NULL) {
+        GB_ASSERT(said.len <= sizeof guard->claim);
+        guard->access = access;
+        guard->claim_size = (uint8_t)said.len;
+        if (said.len > 0) {
+            memcpy(guard->claim, said.base, said.len);
+        }
+        gb_guard_authenticated(guard);
+    }
+    gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER);
+    return GB_OK;
+}
+
+void gb_node_install_authorizer(gb_node *node)
+{
+    gb_engine_set_authorizer(node->engine, authorize, node);
+}
+
+gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)
+{
+    const gb_security *security = node->net.security;
+    gb_guard *guard = conn->guard;
+    if (session_of(conn) != NULL) {
+        if (gb_security_get_policy(security)->mode == GB_TLS_MODE_OFF) {
+            return fail(failure, GB_ETLS, GB_REFUSAL_PROTOCOL, "TLS was turned off");
+        }
+        guard->is_stale = guard->phase != GB_GUARD_TLS;
+        if (!guard->is_stale && gb_tls_verify(guard->session, security, failure) != GB_OK) {
+            return GB_ETLS;
+        }
+    }
+    /* A dial is checked now, because the engine obeys a REJECT without asking the authorizer. */
+    if (!conn->is_authorized && (conn->is_accepted || session_of(conn) != NULL)) {
+        return GB_OK; /* its HELLO or WELCOME meets the new policy */
+    }
+    gb_slice claim =
+        guard == NULL ? gb_slice_make(NULL, 0) : gb_slice_make(guard->claim, guard->claim_size);
+    gb_access access;
+    gb_err err = check(node, conn, claim, &access, failure);
+    if (err == GB_OK && access != (guard == NULL ? GB_ACCESS_READ_WRITE : guard->access)) {
+        return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the client's role has changed");
+    }
+    return err;
+}

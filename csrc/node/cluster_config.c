@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cluster_config.c: the node's limits and built-in detector follow the cluster configuration, and
+ * other threads can read it. */
+#include "node/node.h"
+
+#include "platform/alloc.h"
+
+#define RETRY_PAUSE_US 10000
+
+/* One allocation: the entries, then their bytes. */
+typedef struct gb_config_snapshot {
+    bool is_settled;
+    uint32_t count;
+    uint8_t *bytes_end; /* while it is being filled */
+    gb_config_entry entries[];
+} gb_config_snapshot;
+
+typedef struct snapshot_size {
+    uint32_t count;
+    size_t bytes;
+} snapshot_size;
+
+static bool measure_entry(void *user, const gb_config_entry *entry)
+{
+    snapshot_size *size = user;
+    size->count++;
+    size->bytes += entry->key.len + entry->text.len + entry->writer.len;
+    return true;
+}
+
+static bool copy_entry(void *user, const gb_config_entry *entry)
+{
+    gb_config_snapshot *snapshot = user;
+    gb_config_entry *copy = &snapshot->entries[snapshot->count++];
+    copy->key = gb_command_copy(&snapshot->bytes_end, entry->key);
+    copy->text = gb_command_copy(&snapshot->bytes_end, entry->text);
+    copy->writer = gb_command_copy(&snapshot->bytes_end, entry->writer);
+    copy->stamp = entry->stamp;
+    return true;
+}
+
+static bool replace_snapshot(gb_node *node)
+{
+    snapshot_size size = {0, 0};
+    (void)gb_engine_visit_config(node->engine, measure_entry, &size);
+    gb_config_snapshot *snapshot = gb_alloc(
+        node->allocator, sizeof *snapshot + size.count * sizeof(gb_config_entry) + size.bytes);
+    if (snapshot == NULL) {
+        return false;
+    }
+    snapshot->count = 0;
+    snapshot->bytes_end = (uint8_t *)(snapshot->entries + size.count);
+    snapshot->is_settled = gb_engine_visit_config(node->engine, copy_entry, snapshot);
+    gb_config_snapshot *before = atomic_exchange(&node->config, snapshot);
+    if (before != NULL) {
+        gb_epoch_retire(&node->epoch, gb_free, before);
+    }
+    return true;
+}
+
+static void follow_limits(gb_node *node)
+{
+    gb_engine_settings settings;
+    gb_engine_read_settings(node->engine, &settings);
+    gb_node_set_limits(node, &settings);
+}
+
+void gb_node_follow_settings(gb_node *node)
+{
+    /* Without a configuration, gb_node_configure has set the limits, perhaps to newer ones. */
+    if (atomic_load(&node->config) != NULL) {
+        follow_limits(node);
+    }
+    if (node->detector != NULL) {
+        gb_detector_follow_config(node->detector, node->engine);
+    }
+}
+
+void gb_node_follow_config(gb_node *node, gb_time_us now)
+{
+    follow_limits(node); /* before a reader can see the entries */
+    node->config_at = replace_snapshot(node) ? UINT64_MAX : now + RETRY_PAUSE_US;
+    gb_node_follow_settings(node);
+}
+
+bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    const gb_config_snapshot *snapshot = atomic_load(&node->config);
+    for (uint32_t i = 0; snapshot != NULL && i < snapshot->count; i++) {
+        if (!visit(user, &snapshot->entries[i])) {
+            break;
+        }
+    }
+    bool is_settled = snapshot != NULL && snapshot->is_settled;
+    gb_epoch_exit(section);
+    return is_settled;
+}
+
+/* ---- For the Swift library ------------------------------------------------------------------- */
+
+typedef struct config_file {
+    const gb_config_entry *entries;
+    uint32_t count;
+} config_file;
+
+static gb_err use_file(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const config_file *file = argument;
+    return gb_engine_use_config_file(node->engine, file->entries, file->count);
+}
+
+gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count)
+{
+    return gb_command_run(node, use_file, &(config_file){entries, count});
+}
+
+static gb_err set_config(gb_node *node, void *argument, gb_time_us now)
+{
+    const gb_config_entry *entry = argument;
+    gb_err err = gb_engine_set_config(node->engine, now, entry->key, entry->text);
+    if (err == GB_OK) {
+        gb_node_follow_config(node, now);
+    }
+    return err;
+}
+
+gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text)
+{
+    return gb_command_run(node, set_config, &(gb_config_entry){.key = key, .text = text});
+}

@@ -1,0 +1,450 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* commands.c: what threads of the host ask of a node. */
+#include "node/node.h"
+
+#include "engine/driver.h"
+#include "platform/alloc.h"
+#include "state/map.h"
+#include "node/test_hooks.h"
+
+#include <string.h>
+
+/* ---- Posting
+ * ------------------------------------------------------------------------------------- */
+
+gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size)
+{
+    gb_command *command = gb_alloc(node->allocator, sizeof *command + bytes_size);
+    if (command != NULL) {
+        memset(command, 0, sizeof *command);
+        command->kind = kind;
+    }
+    return command;
+}
+
+gb_err gb_command_post(gb_node *node, gb_command *command)
+{
+    gb_err err = GB_OK;
+    (void)pthread_mutex_lock(&node->command_mutex);
+    /* Answers to clients have a bound of their own, by bytes and by client. */
+    bool is_answer = command->kind == GB_COMMAND_CLIENT_SEND;
+    if (node->command_count >= GB_COMMANDS_MAX && !is_answer) {
+        err = GB_EFULL;
+    } else {
+        gb_command_list_push(&node->commands, command);
+        node->command_count += is_answer ? 0 : 1;
+    }
+    (void)pthread_mutex_unlock(&node->command_mutex);
+    if (err != GB_OK) {
+        gb_free(node->allocator, command);
+        return err;
+    }
+    gb_loop_post(node->loop, &node->task);
+    return GB_OK;
+}
+
+gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
+{
+    gb_slice copy = gb_slice_make(*at, bytes.len);
+    if (bytes.len > 0) {
+        memcpy(*at, bytes.base, bytes.len);
+    }
+    *at += bytes.len;
+    return copy;
+}
+
+static gb_err post_and_wait(gb_node *node, gb_command_kind kind, gb_awaited awaited)
+{
+    gb_loop *loop = node->loop;
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    if (pthread_equal(pthread_self(), loop->thread)) {
+        return GB_EBUSY;
+    }
+    gb_command *command = gb_command_make(node, kind, 0);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    command->as.awaited = &awaited;
+    gb_err err = gb_command_post(node, command);
+    if (err != GB_OK) {
+        return err;
+    }
+    (void)pthread_mutex_lock(&loop->mutex);
+    while (!awaited.is_done) {
+        (void)pthread_cond_wait(&loop->changed, &loop->mutex);
+    }
+    (void)pthread_mutex_unlock(&loop->mutex);
+    return awaited.result;
+}
+
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key)
+{
+    return post_and_wait(node, kind, (gb_awaited){.key = key});
+}
+
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
+{
+    return post_and_wait(node, GB_COMMAND_RUN, (gb_awaited){.work = work, .argument = argument});
+}
+
+static gb_err post_simple(gb_node *node, gb_command_kind kind)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_command *command = gb_command_make(node, kind, 0);
+    return command == NULL ? GB_ENOMEM : gb_command_post(node, command);
+}
+
+gb_err gb_node_join(gb_node *node)
+{
+    return post_simple(node, GB_COMMAND_JOIN);
+}
+
+gb_err gb_node_join_stored(gb_node *node)
+{
+    return post_simple(node, GB_COMMAND_JOIN_STORED);
+}
+
+gb_err gb_node_leave(gb_node *node)
+{
+    return post_simple(node, GB_COMMAND_LEAVE);
+}
+
+typedef struct forget_check {
+    gb_slice name;
+    gb_err err;
+} forget_check;
+
+static bool check_forgettable(void *user, const gb_member *member)
+{
+    forget_check *check = user;
+    if (!gb_slice_equal(member->name, check->name)) {
+        return true;
+    }
+    bool is_gone = member->status == GB_STATUS_DEAD || member->status == GB_STATUS_LEFT;
+    check->err = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
+    return false;
+}
+
+gb_err gb_node_forget(gb_node *node, gb_slice name)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    forget_check check = {.name = name, .err = GB_EUNKNOWN_NODE};
+    gb_node_members(node, check_forgettable, &check);
+    if (check.err != GB_OK) {
+        return check.err;
+    }
+    gb_command *command = gb_command_make(node, GB_COMMAND_FORGET, name.len);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = (uint8_t *)command->bytes;
+    command->as.name = gb_command_copy(&at, name);
+    return gb_command_post(node, command);
+}
+
+gb_err gb_node_act(gb_node *node, const gb_action *action)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_command *command =
+        gb_command_make(node, GB_COMMAND_ACT, action->name.len + action->helper.len);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = (uint8_t *)command->bytes;
+    command->as.act = *action;
+    command->as.act.name = gb_command_copy(&at, action->name);
+    command->as.act.helper = gb_command_copy(&at, action->helper);
+    return gb_command_post(node, command);
+}
+
+gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_command *command = gb_command_make(node, GB_COMMAND_CONFIGURE, 0);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    command->as.settings = *settings;
+    /* A changed limit counts at once. An unchanged one may have been replaced by the cluster. */
+    gb_engine_settings limits = *settings;
+    if (atomic_exchange(&node->given_key_count_max, limits.key_count_max) == limits.key_count_max) {
+        limits.key_count_max = atomic_load(&node->key_count_max);
+    }
+    if (atomic_exchange(&node->given_value_size_max, limits.value_size_max) ==
+        limits.value_size_max) {
+        limits.value_size_max = atomic_load(&node->value_size_max);
+    }
+    gb_node_set_limits(node, &limits);
+    return gb_command_post(node, command);
+}
+
+/* Appends the seeds that gb_node_check_seeds left out because they are the node's own address. */
+static void append_own_seeds(gb_address_list *list, const gb_endpoint *seeds, uint32_t seed_count)
+{
+    uint32_t kept_count = list->count;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < seed_count; i++) {
+        gb_address seed = {GB_SCOPE_PUBLIC, gb_slice_from_str(seeds[i].host), seeds[i].port};
+        if (kept < kept_count && list->addresses[kept].port == seed.port &&
+            gb_slice_equal(list->addresses[kept].host, seed.host)) {
+            kept++;
+        } else {
+            list->addresses[list->count] = seed;
+            list->count++;
+        }
+    }
+}
+
+gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_address_list *list = gb_alloc(node->allocator, sizeof *list);
+    if (list == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_err err = gb_node_check_seeds(node, seeds, seed_count, list, NULL);
+    uint32_t dialled_count = list->count;
+    if (err == GB_OK) {
+        append_own_seeds(list, seeds, seed_count);
+    }
+    size_t size = list->count * sizeof(gb_address);
+    for (uint32_t i = 0; i < list->count; i++) {
+        size += list->addresses[i].host.len;
+    }
+    gb_command *command = err == GB_OK ? gb_command_make(node, GB_COMMAND_SET_SEEDS, size) : NULL;
+    if (command != NULL) {
+        gb_address *copies = (gb_address *)(void *)command->bytes;
+        uint8_t *at = (uint8_t *)(copies + list->count);
+        for (uint32_t i = 0; i < list->count; i++) {
+            copies[i] = list->addresses[i];
+            copies[i].host = gb_command_copy(&at, list->addresses[i].host);
+        }
+        command->as.seeds.seeds = copies;
+        command->as.seeds.count = dialled_count;
+        command->as.seeds.own_count = list->count - dialled_count;
+    }
+    gb_free(node->allocator, list);
+    if (err != GB_OK) {
+        return err;
+    }
+    return command == NULL ? GB_ENOMEM : gb_command_post(node, command);
+}
+
+/* ---- Clients
+ * ------------------------------------------------------------------------------------- */
+
+/* Count `size` bytes as queued for the client of `link`. */
+static gb_err client_reserve(gb_node *node, uint64_t link, size_t size, size_t limit,
+                             uint32_t *slot)
+{
+    for (uint32_t i = 0; i < node->client_count_max && link != 0; i++) {
+        gb_client_slot *at = &node->clients[i];
+        if (atomic_load(&at->link) != link) {
+            continue;
+        }
+        size_t before = atomic_fetch_add(&at->queued, size);
+        /* One answer always fits, however large. */
+        if (before > 0 && before + size > limit) {
+            (void)atomic_fetch_sub(&at->queued, size);
+            return GB_EFULL;
+        }
+        *slot = i;
+        return GB_OK;
+    }
+    return GB_ECLOSED;
+}
+
+gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
+                           gb_slice payload)
+{
+    if (frame_type != GB_FRAME_CLIENT_RESPONSE && frame_type != GB_FRAME_CLIENT_ITEM) {
+        return GB_EINVAL;
+    }
+    if (payload.len > GB_FRAME_PAYLOAD_MAX) {
+        return GB_ETOOBIG;
+    }
+    if (pthread_equal(pthread_self(), node->loop->thread) &&
+        gb_node_answer_at_once(node, link, frame_type, request_id, payload)) {
+        return GB_OK;
+    }
+    gb_command *command = gb_command_make(node, GB_COMMAND_CLIENT_SEND, payload.len);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    size_t limit =
+        frame_type == GB_FRAME_CLIENT_ITEM ? GB_CLIENT_STREAM_BACKLOG_MAX : GB_CLIENT_BACKLOG_MAX;
+    /* An empty answer costs memory too. */
+    gb_err err =
+        client_reserve(node, link, sizeof *command + payload.len, limit, &command->as.send.slot);
+    if (err != GB_OK) {
+        gb_free(node->allocator, command);
+        return err;
+    }
+    uint8_t *at = (uint8_t *)command->bytes;
+    command->as.send.link = link;
+    command->as.send.frame_type = frame_type;
+    command->as.send.request_id = request_id;
+    command->as.send.payload = gb_command_copy(&at, payload);
+    return gb_command_post(node, command);
+}
+
+/* ---- Own deltas
+ * ---------------------------------------------------------------------------------- */
+
+static gb_key_place own_place(void *user, gb_lane lane, gb_slice group, gb_slice key)
+{
+    gb_node *node = user;
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_record *record = gb_map_read_waiting(node->map, lane, group, key);
+    if (record != NULL) {
+        gb_epoch_exit(section);
+        gb_key_place waiting = gb_record_is_tombstone(record) ? GB_KEY_DELETED : GB_KEY_SET;
+        gb_record_release(node->allocator, record);
+        return waiting;
+    }
+    gb_key_place place =
+        gb_map_read_place(node->map, gb_slice_make(node->name, node->name_size), lane, group, key);
+    gb_epoch_exit(section);
+    return place;
+}
+
+static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
+{
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    if (lane != GB_LANE_USER && lane != GB_LANE_SYSTEM && lane != GB_LANE_CONFIG) {
+        return GB_EINVAL;
+    }
+    if (group.len == 0 || group.len > GB_GROUP_SIZE_MAX) {
+        return GB_EGROUP;
+    }
+    return key.len > GB_KEY_SIZE_MAX ? GB_EKEY_SIZE : GB_OK;
+}
+
+static gb_err own_check_value(const gb_node *node, gb_lane lane, const gb_delta *delta)
+{
+    if (lane == GB_LANE_USER && gb_slice_equal(delta->group, gb_slice_from_str(GB_GROUP_SYSTEM))) {
+        return GB_EGROUP;
+    }
+    if (delta->value.len > atomic_load(&node->value_size_max)) {
+        return GB_EVALUE_SIZE;
+    }
+    if (delta->ttl_ms > UINT32_MAX) {
+        return GB_EINVAL; /* 49 days: what outlives them has no need of a TTL */
+    }
+    return delta->type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(delta->type, delta->value);
+}
+
+static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
+                      bool is_ordered)
+{
+    gb_err err = own_check(node, lane, delta->group, delta->key);
+    if (err == GB_OK && !is_deletion) {
+        err = own_check_value(node, lane, delta);
+    }
+    gb_record *record = NULL;
+    if (err == GB_OK) {
+        err = gb_record_open(node->allocator, delta, &record);
+    }
+    if (err != GB_OK) {
+        return err;
+    }
+    const gb_pending_map map = {
+        .place = own_place,
+        .user = node,
+        .key_count_max = atomic_load(&node->key_count_max),
+        .is_ordered = is_ordered,
+    };
+    err = gb_pending_put(&node->pending, lane, record, &map);
+    if (err != GB_OK) {
+        gb_record_release(node->allocator, record);
+    }
+    return err;
+}
+
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
+{
+    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, false);
+}
+
+static gb_err wake_loop(gb_node *node, gb_err err)
+{
+    if (err == GB_OK) {
+        gb_loop_post(node->loop, &node->task);
+    }
+    return err;
+}
+
+static gb_err own_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                      gb_slice value, uint64_t ttl_ms, bool is_ordered)
+{
+    const gb_delta delta = {
+        .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
+    return wake_loop(node, own_put(node, lane, &delta, false, is_ordered));
+}
+
+gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                   gb_slice value, uint64_t ttl_ms)
+{
+    return own_set(node, lane, group, key, type, value, ttl_ms, false);
+}
+
+gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                           gb_slice value, uint64_t ttl_ms)
+{
+    return own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, true);
+}
+
+gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
+{
+    const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
+    return wake_loop(node, own_put(node, lane, &delta, true, false));
+}
+
+static gb_err change_tags(gb_node *node, void *changes, gb_time_us now)
+{
+    return gb_engine_change_tags(node->engine, now, changes);
+}
+
+gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
+                             const gb_tag *deletes, size_t delete_count)
+{
+    gb_tag_changes changes = {sets, set_count, deletes, delete_count};
+    return gb_command_run(node, change_tags, &changes);
+}
+
+gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value)
+{
+    return gb_bridge_change_tags(node, &(gb_tag){.key = key, .value = value}, 1, NULL, 0);
+}
+
+gb_err gb_node_delete_tag(gb_node *node, gb_slice key)
+{
+    return gb_bridge_change_tags(node, NULL, 0, &(gb_tag){.key = key}, 1);
+}
+
+/* ---- Tests
+ * --------------------------------------------------------------------------------------- */
+
+gb_err gb_node_test_drop_link(gb_node *node, uint32_t position)
+{
+    gb_command *command = gb_command_make(node, GB_COMMAND_DROP_LINK, 0);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    command->as.position = position;
+    return gb_command_post(node, command);
+}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* inspection.c: runs the inspector between a node's engine and its event queue. */
+#include "node/node.h"
+
+#include "engine/driver.h"
+
+/* A host that has taken no event for this long has stopped detecting failures. */
+#define HOST_STALL_US UINT64_C(5000000)
+
+static void write_report(void *user, gb_json_writer *w, gb_time_us now)
+{
+    gb_node_write_report(user, w, now);
+}
+
+static bool has_tls(void *user)
+{
+    const gb_node *node = user;
+    return gb_security_get_policy(node->net.security)->mode != GB_TLS_MODE_OFF;
+}
+
+static bool is_revoked(void *user, gb_slice status)
+{
+    return gb_node_is_revoked(user, status);
+}
+
+void gb_node_open_inspector(gb_node *node, const gb_node_options *options)
+{
+    static const gb_inspector_hooks hooks = {write_report, has_tls, is_revoked};
+    gb_inspector_init(&node->inspection.inspector, node->allocator, node->engine,
+                      gb_node_name(node), &hooks, node);
+    node->inspection.has_host_detector = options->has_detector;
+    gb_node_begin_reports(node);
+}
+
+/* Other hosts need not take events at all. */
+static bool is_host_stalled(const gb_node *node, gb_time_us now)
+{
+    gb_time_us since = atomic_load(&node->events.unread_since);
+    return node->inspection.has_host_detector && since != 0 && now > since + HOST_STALL_US;
+}
+
+bool gb_node_inspect(gb_node *node, const gb_event *event)
+{
+    bool is_reserved = gb_event_is_reserved(event);
+    if (!is_reserved && event->kind != GB_EVENT_TRACE) {
+        return false;
+    }
+    /* A report would make such a node look healthy. Without one, doctor calls it unresponsive. */
+    gb_time_us now = gb_now();
+    if (event->kind != GB_EVENT_CALL || !is_host_stalled(node, now)) {
+        gb_inspector_handle(&node->inspection.inspector, event, now);
+        gb_node_mark_dirty(node);
+    }
+    return is_reserved;
+}

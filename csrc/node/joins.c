@@ -1,0 +1,273 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* joins.c: see joins.h. An address succeeds when the member there is a live member here. */
+#include "node/joins.h"
+
+#include "engine/driver.h"
+#include "platform/alloc.h"
+#include "platform/err_info.h"
+#include "platform/forms.h"
+#include "node/node.h"
+
+#define OWN_ADDRESS_TEXT "this is the node's own address; give the address of another node"
+
+typedef enum target_state {
+    TARGET_DIALLING,
+    TARGET_ANSWERED, /* `member` has yet to appear among the members */
+    TARGET_JOINED,
+    TARGET_FAILED,
+    TARGET_USELESS, /* failed, and must leave the seeds because no retry can succeed */
+} target_state;
+
+typedef struct join_target {
+    target_state state;
+    bool was_seed; /* before this call */
+    uint16_t port;
+    char host[GB_HOST_SIZE_MAX + 1];
+    char member[GB_NAME_SIZE_MAX + 1];
+} join_target;
+
+typedef struct gb_join {
+    struct gb_join *next;
+    uint64_t id;
+    uint64_t timeout_us;
+    gb_time_us deadline;
+    gb_err_info failure; /* the latest */
+    uint32_t count;
+    join_target targets[];
+} gb_join;
+
+static gb_address address_of(const join_target *target)
+{
+    return (gb_address){GB_SCOPE_PUBLIC, gb_slice_from_str(target->host), target->port};
+}
+
+static bool is_at(const join_target *target, gb_slice host, uint16_t port)
+{
+    return target->port == port && gb_slice_equal(gb_slice_from_str(target->host), host);
+}
+
+static void note_failure(gb_join *join, const join_target *target, gb_err code, gb_slice text)
+{
+    bool is_v6 = strchr(target->host, ':') != NULL;
+    (void)gb_err_info_set(&join->failure, code, 0, "%s%s%s:%u: %.*s", is_v6 ? "[" : "",
+                          target->host, is_v6 ? "]" : "", target->port, (int)text.len,
+                          (const char *)text.base);
+}
+
+/* ---- Starting -------------------------------------------------------------------------------- */
+
+/* Takes the call if it succeeds. */
+static gb_err begin(gb_node *node, void *argument, gb_time_us now)
+{
+    gb_join *join = argument;
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_address seeds[GB_SEEDS_MAX] = {0};
+    join_target *dialled[GB_SEEDS_MAX];
+    uint32_t count = 0;
+    for (join_target *target = join->targets; target < join->targets + join->count; target++) {
+        if (gb_node_seed_is_own(node, &(gb_endpoint){target->host, target->port})) {
+            target->state = TARGET_FAILED;
+            note_failure(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
+        } else {
+            dialled[count] = target;
+            seeds[count++] = address_of(target);
+        }
+    }
+    bool were_known[GB_SEEDS_MAX];
+    gb_err err = gb_engine_add_seeds(node->engine, now, seeds, count, were_known);
+    if (err != GB_OK) {
+        return err == GB_EFULL ? GB_EINVAL : err;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        dialled[i]->was_seed = were_known[i];
+    }
+    /* The stored addresses would replace these seeds when the node joins. */
+    node->seeds_are_own = node->seeds_are_own || count > 0;
+    gb_node_note_seeds(node, seeds, count, now);
+    join->deadline = now + join->timeout_us;
+    join->next = node->joins.first;
+    node->joins.first = join;
+    return GB_OK;
+}
+
+static gb_join *make_join(gb_node *node, const gb_endpoint_list *list)
+{
+    gb_join *join =
+        gb_alloc_zeroed(node->allocator, sizeof *join + list->count * sizeof(join_target));
+    for (uint32_t i = 0; join != NULL && i < list->count; i++) {
+        gb_slice host = gb_slice_from_str(list->hosts[i]);
+        uint32_t at = 0;
+        while (at < join->count && !is_at(&join->targets[at], host, list->ports[i])) {
+            at++;
+        }
+        if (at == join->count) {
+            gb_form_copy(join->targets[at].host, host);
+            join->targets[at].port = list->ports[i];
+            join->count++;
+        }
+    }
+    return join;
+}
+
+gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
+                          uint64_t *id, gb_err_info *info)
+{
+    if (atomic_fetch_add(&node->calls.open_count, 1) >= GB_CALLS_MAX) {
+        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+        return gb_err_info_set(info, GB_EOVERLOADED, 0, "%d calls are open already", GB_CALLS_MAX);
+    }
+    gb_err err = GB_ENOMEM;
+    gb_join *join = make_join(node, list);
+    if (join != NULL) {
+        *id = atomic_fetch_add(&node->calls.last_id, 1) + 1;
+        join->id = *id;
+        join->timeout_us = timeout_us;
+        err = gb_command_run(node, begin, join);
+    }
+    if (err == GB_OK) {
+        return GB_OK;
+    }
+    gb_free(node->allocator, join);
+    (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    if (err == GB_EINVAL) {
+        return gb_err_info_set(info, err, 0, "the node would have more than %d seeds",
+                               GB_SEEDS_MAX);
+    }
+    return gb_err_info_set(info, err, 0, "%s",
+                           err == GB_ECLOSED ? "the node has stopped" : gb_strerror(err));
+}
+
+/* ---- Ending ---------------------------------------------------------------------------------- */
+
+/* Reports the call at `*place`, and removes it. */
+static void finish(gb_node *node, gb_join **place, gb_err code, gb_time_us now)
+{
+    gb_join *join = *place;
+    gb_event event = {.kind = GB_EVENT_CALL_DONE, .time_us = now, .call = join->id, .code = code};
+    for (uint32_t i = 0; i < join->count; i++) {
+        event.count += join->targets[i].state == TARGET_JOINED ? 1 : 0;
+    }
+    if (code == GB_OK && event.count == 0) {
+        event.code = join->failure.code;
+        event.payload = gb_slice_from_str(join->failure.text);
+    }
+    (void)gb_event_queue_stage(&node->events, &event);
+    *place = join->next;
+    gb_free(node->allocator, join);
+}
+
+void gb_node_cancel_join(gb_node *node, uint64_t id, gb_time_us now)
+{
+    for (gb_join **place = &node->joins.first; *place != NULL; place = &(*place)->next) {
+        if ((*place)->id == id) {
+            finish(node, place, GB_ECANCELLED, now);
+            return;
+        }
+    }
+}
+
+void gb_node_free_joins(gb_node *node)
+{
+    while (node->joins.first != NULL) {
+        gb_join *join = node->joins.first;
+        node->joins.first = join->next;
+        gb_free(node->allocator, join);
+    }
+}
+
+/* ---- Outcomes -------------------------------------------------------------------------------- */
+
+static void take_outcome(gb_node *node, gb_join *join, join_target *target, const gb_event *event)
+{
+    target_state hopeless = target->was_seed ? TARGET_FAILED : TARGET_USELESS;
+    if (event->kind == GB_EVENT_SEED_FAILED) {
+        note_failure(join, target, event->code, event->text);
+        if (!gb_engine_seed_has_untried(node->engine, address_of(target))) {
+            target->state = event->code == GB_EREJECTED_ROLE ? hopeless : TARGET_FAILED;
+        }
+    } else if (gb_slice_equal(event->name, gb_node_name(node))) {
+        note_failure(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
+        target->state = hopeless;
+    } else {
+        gb_form_copy(target->member, event->name);
+        target->state = TARGET_ANSWERED;
+    }
+}
+
+void gb_node_joins_observe(gb_node *node, const gb_event *event)
+{
+    uint32_t kind = event->kind;
+    node->joins.is_joined = node->joins.is_joined || kind == GB_EVENT_JOINED;
+    if (kind == GB_EVENT_REJECTED || kind == GB_EVENT_REPLACED || kind == GB_EVENT_LEFT) {
+        while (node->joins.first != NULL) {
+            finish(node, &node->joins.first, GB_ECLOSED, event->time_us);
+        }
+    }
+    if (kind != GB_EVENT_SEED_FAILED && kind != GB_EVENT_SEED_ANSWERED) {
+        return;
+    }
+    for (gb_join *join = node->joins.first; join != NULL; join = join->next) {
+        for (join_target *target = join->targets; target < join->targets + join->count; target++) {
+            if (target->state == TARGET_DIALLING && is_at(target, event->host, event->port)) {
+                take_outcome(node, join, target, event);
+            }
+        }
+    }
+}
+
+static bool match_member(void *user, const gb_member *member)
+{
+    join_target *target = user;
+    if (!gb_slice_equal(member->name, gb_slice_from_str(target->member))) {
+        return true;
+    }
+    if (member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT) {
+        target->state = TARGET_JOINED;
+    }
+    return false;
+}
+
+/* Returns whether the call is over. */
+static bool advance(gb_node *node, gb_join *join, gb_time_us now)
+{
+    const join_target *waiting = NULL;
+    for (join_target *target = join->targets; target < join->targets + join->count; target++) {
+        if (target->state == TARGET_ANSWERED && node->joins.is_joined) {
+            gb_node_members(node, match_member, target);
+        } else if (target->state == TARGET_USELESS) {
+            gb_engine_remove_seed(node->engine, address_of(target));
+            gb_node_mark_dirty(node);
+            target->state = TARGET_FAILED;
+        }
+        if (target->state == TARGET_DIALLING || target->state == TARGET_ANSWERED) {
+            waiting = target;
+        }
+    }
+    if (waiting != NULL && now >= join->deadline) {
+        note_failure(join, waiting, GB_ETIMEDOUT,
+                     gb_slice_from_str("no answer before the timeout"));
+    }
+    return waiting == NULL || now >= join->deadline;
+}
+
+void gb_node_advance_joins(gb_node *node, gb_time_us now)
+{
+    for (gb_join **place = &node->joins.first; *place != NULL;) {
+        if (advance(node, *place, now)) {
+            finish(node, place, GB_OK, now);
+        } else {
+            place = &(*place)->next;
+        }
+    }
+}
+
+gb_time_us gb_node_joins_deadline(const gb_node *node)
+{
+    gb_time_us at = UINT64_MAX;
+    for (const gb_join *join = node->joins.first; join != NULL; join = join->next) {
+        at = join->deadline < at ? join->deadline : at;
+    }
+    return at;
+}

@@ -1,0 +1,565 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node.h: a node inside: what its files share, and who may touch what.
+ *
+ *   open.c        from options to a running node, and its end (threads of the host)
+ *   loop_open.c   opens the loop that nodes run on
+ *   commands.c    what threads of the host post
+ *   calls.c       requests, queries, user events and receipts
+ *   diagnostics.c  traces, lane versions and token checks
+ *   joins.c       calls of gb_node_join_through
+ *   seed_files.c  following the seed files
+ *   inspection.c, report.c  answers to the surveys and traces of other members
+ *   metrics.c     collects the readings for a scrape
+ *   read.c        what threads of the host read
+ *   turn.c        the loop's side: commands, flushing the engine
+ *   own_changes.c  the loop's side of the host's changes
+ *   hook.c        serving clients on the loop
+ *   client_answers.c  connected clients, and the answers that wait for them
+ *   conn_owner.c  passes connection events to the engine
+ *   admission.c   limits on incoming connections
+ *   security.c    credentials in force, their status, and refusals
+ *   authorize.c   what a connection's credentials allow
+ *   traversal.c   hole punches and tunnels
+ *   cluster_config.c  following and reading the cluster configuration
+ *   shared.c      reading and writing shared values
+ *   persist.c     what the node keeps in its data directory
+ *   restore.c     gives the stored values to a new engine
+ *   sync.c        waiting until changes are on disk
+ *   socket_folder.c  the folder of the client socket
+ *   addresses.c   the node's own addresses
+ *   problems.c    the facts behind the node's problems
+ *   node.c        helpers that the files above share */
+#ifndef GB_TRANSPORT_NODE_NODE_H
+#define GB_TRANSPORT_NODE_NODE_H
+
+#include <goferbroke_bridge.h>
+
+#include "runtime/handoff/epoch.h"
+#include "monitor/inspect/inspector.h"
+#include "monitor/metrics/counts.h"
+#include "monitor/metrics/health.h"
+#include "net/interfaces.h"
+#include "net/listener.h"
+#include "runtime/loop/loop.h"
+#include "runtime/handoff/member_snapshot.h"
+#include "runtime/handoff/pending.h"
+#include "runtime/handoff/event_queue.h"
+#include "monitor/problems/conditions.h"
+#include "node/joins.h"
+#include "node/seed_files.h"
+#include "store/store.h"
+#include "tls/reloader.h"
+#include "tls/session.h"
+
+typedef enum gb_node_state {
+    GB_NODE_ATTACHING, /* the loop has not seen it yet */
+    GB_NODE_RUNNING,
+    GB_NODE_CLOSING, /* handles are being let go of */
+    GB_NODE_GONE,
+} gb_node_state;
+
+typedef enum gb_command_kind {
+    GB_COMMAND_JOIN,
+    GB_COMMAND_JOIN_STORED,
+    GB_COMMAND_LEAVE,
+    GB_COMMAND_FORGET,
+    GB_COMMAND_ACT,
+    GB_COMMAND_CONFIGURE,
+    GB_COMMAND_SET_SEEDS,
+    GB_COMMAND_CLIENT_SEND,
+    GB_COMMAND_CALL, /* `bytes` begins with its gb_call */
+    GB_COMMAND_CANCEL,
+    GB_COMMAND_ANSWER,
+    GB_COMMAND_SERVE,
+    GB_COMMAND_STOP_SERVING,
+    GB_COMMAND_REFRESH_MEMBERS,
+    GB_COMMAND_RUN,
+    GB_COMMAND_DROP_LINK, /* test_hooks.h */
+} gb_command_kind;
+
+/* Work for the loop's thread. */
+typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
+
+/* A command whose thread waits for the result. It lies on that thread's stack. */
+typedef struct gb_awaited {
+    gb_slice key;          /* a topic */
+    gb_command_work *work; /* of GB_COMMAND_RUN */
+    void *argument;
+    /* under loop->mutex */
+    bool is_done;
+    gb_err result;
+} gb_awaited;
+
+typedef struct gb_command {
+    struct gb_command *next;
+    gb_command_kind kind;
+    union {
+        gb_slice name; /* GB_COMMAND_FORGET */
+        gb_action act;
+        gb_engine_settings settings;
+        struct {
+            gb_address *seeds;
+            uint32_t count;
+            uint32_t own_count; /* the node's own addresses, which follow the `count` seeds */
+        } seeds;
+        struct {
+            uint64_t link;
+            uint32_t slot;
+            uint32_t request_id;
+            uint8_t frame_type;
+            gb_slice payload;
+        } send;
+        struct {
+            uint64_t id;
+            uint64_t mark; /* of a receipt: gb_pending_mark when the loop took it */
+            gb_time_us held_at;
+        } call;
+        struct {
+            uint64_t id;
+            gb_err code;
+            size_t reserved; /* counted in `answer_bytes` */
+            gb_slice payload;
+        } answer;
+        gb_awaited *awaited;
+        uint32_t position;
+    } as;
+    uint64_t bytes[]; /* what slices point into */
+} gb_command;
+
+typedef struct gb_command_list {
+    gb_command *first;
+    gb_command **end;
+    uint32_t count;
+} gb_command_list;
+
+/* A client that is connected: what threads need to know to answer it without the loop. */
+typedef struct gb_client_slot {
+    _Atomic uint64_t link; /* 0: free */
+    _Atomic size_t queued; /* bytes posted and not yet taken by the engine */
+    /* the loop's thread alone */
+    gb_command_list waiting;     /* answers since its link was full */
+    uint64_t queued_event_count; /* its requests and cancellations that went to the host's queue */
+} gb_client_slot;
+
+typedef struct gb_node_hook {
+    _Atomic(gb_bridge_hook *) serve;
+    void *user; /* written before `serve` */
+    /* the loop's thread, in the current flush */
+    uint32_t delta_count;
+    bool has_served;
+    bool is_running;
+} gb_node_hook;
+
+/* Calls of gb_node_sync are numbered from 1. One round of writing serves all calls up to a number.
+ */
+typedef struct gb_sync_state {
+    _Atomic uint64_t requested; /* the latest call */
+    /* under loop->mutex */
+    uint64_t finished; /* calls up to this one may return */
+    uint64_t failed;   /* calls up to this one return `error` */
+    gb_err_info error;
+    uint64_t failed_wholly;  /* for later calls, only the keys in `unwritten` have failed */
+    gb_key_filter unwritten; /* as of the latest round that ran out of room */
+    uint64_t shared_failed; /* calls of gb_node_sync_shared up to this one return `shared_status` */
+    int shared_status;
+    /* the loop's thread */
+    enum { GB_SYNC_IDLE, GB_SYNC_APPLYING, GB_SYNC_WRITING } phase;
+    uint64_t serving;     /* the latest call that a round was started for */
+    uint64_t mark;        /* gb_pending_mark at the start of that round */
+    gb_err dropped;       /* why an accepted change was dropped; the next round reports it */
+    gb_err round_dropped; /* `dropped` when the current round began to write */
+    gb_err ever_dropped;  /* the same for the node's whole run; closing reports it */
+} gb_sync_state;
+
+typedef struct gb_node_calls {
+    _Atomic uint64_t last_id;
+    _Atomic uint32_t open_count; /* calls whose GB_EVENT_CALL_DONE the host has yet to take */
+    _Atomic size_t call_bytes;   /* payloads that wait for the loop */
+    _Atomic size_t answer_bytes;
+    /* the loop's thread */
+    gb_command_list receipts; /* they wait for earlier writes to reach the engine */
+} gb_node_calls;
+
+typedef struct gb_node_inspection {
+    gb_inspector inspector;
+    gb_time_us started_at;
+    int64_t started_ms; /* since 1970 */
+    bool has_host_detector;
+} gb_node_inspection;
+
+typedef struct gb_node_metrics_state {
+    char *data_directory;                 /* absolute and constant; NULL: none */
+    _Atomic(struct gb_scraper *) scraper; /* NULL until the first scrape */
+    /* A scrape needs these two also while the loop hangs. */
+    _Atomic gb_time_us progress_at;
+    atomic_bool is_serving;
+    /* the loop's thread */
+    gb_counts counts;
+} gb_node_metrics_state;
+
+typedef struct gb_node_security {
+    gb_reloader *reloader;
+    atomic_bool has_changed; /* the loop has yet to read the reloader's state */
+    atomic_bool is_attached; /* the loop knows the node, so a change may be posted */
+    _Atomic uint64_t refusals[GB_REFUSAL_COUNT_MAX];
+    /* the loop's thread */
+    bool has_published;
+    gb_time_us reports_paid_until; /* each GB_EVENT_REFUSED moves it forward */
+    uint64_t unreported;           /* refusals since the last one */
+} gb_node_security;
+
+/* The node's own addresses. The opening thread fills it, and then it belongs to the loop. */
+typedef struct gb_own_network {
+    gb_network_status status;
+    gb_ip_list seeds;  /* the routes to them choose the preferred address of a wildcard */
+    bool is_automatic; /* the advertised addresses follow the host's interfaces */
+    bool has_changed;  /* `status` has yet to be published */
+    bool was_bound_on_host;
+    bool was_on_host[GB_HELLO_ADDRESSES_MAX]; /* for each advertised address */
+} gb_own_network;
+
+/* When problems.c checks what. A time is UINT64_MAX while nothing is pending. */
+typedef struct gb_problem_checks {
+    gb_bridge_host host;
+    gb_seed_causes seed_causes;
+    bool has_seed_failed;
+    bool has_joined;
+    bool are_addresses_due;
+    gb_time_us members_at;
+    gb_time_us members_from_us; /* the earliest time for the next check */
+    gb_time_us pacing_at;
+    gb_time_us shared_at;
+    gb_time_us shared_from_us; /* from then on, any turn checks; UINT64_MAX: no shared value yet */
+    gb_time_us dates_at;
+    gb_time_us dates_from_us; /* from then on, any turn reads the wall clock */
+    /* The seconds of the wall clock for which the last check of the credentials holds. */
+    int64_t dates_from;
+    int64_t dates_until;
+} gb_problem_checks;
+
+struct gb_node {
+    /* ---- never change over the life of the loop, or belong to it ---- */
+    gb_loop *loop;
+    const gb_allocator *allocator;
+    gb_event_pool event_pool;
+    gb_node *next_shell;
+    gb_node *next_free;
+    gb_loop_task task;
+
+    /* ---- set before the loop sees it, then constant ---- */
+    uint8_t *name;
+    size_t name_size;
+    uint8_t *cluster;
+    size_t cluster_size;
+    char *listen_host;
+    char *socket_path;
+    int socket_next; /* listens already, and takes the place of a door whose socket was removed; -1
+                      */
+    uint64_t socket_device;
+    uint64_t socket_inode;
+    mode_t socket_folder_mode; /* 0: the folder belongs to another user, and is not restored */
+    char bound_host[64];       /* numeric: what `listen_host` meant */
+    char client_host[64];      /* numeric, of the client port */
+    uint16_t port;
+    uint16_t client_port;
+    uint32_t client_count_max;
+    gb_network_options network;
+    struct gb_map *map;
+
+    /* ---- any thread ---- */
+    _Atomic uint64_t generation;
+    atomic_bool is_leave_undelivered; /* set before is_closed */
+    atomic_bool is_closed;            /* rejected, replaced or left */
+    atomic_bool should_close;         /* gb_node_close */
+    _Atomic uint32_t key_count_max;
+    _Atomic uint32_t value_size_max;
+    /* The limits that the host gave last, which the cluster configuration may have replaced. */
+    _Atomic uint32_t given_key_count_max;
+    _Atomic uint32_t given_value_size_max;
+    _Atomic uint64_t leave_timeout_us; /* for gb_node_stop */
+    bool owns_loop;                    /* set by gb_node_start: closing the node closes its loop */
+    gb_epoch epoch;
+    _Atomic(gb_members *) members;
+    _Atomic(struct gb_config_snapshot *) config; /* NULL until the first GB_EVENT_CONFIG */
+    gb_event_queue events;
+    gb_problems problems;
+    gb_pending pending;
+    pthread_mutex_t command_mutex; /* `commands`; the loop only tries it */
+    gb_command_list commands;
+    uint32_t command_count;      /* of them, without answers to clients */
+    pthread_mutex_t stats_mutex; /* `stats`; the loop only tries it */
+    gb_engine_stats stats;
+    gb_network_status network_status; /* also under `stats_mutex` */
+    gb_cluster_ids cluster_ids;       /* also under `stats_mutex` */
+    gb_client_slot *clients;          /* client_count_max of them */
+    gb_sync_state sync;
+    gb_node_calls calls;
+    gb_health health;
+    gb_node_metrics_state metrics;
+    gb_node_security security;
+    gb_node_hook hook;
+
+    /* ---- under loop->mutex ---- */
+    bool is_attached;
+    gb_err attach_err;
+    bool is_gone;
+
+    /* ---- the loop's thread ---- */
+    gb_node_state state;
+    bool has_failed; /* could not start; only waits to be closed */
+    gb_engine *engine;
+    gb_detector *detector; /* NULL: the built-in one is not used */
+    gb_store *store;       /* NULL: no data directory */
+    gb_node_inspection inspection;
+    gb_own_network own;
+    gb_problem_checks checks;
+    gb_node_joins joins;
+    struct gb_seed_files *seed_files; /* NULL: the node has none */
+    gb_conn_set net;
+    gb_listener member_door;
+    gb_listener client_door;
+    gb_listener socket_door;
+    gb_timer timer;
+    gb_command_list taken;  /* commands being carried out */
+    uint32_t waiting_count; /* answers that wait, of all clients */
+    bool is_members_dirty;
+    /* gb_node_watch found values whose owner is not a member yet. Atomic, so tests can set it. */
+    _Atomic bool has_unlisted_values;
+    _Atomic bool is_watching; /* the last gb_node_watch named a group */
+    gb_time_us members_at;    /* last picture */
+    bool is_stats_dirty;
+    gb_time_us stats_at;
+    gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */
+    gb_time_us reclaim_at;   /* retired objects that readers may see; UINT64_MAX: none */
+    gb_time_us config_at;    /* there was no memory for `config`; UINT64_MAX: it is current */
+    gb_time_us addresses_at; /* known addresses are stored next */
+    gb_time_us own_at;       /* our own addresses are looked at next; UINT64_MAX: on loopback */
+    gb_time_us socket_at; /* whether the client socket is still there; UINT64_MAX: there is none */
+    bool seeds_are_own;   /* the host gave seeds; else what is stored is tried after joining */
+};
+
+/* What is kept of a closed node's memory is everything before this field. */
+#define GB_NODE_SHELL_SIZE offsetof(gb_node, name)
+
+/* ---- turn.c ---------------------------------------------------------------------------------- */
+
+/* What was posted: attach, commands, own changes, close. */
+void gb_node_process(gb_loop_task *task);
+/* Effects out, views and events published, next deadline set. */
+void gb_node_flush(gb_loop_task *task);
+/* An event of the engine's: queued for the host, and what it means here done. */
+void gb_node_notify(gb_node *node, const gb_event *event);
+/* Replace the published picture of the members. */
+void gb_node_publish_members(gb_node *node, gb_time_us now);
+
+/* own_changes.c. Own keys in the map, for the limit that gb_node_set checks. */
+void gb_node_count_keys(gb_node *node);
+/* Returns true if changes remain that can be applied right away. */
+bool gb_node_apply_pending(gb_node *node, gb_time_us now);
+
+/* Carries out gb_node_leave. */
+void gb_node_drain(gb_node *node, gb_time_us now);
+/* Begins the leave if a drain has ended, and returns whether it did. Handlers can write until then.
+ */
+bool gb_node_leave_if_drained(gb_node *node, gb_time_us now);
+
+/* hook.c. Loop thread. Returns true if the hook has served the event. */
+bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_count);
+
+/* commands.c. A zeroed command with room for `bytes_size` bytes; NULL: no memory. */
+gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size);
+/* Copies `bytes` to `*at`, and advances that. */
+gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
+/* Takes `command`, also on failure. Errors: GB_EFULL. */
+gb_err gb_command_post(gb_node *node, gb_command *command);
+/* Posts a command that uses gb_awaited, and returns its result.
+ * Further errors: GB_ECLOSED, GB_EBUSY (the loop's thread), GB_EFULL, GB_ENOMEM. */
+gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key);
+/* Runs `work` on the loop, and returns its result. Further errors: as gb_command_await. */
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
+/* Checks a user change and leaves it for the loop, without waking that. A change of type
+ * GB_VALUE_TOMBSTONE deletes. Errors: as gb_node_set and gb_node_delete. */
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change);
+
+/* client_answers.c. Loop thread. Gives a client a slot, so that any thread can answer it. Returns
+ * NULL if none is free. */
+gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link);
+void gb_node_forget_client(gb_node *node, uint64_t link);
+/* Takes `command`. It is sent after the answers that wait for the same client. */
+void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_retry_answers(gb_node *node, gb_time_us now);
+/* Inside the hook. Sends an answer without a command. Returns false if it has to wait its turn. */
+bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
+                            gb_slice payload);
+
+/* calls.c. Loop thread. Only the first takes its command. */
+void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
+void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
+/* Starts the receipts whose earlier writes have reached the engine. */
+void gb_node_start_receipts(gb_node *node, gb_time_us now);
+
+/* metrics.c. Loop thread. Publishes that the loop is running, and whether the node serves. */
+void gb_node_note_progress(gb_node *node, gb_time_us now);
+/* NULL is allowed. */
+void gb_node_free_scraper(gb_node *node, struct gb_scraper *scraper);
+
+/* read.c. Any thread: the own change that waits for a key, for the loop or for its version;
+ * referenced for the caller. NULL: none. */
+gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
+
+/* detection.c. Opens the built-in detector if the options ask for it. Errors: as gb_detector_open.
+ */
+gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info);
+/* Gives an event to node->detector. Returns true if the event is not for the host. */
+bool gb_node_detect(gb_node *node, const gb_event *event);
+/* Carries out the actions of node->detector, and returns whether there were any. */
+bool gb_node_run_detector(gb_node *node, gb_time_us now);
+
+/* inspection.c. Call it when the engine is open. */
+void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
+/* Gives an event to the inspector. Returns true if the event is not for the host. */
+bool gb_node_inspect(gb_node *node, const gb_event *event);
+/* report.c. Notes the start of the node. */
+void gb_node_begin_reports(gb_node *node);
+/* Loop thread. See gb_inspector_hooks. */
+void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
+
+/* cluster_config.c. Loop thread. Gives the engine's settings to the node's limits and detector. */
+void gb_node_follow_settings(gb_node *node);
+/* The same, and replaces what gb_node_read_config returns. */
+void gb_node_follow_config(gb_node *node, gb_time_us now);
+
+/* shared.c. Gives the engine the time of the wall clock. */
+void gb_node_set_clock(gb_node *node);
+
+/* problems.c. Finds the problems that exist at the start, once the node has its engine. */
+void gb_node_start_checks(gb_node *node);
+/* Loop thread, as the rest. It does not call the engine. */
+void gb_node_check_event(gb_node *node, const gb_event *event);
+/* After a reload of the credentials, with its result. */
+void gb_node_check_security(gb_node *node, const gb_err_info *reload);
+/* The shared values have changed. It does not call the engine. */
+void gb_node_note_shared(gb_node *node);
+/* Runs the checks that are due, and stages GB_EVENT_PROBLEM. */
+void gb_node_run_checks(gb_node *node, gb_time_us now);
+gb_time_us gb_node_checks_deadline(const gb_node *node);
+/* The GB_BRIDGE_NETWORK_… in force for this node. */
+uint32_t gb_node_network_type(const gb_node *node);
+
+/* restore.c. While the node is being opened, gives the engine all that the data directory holds.
+ * Errors: GB_ESTORE, GB_ENOMEM. */
+gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info);
+
+/* sync.c. Starts or continues a round for the calls of gb_node_sync that wait. */
+void gb_node_advance_sync(gb_node *node);
+/* The store's `synced` hook. `user` is the node. */
+void gb_node_on_synced(void *user, int status, int shared_status);
+
+/* socket_folder.c. Remembers the folder of the client socket, while the node is being opened. */
+void gb_node_note_socket_folder(gb_node *node);
+/* Creates that folder again if it is missing and was this user's. Its parents are not created.
+ * Returns false if the socket must not be put there. */
+bool gb_node_restore_socket_folder(const gb_node *node);
+
+/* conn_owner.c. Initializes node->net so that its connections report to the node's engine. */
+void gb_node_init_conns(gb_node *node);
+/* admission.c. Starts a listener under the node's connection limits. Errors: GB_EIO, GB_ENOMEM. */
+gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
+
+/* traversal.c. Turns NAT traversal on in the new engine, unless the options or a loopback address
+ * rule it out. */
+void gb_node_enable_traversal(gb_node *node);
+/* Loop thread. Carries out an effect of NAT traversal. */
+void gb_node_traversal_effect(gb_node *node, gb_effect *effect);
+
+/* ---- security.c, authorize.c ----------------------------------------------------------------- */
+
+/* The steps of opening, in order: load the credentials (errors: as gb_reloader_open), hand them to
+ * the new engine, and follow their changes once the loop knows the node. */
+gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_err_info *info);
+void gb_node_secure_engine(gb_node *node);
+void gb_node_follow_security(gb_node *node);
+/* Loop thread. Puts reloaded credentials in force, and closes the connections that they forbid. */
+void gb_node_apply_security(gb_node *node);
+/* Loop thread. Counts a refusal, and tells the host at a bounded rate. Does not call the engine. */
+void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
+
+void gb_node_install_authorizer(gb_node *node);
+/* Checks an open connection against the credentials now in force. On an error `failure` says why.
+ */
+gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure);
+
+/* ---- node.c ---------------------------------------------------------------------------------- */
+
+/* It has work to be flushed in this turn. */
+void gb_node_mark_dirty(gb_node *node);
+/* A handle has gone: is that the last one of a node that closes? */
+void gb_node_check_gone(gb_node *node);
+/* Tell the host GB_EVENT_LIMIT; seen with the next flush. */
+void gb_node_notify_limit(gb_node *node, gb_err code, const char *text);
+/* For gb_epoch_retire and the engine's `reclaim`. */
+void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object);
+/* While the door is open: once it is closed its inode may be a successor's. */
+void gb_node_unlink_socket(gb_node *node);
+/* Any thread: what gb_node_set refuses, and how long gb_node_stop waits. */
+void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
+
+/* ---- persist.c: what a node keeps in its data directory. Loop thread. ------------------------
+ */
+
+gb_err gb_node_start_store(gb_node *node);
+/* The engine's gb_shared_observer. `user` is the node, which may have no data directory. */
+void gb_node_on_shared(void *user, const gb_record *record);
+/* On disk before anything of the new generation leaves. */
+void gb_node_store_generation(gb_node *node, uint64_t generation);
+/* Members' addresses that were known in an earlier life, beside no seeds of the host's. */
+void gb_node_use_stored_seeds(gb_node *node);
+/* Carries out gb_node_join_stored. Loop thread. */
+void gb_node_dial_stored(gb_node *node, gb_time_us now);
+/* Call after gb_node_restore. */
+void gb_node_restore_identity(gb_node *node);
+/* Writes the cluster ids if they have changed. Loop thread. */
+void gb_node_store_identity(gb_node *node);
+void gb_node_store_addresses(gb_node *node, gb_time_us now);
+
+/* ---- addresses.c: threads of the host.
+ * ------------------------------------------------------ */
+
+typedef struct gb_address_list {
+    gb_address addresses[GB_SEEDS_MAX];
+    uint32_t count;
+} gb_address_list;
+
+/* The machine's addresses may have changed: others are told. */
+void gb_node_follow_addresses(gb_node *node, gb_time_us now);
+/* The listen host, or "::" in place of 0.0.0.0 on a host that has only IPv6. */
+const char *gb_node_host_to_bind(const gb_node *node);
+/* Where others can dial this node; slices point into the node. It resolves names, so only the
+ * opening thread may call it. Errors: GB_EINVAL. */
+gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_address_list *list,
+                         gb_err_info *info);
+/* Loop thread. New seeds may change which address a wildcard listener advertises first. */
+void gb_node_note_seeds(gb_node *node, const gb_address *seeds, uint32_t count, gb_time_us now);
+/* Loop thread, with `stats_mutex` held. Updates what gb_node_read_network and gb_bridge_cluster_id
+ * return. */
+void gb_node_publish_network(gb_node *node);
+/* Sets `is_own[i]` to whether this node listens on `addresses[i]`. Loop thread. */
+void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,
+                      bool *is_own);
+/* Whether this node listens on the address or advertises it. Loop thread. */
+bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address);
+/* Whether a seed is the address that this node listens on, judged without a name server. */
+bool gb_node_seed_is_own(const gb_node *node, const gb_endpoint *seed);
+/* Seeds without our own addresses; slices point into `seeds`. Errors: GB_EINVAL. */
+gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
+                           gb_address_list *list, gb_err_info *info);
+
+/* ---- lists of commands, not synchronized --------------------------------------------------------
+ */
+
+void gb_command_list_init(gb_command_list *list);
+void gb_command_list_push(gb_command_list *list, gb_command *command);
+gb_command *gb_command_list_pop(gb_command_list *list);
+
+#endif

@@ -1,0 +1,590 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* open.c: opening and closing a node, on a thread of the host. */
+#include "node/node.h"
+
+#include "engine/driver.h"
+#include "engine/shared/storage.h"
+#include "platform/alloc.h"
+#include "platform/err_info.h"
+#include "platform/options.h"
+#include "platform/utf8.h"
+#include "state/map.h"
+#include "net/address.h"
+#include "net/conn.h"
+#include "runtime/loop/descriptors.h"
+#include "runtime/loop/fork.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#define CLIENTS_DEFAULT 256
+#define EVENTS_DEFAULT 65536
+
+/* ---- Shells: the memory of nodes
+ * ----------------------------------------------------------------- */
+
+/* The loop keeps it, because a record may be given back after its node was closed. */
+static gb_err shell_acquire(gb_loop *loop, gb_node **out)
+{
+    gb_err err = GB_OK;
+    (void)pthread_mutex_lock(&loop->mutex);
+    gb_node *node = loop->free_shells;
+    if (loop->node_count >= GB_NODES_PER_LOOP_MAX) {
+        err = GB_EFULL;
+    } else if (node != NULL) {
+        loop->free_shells = node->next_free;
+    } else {
+        node = gb_alloc_zeroed(loop->allocator, sizeof *node);
+        if (node == NULL) {
+            err = GB_ENOMEM;
+        } else {
+            node->loop = loop;
+            node->allocator = loop->allocator;
+            node->task.process = gb_node_process;
+            node->task.flush = gb_node_flush;
+            node->next_shell = loop->shells;
+            loop->shells = node;
+        }
+    }
+    if (err == GB_OK) {
+        loop->node_count++;
+        *out = node;
+    }
+    (void)pthread_mutex_unlock(&loop->mutex);
+    return err;
+}
+
+static void shell_release(gb_node *node)
+{
+    gb_loop *loop = node->loop;
+    (void)pthread_mutex_lock(&loop->mutex);
+    node->next_free = loop->free_shells;
+    loop->free_shells = node;
+    loop->node_count--;
+    (void)pthread_mutex_unlock(&loop->mutex);
+}
+
+/* ---- Parts
+ * --------------------------------------------------------------------------------------- */
+
+static uint64_t random_u64(void)
+{
+    uint64_t value = 0;
+    if (uv_random(NULL, NULL, &value, sizeof value, 0, NULL) != 0) {
+        value = uv_hrtime() ^ ((uint64_t)getpid() << 32); /* no source: at least not the same */
+    }
+    return value == 0 ? 1 : value;
+}
+
+/* What can fail leaves the ladder below it; the rest needs no undoing. */
+static gb_err node_init(gb_node *node, const gb_node_options *options)
+{
+    memset((uint8_t *)node + GB_NODE_SHELL_SIZE, 0, sizeof *node - GB_NODE_SHELL_SIZE);
+    node->member_door.fd = -1;
+    node->client_door.fd = -1;
+    node->socket_door.fd = -1;
+    node->socket_next = -1;
+    bool has_clients = options->client_listen.host != NULL || options->client_socket != NULL;
+    node->client_count_max = !has_clients                     ? 1
+                             : options->client_count_max == 0 ? CLIENTS_DEFAULT
+                                                              : options->client_count_max;
+    /* As many as the engine takes. */
+    uint32_t links = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
+    uint32_t most = links < 4 ? 1 : links / 4;
+    node->client_count_max = node->client_count_max < most ? node->client_count_max : most;
+    node->retry_at = UINT64_MAX;
+    node->config_at = UINT64_MAX;
+    node->reclaim_at = UINT64_MAX;
+    node->addresses_at = UINT64_MAX;
+    node->own_at = UINT64_MAX;
+    node->socket_at = UINT64_MAX;
+    node->seeds_are_own = options->seed_count > 0;
+    gb_node_init_conns(node);
+    gb_command_list_init(&node->commands);
+    gb_command_list_init(&node->taken);
+    gb_command_list_init(&node->calls.receipts);
+    gb_epoch_init(&node->epoch, node->allocator);
+
+    uint32_t event_count_max =
+        options->event_count_max == 0 ? EVENTS_DEFAULT : options->event_count_max;
+    gb_poll_entry *entry = NULL;
+    if (options->poller != NULL && gb_poll_entry_open(options->poller, node, &entry) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_err err = gb_event_queue_init(&node->events, node->allocator, &node->event_pool,
+                                     event_count_max, GB_EVENTS_SIZE_MAX, entry);
+    if (err != GB_OK) {
+        return err;
+    }
+    err = gb_pending_init(&node->pending, node->allocator, random_u64(), GB_PENDING_SETS_MAX,
+                          GB_PENDING_SIZE_MAX);
+    if (err != GB_OK) {
+        gb_event_queue_deinit(&node->events);
+        return err;
+    }
+    gb_health_init(&node->health, node->allocator);
+    gb_problems_init(&node->problems, node->allocator);
+    (void)pthread_mutex_init(&node->command_mutex, NULL);
+    (void)pthread_mutex_init(&node->stats_mutex, NULL);
+    return GB_OK;
+}
+
+static void free_commands(gb_node *node, gb_command_list *list)
+{
+    for (gb_command *command; (command = gb_command_list_pop(list)) != NULL;) {
+        gb_free(node->allocator, command);
+    }
+}
+
+static void close_door(gb_listener *door)
+{
+    if (door->fd >= 0) {
+        (void)gb_fd_close(door->fd);
+        door->fd = -1;
+    }
+}
+
+/* Everything, once the loop does not know it (any more). Errors: those of gb_store_finish. */
+static gb_err node_deinit(gb_node *node, gb_err_info *info)
+{
+    gb_err err = GB_OK;
+    gb_reloader_close(node->security.reloader);
+    if (node->store != NULL) {
+        err = gb_store_finish(node->store, info);
+        gb_store_close(node->store);
+        node->store = NULL;
+    }
+    if (err == GB_OK && node->sync.ever_dropped != GB_OK) {
+        err = gb_err_info_set(info, GB_ESTORE, 0, "an accepted change was dropped: %s",
+                              gb_strerror(node->sync.ever_dropped));
+    }
+    gb_epoch_settle(&node->epoch);
+    gb_engine_close(node->engine);
+    gb_detector_close(node->detector);
+    gb_inspector_deinit(&node->inspection.inspector);
+    gb_health_deinit(&node->health);
+    gb_node_free_scraper(node, atomic_load(&node->metrics.scraper));
+    gb_free(node->allocator, node->metrics.data_directory);
+    gb_members_release(node->allocator, atomic_load(&node->members));
+    gb_free(node->allocator, atomic_load(&node->config));
+    gb_epoch_deinit(&node->epoch);
+    gb_event_queue_deinit(&node->events);
+    gb_pending_deinit(&node->pending);
+    free_commands(node, &node->commands);
+    free_commands(node, &node->taken);
+    gb_node_free_joins(node);
+    gb_free(node->allocator, node->seed_files);
+    free_commands(node, &node->calls.receipts);
+    for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
+        free_commands(node, &node->clients[i].waiting);
+    }
+    gb_conn_set_deinit(&node->net);
+    gb_problems_deinit(&node->problems);
+    (void)pthread_mutex_destroy(&node->command_mutex);
+    (void)pthread_mutex_destroy(&node->stats_mutex);
+    gb_node_unlink_socket(node);
+    close_door(&node->member_door);
+    close_door(&node->client_door);
+    close_door(&node->socket_door);
+    if (node->socket_next >= 0) {
+        (void)gb_fd_close(node->socket_next);
+    }
+    gb_free(node->allocator, node->clients);
+    gb_free(node->allocator, node->name);
+    gb_free(node->allocator, node->cluster);
+    gb_free(node->allocator, node->listen_host);
+    gb_free(node->allocator, node->socket_path);
+    return err;
+}
+
+/* ---- Options
+ * ------------------------------------------------------------------------------------- */
+
+static gb_err options_check(const gb_node_options *options, gb_err_info *info)
+{
+    if (gb_name_validate(gb_slice_from_str(options->cluster)) != GB_OK) {
+        return gb_err_info_set(info, GB_ENAME, 0, "open node: invalid cluster name: %s",
+                               gb_strerror(GB_ENAME));
+    }
+    if (gb_name_validate(gb_slice_from_str(options->name)) != GB_OK) {
+        return gb_err_info_set(info, GB_ENAME, 0, "open node: invalid node name: %s",
+                               gb_strerror(GB_ENAME));
+    }
+    if (options->has_detector && options->detector != NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "open node: has_detector and detector are both set; use either "
+                               "your own failure detector or the built-in one");
+    }
+    if (options->client_count_max > GB_CLIENTS_MAX) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "open node: client_count_max may be at most %d",
+                               GB_CLIENTS_MAX);
+    }
+    if (options->event_count_max > GB_EVENTS_MAX) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "open node: event_count_max may be at most %d",
+                               GB_EVENTS_MAX);
+    }
+    if (options->listen.host != NULL && strlen(options->listen.host) > GB_HOST_SIZE_MAX) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "open node: the listen host is longer than %d bytes",
+                               GB_HOST_SIZE_MAX);
+    }
+    return GB_OK;
+}
+
+/* The socket is looked at again and again, and the host may change its directory. It may be longer
+ * than what can be bound: then the socket is not made anew if it is removed. */
+static char *copy_absolute(const gb_allocator *allocator, const char *path)
+{
+    char folder[PATH_MAX];
+    char whole[PATH_MAX];
+    if (path[0] != '/' && getcwd(folder, sizeof folder) != NULL) {
+        int size = snprintf(whole, sizeof whole, "%s/%s", folder, path);
+        path = size > 0 && (size_t)size < sizeof whole ? whole : path;
+    }
+    return gb_alloc_copy(allocator, path, strlen(path));
+}
+
+static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
+{
+    const gb_allocator *a = node->allocator;
+    const char *host = options->listen.host != NULL && options->listen.host[0] != '\0'
+                           ? options->listen.host
+                           : "127.0.0.1";
+    node->name_size = strlen(options->name);
+    node->cluster_size = strlen(options->cluster);
+    node->name = gb_alloc_copy(a, options->name, node->name_size);
+    node->cluster = gb_alloc_copy(a, options->cluster, node->cluster_size);
+    node->listen_host = gb_alloc_copy(a, host, strlen(host));
+    node->clients = gb_alloc_zeroed(a, node->client_count_max * sizeof *node->clients);
+    for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
+        gb_command_list_init(&node->clients[i].waiting);
+    }
+    if (options->client_socket != NULL) {
+        node->socket_path = copy_absolute(a, options->client_socket);
+    }
+    if (options->data_directory != NULL) {
+        node->metrics.data_directory = copy_absolute(a, options->data_directory);
+    }
+    bool is_whole = node->name != NULL && node->cluster != NULL && node->listen_host != NULL &&
+                    node->clients != NULL &&
+                    (options->data_directory == NULL || node->metrics.data_directory != NULL) &&
+                    (options->client_socket == NULL || node->socket_path != NULL);
+    return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+/* ---- Doors
+ * --------------------------------------------------------------------------------------- */
+
+static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_info *info)
+{
+    struct sockaddr_storage bound;
+    gb_err err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port,
+                               &node->member_door.fd, &bound, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_sockaddr_host(&bound, node->bound_host, sizeof node->bound_host, &node->port);
+    if (options->client_listen.host != NULL) {
+        err = gb_listen_tcp(options->client_listen.host, options->client_listen.port,
+                            &node->client_door.fd, &bound, info);
+        if (err != GB_OK) {
+            gb_err_info_wrap(info, "client port");
+            return err;
+        }
+        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
+    }
+    if (node->socket_path != NULL) {
+        gb_node_note_socket_folder(node);
+        bool is_short = strlen(node->socket_path) < sizeof((struct sockaddr_un *)NULL)->sun_path;
+        err =
+            gb_listen_unix(is_short ? node->socket_path : options->client_socket,
+                           &node->socket_door.fd, &node->socket_device, &node->socket_inode, info);
+        if (err != GB_OK) {
+            gb_err_info_wrap(info, "client socket");
+        }
+    }
+    return err;
+}
+
+/* ---- Engine
+ * -------------------------------------------------------------------------------------- */
+
+static gb_err node_choose_generation(gb_node *node, const gb_node_options *options,
+                                     gb_err_info *info)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    uint64_t generation = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    if (options->generation > generation) {
+        generation = options->generation;
+    }
+    /* A stored one that leaves no room for a later was not drawn from a clock: somebody had told us
+     * so. Then the clock counts again, rather than that this name could never start any more. */
+    uint64_t stored = node->store == NULL ? 0 : gb_store_generation(node->store);
+    if (stored >= generation && stored < GB_GENERATION_MAX) {
+        generation = stored + 1;
+    }
+    atomic_store(&node->generation, generation);
+    return node->store == NULL ? GB_OK : gb_store_write_generation(node->store, generation, info);
+}
+
+static gb_err node_add_stored_seeds(const gb_node *node, const gb_node_options *options,
+                                    gb_address_list *seeds)
+{
+    if (node->store == NULL || options->seed_count == 0) {
+        return GB_OK; /* without seeds of the host's they are tried once it has joined */
+    }
+    gb_slice host;
+    uint16_t port;
+    for (uint32_t i = 0; gb_store_address(node->store, i, &host, &port); i++) {
+        bool is_known = seeds->count >= GB_SEEDS_MAX;
+        for (uint32_t at = 0; at < seeds->count && !is_known; at++) {
+            is_known = seeds->addresses[at].port == port &&
+                       gb_slice_equal(seeds->addresses[at].host, host);
+        }
+        if (!is_known) {
+            seeds->addresses[seeds->count] = (gb_address){GB_SCOPE_PUBLIC, host, port};
+            seeds->count++;
+        }
+    }
+    return GB_OK;
+}
+
+static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb_err_info *info)
+{
+    gb_address_list *lists = gb_alloc_array(node->allocator, 2, sizeof *lists);
+    if (lists == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "open node: out of memory");
+    }
+    gb_err err = gb_node_advertise(node, options, &lists[0], info);
+    if (err == GB_OK) {
+        err = gb_node_check_seeds(node, options->seeds, options->seed_count, &lists[1], info);
+    }
+    uint32_t given_count = lists[1].count;
+    if (err == GB_OK) {
+        err = node_add_stored_seeds(node, options, &lists[1]);
+    }
+    if (err == GB_OK) {
+        gb_engine_options engine_options = {
+            .size = sizeof engine_options,
+            .allocator = node->allocator,
+            .cluster = gb_slice_make(node->cluster, node->cluster_size),
+            .name = gb_slice_make(node->name, node->name_size),
+            .generation = atomic_load(&node->generation),
+            .instance = random_u64(),
+            .seed = options->seed != 0 ? options->seed : random_u64(),
+            .has_detector = options->has_detector || node->detector != NULL,
+            .participant_count_max = options->participant_count_max,
+            .link_count_max = options->link_count_max,
+            .addresses = lists[0].addresses,
+            .address_count = lists[0].count,
+            .seeds = lists[1].addresses,
+            .seed_count = lists[1].count,
+            .hint_count = lists[1].count - given_count,
+            .settings = options->settings,
+            .reclaim = gb_node_reclaim,
+            .reclaim_user = node,
+            .minimum_members = options->minimum_members,
+            .join_flags = options->join_flags,
+        };
+        err = gb_engine_open(&engine_options, gb_now(), &node->engine, info);
+    }
+    gb_free(node->allocator, lists);
+    if (err == GB_OK) {
+        node->map = gb_engine_map(node->engine);
+        if (node->detector != NULL) {
+            gb_engine_delay_restarts(node->engine);
+        }
+        gb_node_secure_engine(node);
+        gb_engine_set_strict_scope(node->engine, node->network.strict_scope);
+        gb_node_enable_traversal(node);
+        gb_node_open_inspector(node, options);
+        gb_node_watch(node, options->no_delta_events ? 0 : UINT64_MAX);
+    }
+    return err;
+}
+
+static gb_err node_set_tags(gb_node *node, const gb_node_options *options, gb_err_info *info)
+{
+    if (options->tag_count > 0 && options->tags == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "open node: tag_count is set, but tags is NULL");
+    }
+    for (size_t i = 0; i < options->tag_count; i++) {
+        const gb_tag *tag = &options->tags[i];
+        gb_err err = gb_engine_set_tag(node->engine, gb_now(), tag->key, tag->value);
+        if (err != GB_OK) {
+            return gb_err_info_set(info, err, 0, "open node: cannot set tag number %zu: %s", i + 1,
+                                   gb_strerror(err));
+        }
+    }
+    return GB_OK;
+}
+
+/* What the engine has to say before it talks to anybody: itself first. */
+static gb_err node_publish_first(gb_node *node)
+{
+    gb_node_start_checks(node);
+    gb_shared_observe(node->engine, gb_node_on_shared, node);
+    gb_effect effect;
+    while (gb_engine_effect_next(node->engine, &effect)) {
+        GB_ASSERT(effect.kind == GB_EFFECT_NOTIFY); /* there are no links */
+        gb_node_notify(node, effect.event);
+    }
+    gb_node_count_keys(node);
+    gb_node_publish_members(node, gb_now());
+    gb_engine_read_stats(node->engine, &node->stats);
+    gb_problems_publish(&node->problems, gb_now(), &node->events);
+    gb_event_queue_publish(&node->events);
+    return atomic_load(&node->members) == NULL ? GB_ENOMEM : GB_OK;
+}
+
+/* ---- Opening
+ * ------------------------------------------------------------------------------------- */
+
+static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err_info *info)
+{
+    gb_err err = node_copy_texts(node, options);
+    if (err == GB_OK && options->network != NULL) {
+        err = gb_options_copy(&node->network, sizeof node->network, options->network,
+                              GB_SIZE_THROUGH(gb_network_options, strict_scope), "open node", info);
+    }
+    if (err == GB_OK) {
+        err = gb_node_open_detector(node, options, info);
+    }
+    if (err == GB_OK) {
+        err = gb_node_open_security(node, options, info);
+    }
+    if (err == GB_OK && options->data_directory != NULL) {
+        err = gb_store_open(node->allocator, options->data_directory,
+                            gb_slice_from_str(options->cluster), gb_slice_from_str(options->name),
+                            &node->store, info);
+    }
+    if (err == GB_OK) {
+        err = node_listen(node, options, info);
+    }
+    if (err == GB_OK) {
+        gb_node_set_limits(node, &options->settings);
+        atomic_store(&node->given_key_count_max, options->settings.key_count_max);
+        atomic_store(&node->given_value_size_max, options->settings.value_size_max);
+        err = node_choose_generation(node, options, info);
+    }
+    if (err == GB_OK) {
+        err = node_open_engine(node, options, info);
+    }
+    if (err == GB_OK) {
+        gb_engine_keep_shared(node->engine);
+        gb_node_set_clock(node);
+        err = node_set_tags(node, options, info);
+    }
+    if (err == GB_OK && node->store != NULL) {
+        err = gb_node_restore(node, options, info);
+        gb_node_restore_identity(node);
+    }
+    if (err == GB_OK) {
+        err = gb_engine_keep_config(node->engine);
+    }
+    if (err == GB_OK) {
+        /* The engine has only the clamped limits, and the node enforces those that were given. */
+        gb_engine_configure(node->engine, gb_now(), &options->settings);
+    }
+    return err == GB_OK ? node_publish_first(node) : err;
+}
+
+static gb_err node_wait_attached(gb_node *node)
+{
+    gb_loop *loop = node->loop;
+    gb_loop_post(loop, &node->task);
+    (void)pthread_mutex_lock(&loop->mutex);
+    while (!node->is_attached) {
+        (void)pthread_cond_wait(&loop->changed, &loop->mutex);
+    }
+    gb_err err = node->attach_err;
+    (void)pthread_mutex_unlock(&loop->mutex);
+    return err;
+}
+
+static void node_wait_gone(gb_node *node)
+{
+    gb_loop *loop = node->loop;
+    /* Together: the loop may see the first and be done before the second. */
+    (void)pthread_mutex_lock(&loop->mutex);
+    atomic_store(&node->should_close, true);
+    gb_loop_post(loop, &node->task);
+    while (!node->is_gone) {
+        (void)pthread_cond_wait(&loop->changed, &loop->mutex);
+    }
+    (void)pthread_mutex_unlock(&loop->mutex);
+}
+
+gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out, gb_err_info *info)
+{
+    gb_err_info_clear(info);
+    gb_node_options full;
+    gb_err err = gb_options_copy(&full, sizeof full, options,
+                                 GB_SIZE_THROUGH(gb_node_options, settings), "open node", info);
+    if (err != GB_OK) {
+        return err;
+    }
+    options = &full;
+    err = options_check(options, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (pthread_equal(pthread_self(), loop->thread)) {
+        return gb_err_info_set(info, GB_EBUSY, 0, "open node: called from the loop's thread");
+    }
+    gb_fd_guard_standard();
+    gb_node *node;
+    err = shell_acquire(loop, &node);
+    if (err != GB_OK) {
+        return gb_err_info_set(info, err, 0, "open node: %s", gb_strerror(err));
+    }
+    err = node_init(node, options);
+    if (err != GB_OK) {
+        shell_release(node);
+        return gb_err_info_set(info, err, 0, "open node: %s", gb_strerror(err));
+    }
+    err = node_prepare(node, options, info);
+    if (err == GB_OK) {
+        err = node_wait_attached(node);
+        if (err == GB_OK) {
+            gb_node_follow_security(node);
+            *out = node;
+            return GB_OK;
+        }
+        node_wait_gone(node);
+    }
+    (void)node_deinit(node, NULL);
+    shell_release(node);
+    if (info != NULL && info->code != err) {
+        (void)gb_err_info_set(info, err, 0, "open node: %s", gb_strerror(err));
+    }
+    return err;
+}
+
+gb_err gb_node_close(gb_node *node)
+{
+    return gb_node_close_with_info(node, NULL);
+}
+
+gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
+{
+    gb_err_info_clear(info);
+    if (node == NULL) {
+        return GB_OK;
+    }
+    if (pthread_equal(pthread_self(), node->loop->thread)) {
+        return gb_err_info_set(info, GB_EBUSY, 0, "close node: called from the loop's thread");
+    }
+    gb_reloader_stop(node->security.reloader);
+    node_wait_gone(node);
+    gb_err err = node_deinit(node, info);
+    gb_loop *own_loop = node->owns_loop ? node->loop : NULL;
+    shell_release(node);
+    (void)gb_loop_close(own_loop);
+    return err;
+}

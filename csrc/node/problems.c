@@ -1,0 +1,330 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* problems.c: runs each check of problems/conditions.h when its facts change, so that a healthy
+ * idle node never wakes up for one. */
+#include "node/node.h"
+
+#include "engine/driver.h"
+#include "engine/shared/storage.h"
+#include "net/address.h"
+#include "tls/loaded.h"
+
+#define SECOND_US UINT64_C(1000000)
+#define DEFAULT_SEED_PORT 8081
+/* The longest time until a jump of the wall clock is noticed. Every other wake-up postpones it. */
+#define CLOCK_PAUSE_MAX_SECONDS 60
+
+/* ---- Security -------------------------------------------------------------------------------- */
+
+static void check_dates(gb_node *node, bool are_credentials_new)
+{
+    gb_problem_checks *checks = &node->checks;
+    const gb_security *security = node->net.security;
+    gb_moment at = node->problems.clock();
+    int64_t second = at.wall_ms / 1000;
+    if (are_credentials_new || second < checks->dates_from || second >= checks->dates_until) {
+        checks->dates_from = second;
+        checks->dates_until = gb_check_credentials(&node->problems, &security->status,
+                                                   &security->revocations, second);
+    }
+    if (security->status.not_after == 0 && security->revocations.next_update == 0) {
+        checks->dates_at = UINT64_MAX;
+        checks->dates_from_us = UINT64_MAX;
+        return;
+    }
+    int64_t left = checks->dates_until - second;
+    left = left < CLOCK_PAUSE_MAX_SECONDS ? left : CLOCK_PAUSE_MAX_SECONDS;
+    checks->dates_at = at.now + (gb_time_us)left * SECOND_US;
+    checks->dates_from_us = at.now + SECOND_US;
+}
+
+/* NULL if only this machine can reach it. */
+static const char *exposed_address(const gb_node *node, const char *bound_host, uint16_t port,
+                                   char out[GB_ENDPOINT_TEXT_SIZE])
+{
+    if (port == 0 || gb_address_class(bound_host) == GB_ADDRESS_LOOPBACK) {
+        return NULL;
+    }
+    gb_address_text(strcmp(bound_host, node->bound_host) == 0 ? node->listen_host : bound_host,
+                    port, out, GB_ENDPOINT_TEXT_SIZE);
+    return out;
+}
+
+void gb_node_check_security(gb_node *node, const gb_err_info *reload)
+{
+    char gossip[GB_ENDPOINT_TEXT_SIZE];
+    char client[GB_ENDPOINT_TEXT_SIZE];
+    gb_check_exposure(&node->problems, &node->net.security->status,
+                      exposed_address(node, node->bound_host, node->port, gossip),
+                      exposed_address(node, node->client_host, node->client_port, client));
+    gb_problems_set(&node->problems, GB_PROBLEM_TLS_RELOAD_FAILED, "",
+                    reload != NULL && reload->code != GB_OK ? reload->text : NULL);
+    check_dates(node, true);
+}
+
+/* ---- Addresses and members ------------------------------------------------------------------- */
+
+static bool stop_at_once(void *user, const gb_config_entry *entry)
+{
+    (void)user;
+    (void)entry;
+    return false;
+}
+
+static bool is_config_settled(const gb_node *node)
+{
+    return gb_engine_visit_config(node->engine, stop_at_once, NULL);
+}
+
+/* The default, LOCAL, applies only to a host with a configuration file. Other hosts cannot state a
+ * type, so they accept every address until the cluster has one. */
+static uint32_t cluster_type(const gb_node *node)
+{
+    uint32_t file_type = node->checks.host.file_network_type;
+    double entry;
+    if (gb_engine_config_number(node->engine, "Cluster.ClusterNetworkType", &entry)) {
+        uint32_t type = (uint32_t)entry;
+        return type != GB_BRIDGE_NETWORK_UNDEFINED ? type : GB_BRIDGE_NETWORK_LOCAL;
+    }
+    return file_type != GB_BRIDGE_NETWORK_UNDEFINED && is_config_settled(node)
+               ? GB_BRIDGE_NETWORK_LOCAL
+               : file_type;
+}
+
+uint32_t gb_node_network_type(const gb_node *node)
+{
+    uint32_t own_type = node->checks.host.own_network_type;
+    return own_type != GB_BRIDGE_NETWORK_UNDEFINED ? own_type : cluster_type(node);
+}
+
+static void check_own_addresses(gb_node *node)
+{
+    gb_check_own_addresses(&node->problems, &node->network_status, gb_node_network_type(node),
+                           cluster_type(node));
+    node->checks.are_addresses_due = false;
+}
+
+static void check_members(gb_node *node, gb_time_us now)
+{
+    gb_problem_checks *checks = &node->checks;
+    if (checks->has_joined) {
+        uint32_t alive;
+        uint32_t awaited = gb_engine_awaited_members(node->engine, &alive);
+        gb_check_member_count(&node->problems, alive, awaited);
+    }
+    /* Until then the type is the file's, which the cluster's may replace. */
+    if (is_config_settled(node)) {
+        const gb_members *members = atomic_load(&node->members);
+        /* A running cluster cannot change its type, so a rollout that allows any address must do
+         * it through the type of each node. */
+        bool allows_any = node->checks.host.own_network_type == GB_BRIDGE_NETWORK_DYNAMIC;
+        gb_check_member_addresses(&node->problems, members->members, members->count,
+                                  allows_any ? GB_BRIDGE_NETWORK_DYNAMIC : cluster_type(node));
+    }
+    /* The check reads every member, so it runs at most once a second. */
+    checks->members_from_us = now + SECOND_US;
+    checks->members_at = node->is_members_dirty ? checks->members_from_us : UINT64_MAX;
+}
+
+/* ---- Shared values --------------------------------------------------------------------------- */
+
+static void check_shared(gb_node *node, gb_time_us now)
+{
+    gb_shared_stats stats = {.size = sizeof stats};
+    (void)gb_engine_read_shared(node->engine, &stats); /* it fails only for a wrong size */
+    gb_problem_checks *checks = &node->checks;
+    checks->shared_from_us = now + SECOND_US;
+    const gb_shared_doubts doubts = gb_shared_take_doubts(node->engine);
+    bool has_doubts =
+        gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
+    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts
+                            ? checks->shared_from_us
+                            : UINT64_MAX;
+}
+
+void gb_node_note_shared(gb_node *node)
+{
+    gb_problem_checks *checks = &node->checks;
+    if (checks->shared_from_us == UINT64_MAX) {
+        checks->shared_from_us = 0;
+    }
+    checks->shared_at = checks->shared_from_us;
+}
+
+static bool note_restored(void *user, gb_record *record)
+{
+    (void)record;
+    gb_node_note_shared(user);
+    return false;
+}
+
+/* ---- The loop -------------------------------------------------------------------------------- */
+
+void gb_node_start_checks(gb_node *node)
+{
+    node->checks.members_at = UINT64_MAX;
+    node->checks.pacing_at = UINT64_MAX;
+    node->checks.shared_at = UINT64_MAX;
+    node->checks.shared_from_us = UINT64_MAX;
+    gb_shared_visit_records(node->engine, note_restored, node);
+    gb_node_check_security(node, NULL);
+    check_own_addresses(node);
+}
+
+static bool is_default_seed(const gb_node *node, const gb_event *event)
+{
+    return node->checks.host.has_default_seed && event->port == DEFAULT_SEED_PORT &&
+           gb_slice_equal(event->host, gb_slice_from_str("localhost"));
+}
+
+void gb_node_check_event(gb_node *node, const gb_event *event)
+{
+    gb_problem_checks *checks = &node->checks;
+    switch (event->kind) {
+    case GB_EVENT_SEED_FAILED:
+        checks->has_seed_failed = true;
+        gb_check_seed_failure(&node->problems, &checks->seed_causes, event,
+                              is_default_seed(node, event));
+        break;
+    case GB_EVENT_JOINED:
+        checks->has_joined = true;
+        checks->members_at = 0;
+        gb_problems_note_joined(&node->problems);
+        gb_problems_publish(&node->problems, event->time_us, &node->events);
+        break;
+    case GB_EVENT_LIMIT:
+        gb_check_limit(&node->problems, event);
+        break;
+    case GB_EVENT_LINK_STALLED:
+        gb_check_stall(&node->problems, event);
+        break;
+    case GB_EVENT_CONFIG:
+    case GB_EVENT_LAGGED:
+        checks->are_addresses_due = true;
+        checks->shared_at = checks->shared_from_us;
+        checks->members_at = earlier(checks->members_at, checks->members_from_us);
+        break;
+    case GB_EVENT_MEMBER:
+        checks->members_at = earlier(checks->members_at, checks->members_from_us);
+        break;
+    case GB_EVENT_REJECTED:
+    case GB_EVENT_REPLACED:
+    case GB_EVENT_LEFT:
+        /* A host may take no event after this one. */
+        gb_problems_publish(&node->problems, event->time_us, &node->events);
+        gb_problems_stop_clock(&node->problems);
+        break;
+    default:
+        break;
+    }
+}
+
+void gb_node_run_checks(gb_node *node, gb_time_us now)
+{
+    gb_problem_checks *checks = &node->checks;
+    char peer[GB_NAME_SIZE_MAX + 1];
+    if (gb_engine_take_foreign_peer(node->engine, peer)) {
+        gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, "", peer);
+    }
+    if (checks->are_addresses_due) {
+        check_own_addresses(node);
+    }
+    if (now >= checks->members_at) {
+        check_members(node, now);
+    }
+    if (now >= checks->dates_from_us) {
+        check_dates(node, false);
+    }
+    if (now >= checks->shared_from_us) {
+        check_shared(node, now);
+    }
+    if (now >= checks->pacing_at) {
+        gb_check_pacing(&node->problems, &node->stats);
+        checks->pacing_at = UINT64_MAX;
+    }
+    if (gb_is_held_back(&node->stats)) {
+        checks->pacing_at = earlier(checks->pacing_at, now + SECOND_US);
+    }
+    gb_problems_publish(&node->problems, now, &node->events);
+}
+
+gb_time_us gb_node_checks_deadline(const gb_node *node)
+{
+    const gb_problem_checks *checks = &node->checks;
+    return earlier(earlier(earlier(checks->members_at, checks->pacing_at), checks->shared_at),
+                   earlier(checks->dates_at, atomic_load(&node->problems.due_at)));
+}
+
+/* ---- Other threads --------------------------------------------------------------------------- */
+
+gb_err gb_node_problems(gb_node *node, bool (*visit)(void *user, const gb_problem *problem),
+                        void *user)
+{
+    return gb_problems_visit(&node->problems, visit, user);
+}
+
+static gb_err describe_host(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    node->checks.host = *(const gb_bridge_host *)argument;
+    check_own_addresses(node);
+    return GB_OK;
+}
+
+gb_err gb_bridge_describe_host(gb_node *node, gb_bridge_host host)
+{
+    if (host.own_network_type > GB_BRIDGE_NETWORK_DYNAMIC ||
+        host.file_network_type > GB_BRIDGE_NETWORK_DYNAMIC) {
+        return GB_EINVAL;
+    }
+    return gb_command_run(node, describe_host, &host);
+}
+
+bool gb_bridge_network_mismatch(gb_node *node, uint32_t type, char *out, size_t capacity)
+{
+    gb_network_status status = {.size = sizeof status};
+    return gb_node_read_network(node, &status) == GB_OK &&
+           gb_describe_own_mismatch(&status, type, out, capacity);
+}
+
+void gb_bridge_set_problem(gb_node *node, const char *code, const char *subject, const char *detail)
+{
+    const gb_problem_kind *kind = gb_problem_kind_find(code);
+    if (kind != NULL) {
+        gb_problems_update(&node->problems, kind, subject, detail);
+    }
+}
+
+void gb_bridge_report_problem(gb_node *node, const char *code, const char *message,
+                              const char *detail, const char *advice, uint64_t quiet_us)
+{
+    const gb_problem_kind kind = {.code = code,
+                                  .severity = GB_SEVERITY_WARNING,
+                                  .message = message,
+                                  .advice = advice,
+                                  .quiet_us = quiet_us > 0 ? quiet_us : 1};
+    gb_problems_update(&node->problems, &kind, "", detail);
+}
+
+void gb_bridge_note_joining(gb_node *node, const char *attempt)
+{
+    gb_problems_note_joining(&node->problems, GB_PROBLEM_NO_SEED_ANSWERS, attempt);
+}
+
+static gb_err publish_problems(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    gb_problems_publish(&node->problems, now, &node->events);
+    gb_event_queue_publish(&node->events);
+    return GB_OK;
+}
+
+bool gb_bridge_publish_problems(gb_node *node)
+{
+    /* In this order, because the loop stages the events before it moves `due_at`. */
+    if (atomic_load(&node->problems.due_at) != 0 &&
+        atomic_load(&node->events.problems.count) == 0) {
+        return false;
+    }
+    (void)gb_command_run(node, publish_problems, NULL);
+    return true;
+}

@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* security.c: puts a node's credentials in force, and reports their state and its refusals. */
+#include "node/node.h"
+
+#include <goferbroke/diagnostics.h>
+
+#include "engine/driver.h"
+#include "platform/err_info.h"
+#include "platform/options.h"
+#include "net/guard.h"
+#include "tls/loaded.h"
+#include "tls/published.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* GB_EVENT_REFUSED is sent this many times in a burst, and then once in each interval. */
+#define REFUSAL_BURST 20
+#define REFUSAL_INTERVAL_US UINT64_C(1000000)
+
+/* ---- Refusals -------------------------------------------------------------------------------- */
+
+void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
+{
+    gb_node_security *state = &node->security;
+    GB_ASSERT(refusal->reason < GB_REFUSAL_COUNT_MAX);
+    (void)atomic_fetch_add(&state->refusals[refusal->reason], 1);
+    if (refusal->text == NULL) {
+        return;
+    }
+    if (refusal->is_dialled && node->state == GB_NODE_RUNNING &&
+        gb_engine_dial_refused(node->engine, refusal->link, refusal->reason,
+                               gb_slice_from_str(refusal->text))) {
+        return; /* a test dial of a survey, whose answer reports it */
+    }
+    gb_time_us now = gb_now();
+    gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
+    if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
+        state->unreported++;
+        return;
+    }
+    state->reports_paid_until = paid_until + REFUSAL_INTERVAL_US;
+    const gb_event event = {
+        .kind = GB_EVENT_REFUSED,
+        .time_us = now,
+        .reason = refusal->reason,
+        .flags = (refusal->is_dialled ? GB_REFUSED_IS_DIALLED : 0) |
+                 (refusal->is_client ? GB_REFUSED_IS_CLIENT : 0),
+        .count = state->unreported,
+        .text = gb_slice_from_str(refusal->text),
+        .host = gb_slice_from_str(refusal->host),
+        .port = refusal->port,
+    };
+    state->unreported = 0;
+    (void)gb_event_queue_stage(&node->events, &event);
+    gb_node_mark_dirty(node);
+}
+
+/* ---- Publishing ------------------------------------------------------------------------------ */
+
+static void publish_status(gb_node *node)
+{
+    const gb_security *security = node->net.security;
+    if (gb_security_get_policy(security)->mode == GB_TLS_MODE_OFF &&
+        !node->security.has_published) {
+        return;
+    }
+    char text[GB_PUBLISHED_SIZE_MAX];
+    size_t size = gb_published_format(security, text);
+    gb_err err =
+        gb_engine_set_fact(node->engine, gb_now(), gb_slice_from_str(GB_GROUP_TLS),
+                           gb_slice_from_str(GB_KEY_TLS_STATUS), gb_slice_make(text, size));
+    node->security.has_published = true;
+    if (err != GB_OK && err != GB_ECLOSED) {
+        (void)snprintf(text, sizeof text, "cannot publish the TLS status: %s", gb_strerror(err));
+        gb_node_notify_limit(node, err, text);
+    }
+}
+
+/* ---- Reloading ------------------------------------------------------------------------------- */
+
+static void close_forbidden(gb_node *node)
+{
+    GB_LIST_EACH_SAFE(at, following, &node->net.conns)
+    {
+        gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
+        gb_tls_failure failure;
+        if (conn->state != GB_CONN_OPEN || gb_node_reauthorize(node, conn, &failure) == GB_OK) {
+            continue;
+        }
+        /* A member may have new credentials by now, as in a rotation. If not, its next connection
+         * is refused and reported. A client may never connect again. */
+        if (conn->guard != NULL && conn->role == GB_ROLE_CLIENT) {
+            conn->guard->is_decided = false;
+            gb_guard_report(conn->guard, failure.reason, failure.text);
+        }
+        gb_conn_end(conn, GB_CLOSE_TLS, failure.text);
+    }
+}
+
+void gb_node_apply_security(gb_node *node)
+{
+    if (!atomic_exchange(&node->security.has_changed, false)) {
+        return;
+    }
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    bool is_new = state.security != node->net.security;
+    gb_security_release(node->net.security);
+    node->net.security = state.security;
+    const gb_event event = {.kind = GB_EVENT_SECURITY,
+                            .time_us = gb_now(),
+                            .code = state.error.code,
+                            .text = gb_slice_from_str(state.error.text)};
+    (void)gb_event_queue_stage(&node->events, &event);
+    gb_node_check_security(node, &state.error);
+    if (is_new) {
+        close_forbidden(node);
+        publish_status(node);
+    }
+}
+
+static void on_changed(void *user)
+{
+    gb_node *node = user;
+    atomic_store(&node->security.has_changed, true);
+    if (atomic_load(&node->security.is_attached)) {
+        gb_loop_post(node->loop, &node->task);
+    }
+}
+
+/* ---- Life ------------------------------------------------------------------------------------ */
+
+gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_err_info *info)
+{
+    gb_err err =
+        gb_reloader_open(node->allocator, options->cluster, options->name, options->security,
+                         on_changed, node, &node->security.reloader, info);
+    if (err == GB_OK) {
+        gb_reloader_state state;
+        gb_reloader_read(node->security.reloader, &state);
+        node->net.security = state.security;
+    }
+    return err;
+}
+
+void gb_node_secure_engine(gb_node *node)
+{
+    gb_node_install_authorizer(node);
+    publish_status(node);
+}
+
+void gb_node_follow_security(gb_node *node)
+{
+    atomic_store(&node->security.is_attached, true);
+    if (atomic_load(&node->security.has_changed)) {
+        gb_loop_post(node->loop, &node->task);
+    }
+}
+
+/* ---- Public ---------------------------------------------------------------------------------- */
+
+gb_err gb_node_set_security(gb_node *node, const gb_security_options *options, gb_err_info *info)
+{
+    gb_err_info_clear(info);
+    return gb_reloader_load(node->security.reloader, options, info);
+}
+
+gb_err gb_node_read_security(gb_node *node, gb_security_status *out)
+{
+    if (out == NULL || out->size < GB_SIZE_THROUGH(gb_security_status, plain_links) ||
+        out->size > GB_OPTIONS_SIZE_MAX) {
+        return GB_EINVAL;
+    }
+    size_t size = out->size;
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    gb_security_status status = {
+        .size = size,
+        .reload_error = state.error,
+        .reloads = state.reloads,
+        .handshakes = atomic_load(&node->net.handshake_count),
+        .tls_links = atomic_load(&node->net.tls_link_count),
+        .plain_links = atomic_load(&node->net.plain_link_count),
+    };
+    gb_security_describe(state.security, &status);
+    gb_security_release(state.security);
+    for (size_t i = 0; i < GB_REFUSAL_COUNT_MAX; i++) {
+        status.refusals[i] = atomic_load(&node->security.refusals[i]);
+    }
+    memset(out, 0, size);
+    memcpy(out, &status, size < sizeof status ? size : sizeof status);
+    return GB_OK;
+}
+
+gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out)
+{
+    if (out == NULL || out->size < GB_SIZE_THROUGH(gb_revocation_status, revoked_id) ||
+        out->size > GB_OPTIONS_SIZE_MAX) {
+        return GB_EINVAL;
+    }
+    size_t size = out->size;
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    memset(out, 0, size);
+    memcpy(out, &state.security->revocations, size < sizeof *out ? size : sizeof *out);
+    out->size = size;
+    gb_security_release(state.security);
+    return GB_OK;
+}
+
+bool gb_node_is_revoked(gb_node *node, gb_slice status)
+{
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    bool is_revoked = gb_security_is_revoked(state.security, gb_published_find(status, "serials="));
+    gb_security_release(state.security);
+    return is_revoked;
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* shared.c: shared values for the threads of the host. */
+#include "node/node.h"
+
+#include "engine/shared/values.h"
+#include "platform/err_info.h"
+
+#include <time.h>
+
+void gb_node_set_clock(gb_node *node)
+{
+    struct timespec wall;
+    (void)clock_gettime(CLOCK_REALTIME, &wall);
+    uint64_t wall_us =
+        wall.tv_sec < 0 ? 0 : (uint64_t)wall.tv_sec * 1000000 + (uint64_t)wall.tv_nsec / 1000;
+    gb_engine_set_clock(node->engine, gb_now(), wall_us);
+}
+
+typedef struct shared_write {
+    gb_delta delta;
+    bool is_delete;
+    bool has_run;
+    gb_err_info *info;
+} shared_write;
+
+static gb_err run_write(gb_node *node, void *argument, gb_time_us now)
+{
+    shared_write *write = argument;
+    const gb_delta *d = &write->delta;
+    write->has_run = true;
+    gb_node_set_clock(node);
+    return write->is_delete
+               ? gb_engine_delete_shared(node->engine, now, d->group, d->key, write->info)
+               : gb_engine_set_shared(node->engine, now, d->group, d->key, d->type, d->value,
+                                      (uint32_t)d->ttl_ms, write->info);
+}
+
+static gb_err await_write(gb_node *node, shared_write *write)
+{
+    if (pthread_equal(pthread_self(), node->loop->thread) && node->hook.is_running) {
+        return run_write(node, write, gb_now());
+    }
+    gb_err err = gb_command_run(node, run_write, write);
+    return write->has_run ? err : gb_err_info_set(write->info, err, 0, "%s", gb_strerror(err));
+}
+
+gb_err gb_node_set_shared(gb_node *node, gb_slice group, gb_slice key, uint8_t type, gb_slice value,
+                          uint64_t ttl_ms, gb_err_info *info)
+{
+    if (ttl_ms > UINT32_MAX) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "the time to live must be at most 49 days");
+    }
+    const gb_delta delta = {
+        .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
+    return await_write(node, &(shared_write){.delta = delta, .info = info});
+}
+
+gb_err gb_node_delete_shared(gb_node *node, gb_slice group, gb_slice key, gb_err_info *info)
+{
+    return await_write(
+        node,
+        &(shared_write){.delta = {.group = group, .key = key}, .is_delete = true, .info = info});
+}
+
+gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared_value *out,
+                          gb_record **record)
+{
+    gb_time_us now = gb_now();
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_values_get(node->engine, now, group, key, record);
+    if (err == GB_OK) {
+        gb_shared_view(gb_record_ref(*record), now, out);
+    }
+    gb_epoch_exit(section);
+    return err;
+}
+
+bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    bool is_synced = gb_engine_list_shared(node->engine, gb_now(), group, visit, user);
+    gb_epoch_exit(section);
+    return is_synced;
+}
+
+static gb_err run_read(gb_node *node, void *out, gb_time_us now)
+{
+    (void)now;
+    gb_node_set_clock(node);
+    return gb_engine_read_shared(node->engine, out);
+}
+
+gb_err gb_node_read_shared(gb_node *node, gb_shared_stats *out)
+{
+    return gb_command_run(node, run_read, out);
+}

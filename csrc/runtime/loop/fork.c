@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* fork.c: the set of owned descriptors, and the fork handlers that close them in the child.
+ *
+ * The child only calls close. It shares the epoll set, the sockets and the file lock with its
+ * parent, so epoll_ctl, shutdown or flock would act on the parent's node. vfork and posix_spawn run
+ * no handlers; there, close-on-exec does the job. */
+#include "runtime/loop/fork.h"
+
+#include "runtime/loop/os.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <unistd.h>
+
+/* Linux's default for fs.nr_open. Only the pages of the set that are in use take memory. */
+#define DESCRIPTORS_MAX (1 << 20)
+/* A stuck disk must not keep the host from forking. The child may then keep that one file. */
+#define POSTPONE_SECONDS_MAX 2
+/* A debugger may keep the child stopped. */
+#define CHILD_WAIT_MS 1000
+
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* of all that follows */
+static pthread_cond_t may_fork = PTHREAD_COND_INITIALIZER;
+static unsigned postponed_count;
+static unsigned owned_count;
+static int farewell[2];  /* during a fork: a pipe that the child closes last, or -1 */
+static int cancel_state; /* during a fork: that of the forking thread before it */
+static uint64_t owned[DESCRIPTORS_MAX / 64];
+
+/* ---- The set -------------------------------------------------------------------------------- */
+
+static bool is_owned(int fd)
+{
+    return (owned[fd / 64] >> (fd % 64) & 1) != 0;
+}
+
+static void mark_locked(int fd, bool should_own)
+{
+    if (fd >= 0 && fd < DESCRIPTORS_MAX && is_owned(fd) != should_own) {
+        owned[fd / 64] ^= UINT64_C(1) << (fd % 64);
+        owned_count = should_own ? owned_count + 1 : owned_count - 1;
+    }
+}
+
+static void mark(int fd, bool should_own)
+{
+    int code = errno;
+    (void)pthread_mutex_lock(&mutex);
+    mark_locked(fd, should_own);
+    (void)pthread_mutex_unlock(&mutex);
+    errno = code;
+}
+
+/* ---- Forking -------------------------------------------------------------------------------- */
+
+static void before_fork(void)
+{
+    /* fork is no cancellation point, and a thread that ended in these handlers would keep the
+     * mutex. */
+    int state = 0;
+    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
+    struct timespec deadline;
+    (void)clock_gettime(CLOCK_REALTIME, &deadline);
+    deadline.tv_sec += POSTPONE_SECONDS_MAX;
+    (void)pthread_mutex_lock(&mutex);
+    for (int status = 0; status == 0 && postponed_count > 0;) {
+        status = pthread_cond_timedwait(&may_fork, &mutex, &deadline);
+    }
+    cancel_state = state;
+    if (owned_count == 0 || gb_os_pipe(farewell) != 0) {
+        farewell[0] = -1;
+    }
+}
+
+/* Waits for the child, so that the parent can close a node and reuse its port right after fork. */
+static void after_fork_in_parent(void)
+{
+    int code = errno;
+    int state = cancel_state;
+    struct pollfd end = {.fd = farewell[0], .events = POLLIN};
+    if (end.fd >= 0) {
+        (void)close(farewell[1]);
+        mark_locked(end.fd, true); /* another thread may fork during the wait */
+    }
+    (void)pthread_mutex_unlock(&mutex);
+    if (end.fd >= 0) {
+        for (int tries = 0; tries < 8 && poll(&end, 1, CHILD_WAIT_MS) < 0; tries++) {
+        }
+        (void)gb_fd_close(end.fd);
+    }
+    (void)pthread_setcancelstate(state, &state);
+    errno = code;
+}
+
+static void after_fork_in_child(void)
+{
+    for (int fd = 0; owned_count > 0; fd++) {
+        if (is_owned(fd)) {
+            mark_locked(fd, false);
+            (void)close(fd);
+        }
+    }
+    if (farewell[0] >= 0) {
+        (void)close(farewell[0]);
+        (void)close(farewell[1]);
+    }
+    /* Both are about threads of the parent. */
+    postponed_count = 0;
+    may_fork = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+    (void)pthread_mutex_unlock(&mutex);
+    (void)pthread_setcancelstate(cancel_state, &cancel_state);
+}
+
+static void install_handlers(void)
+{
+    (void)pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child);
+}
+
+void gb_fork_postpone(void)
+{
+    int code = errno;
+    (void)pthread_once(&once, install_handlers);
+    (void)pthread_mutex_lock(&mutex);
+    postponed_count++;
+    (void)pthread_mutex_unlock(&mutex);
+    errno = code;
+}
+
+void gb_fork_allow(void)
+{
+    int code = errno;
+    (void)pthread_mutex_lock(&mutex);
+    if (--postponed_count == 0) {
+        (void)pthread_cond_broadcast(&may_fork);
+    }
+    (void)pthread_mutex_unlock(&mutex);
+    errno = code;
+}
+
+/* ---- Descriptors ---------------------------------------------------------------------------- */
+
+int gb_fd_own(int fd)
+{
+    mark(fd, true);
+    return fd;
+}
+
+void gb_fd_disown(int fd)
+{
+    mark(fd, false);
+}
+
+static int own_and_allow(int fd)
+{
+    mark(fd, true);
+    gb_fork_allow();
+    return fd;
+}
+
+int gb_fd_open(int directory, const char *path, int flags)
+{
+    gb_fork_postpone();
+    return own_and_allow(openat(directory, path, flags, 0600));
+}
+
+int gb_fd_socket(int family, int type)
+{
+    gb_fork_postpone();
+    return own_and_allow(gb_os_socket(family, type));
+}
+
+int gb_fd_accept(int listener, struct sockaddr_storage *address)
+{
+    gb_fork_postpone();
+    return own_and_allow(gb_os_accept(listener, address));
+}
+
+int gb_fd_duplicate(int fd)
+{
+    gb_fork_postpone();
+    return own_and_allow(fcntl(fd, F_DUPFD_CLOEXEC, 3));
+}
+
+int gb_fd_close(int fd)
+{
+    gb_fork_postpone();
+    mark(fd, false);
+    int status = close(fd);
+    gb_fork_allow();
+    return status;
+}
+
+/* ---- libuv ---------------------------------------------------------------------------------- */
+
+/* libuv has an accessor only for the first. The other fields are part of its stable ABI. */
+static void mark_loop(const uv_loop_t *loop, bool should_own)
+{
+    const int fds[] = {uv_backend_fd(loop),    loop->async_io_watcher.fd, loop->async_wfd,
+                       loop->signal_pipefd[0], loop->signal_pipefd[1],    loop->emfile_fd};
+    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+        mark(fds[i], should_own);
+    }
+}
+
+static void mark_stream(const uv_handle_t *stream, bool should_own)
+{
+    uv_os_fd_t fd;
+    if (uv_fileno(stream, &fd) == 0) {
+        mark(fd, should_own);
+    }
+}
+
+int gb_uv_loop_init(uv_loop_t *loop)
+{
+    gb_fork_postpone();
+    int status = uv_loop_init(loop);
+    if (status == 0) {
+        mark_loop(loop, true);
+    }
+    gb_fork_allow();
+    return status;
+}
+
+int gb_uv_loop_close(uv_loop_t *loop)
+{
+    gb_fork_postpone();
+    mark_loop(loop, false);
+    int status = uv_loop_close(loop);
+    gb_fork_allow();
+    return status;
+}
+
+int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family)
+{
+    gb_fork_postpone();
+    int status = uv_tcp_init_ex(loop, tcp, family);
+    if (status == 0) {
+        mark_stream((uv_handle_t *)tcp, true);
+    }
+    (void)own_and_allow(loop->emfile_fd); /* a loop's first stream opens it */
+    return status;
+}
+
+int gb_uv_pipe_init(uv_loop_t *loop, uv_pipe_t *stream)
+{
+    gb_fork_postpone();
+    int status = uv_pipe_init(loop, stream, 0);
+    (void)own_and_allow(loop->emfile_fd);
+    return status;
+}
+
+int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *address,
+                      uv_connect_cb done)
+{
+    gb_fork_postpone();
+    int status = uv_tcp_connect(request, tcp, address, done);
+    mark_stream((uv_handle_t *)tcp, true);
+    gb_fork_allow();
+    return status;
+}
+
+void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done)
+{
+    gb_fork_postpone();
+    mark_stream(stream, false);
+    uv_close(stream, done);
+    gb_fork_allow();
+}

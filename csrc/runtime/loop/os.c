@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* os.c: the system calls that differ between Linux and macOS. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* accept4, pipe2, sched_getaffinity, struct ucred */
+#endif
+#include "runtime/loop/os.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <unistd.h>
+
+#if defined(__linux__) && !defined(GB_PORTABLE)
+
+#include <sched.h>
+#include <sys/eventfd.h>
+
+int gb_os_socket(int family, int type)
+{
+    return socket(family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+}
+
+int gb_os_accept(int listener, struct sockaddr_storage *address)
+{
+    socklen_t size = sizeof *address;
+    return accept4(listener, (struct sockaddr *)address, &size, SOCK_CLOEXEC);
+}
+
+int gb_os_wakeup_open(int *read_fd, int *write_fd)
+{
+    *read_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    *write_fd = *read_fd;
+    return *read_fd < 0 ? -1 : 0;
+}
+
+int gb_os_pipe(int ends[2])
+{
+    return pipe2(ends, O_CLOEXEC | O_NONBLOCK);
+}
+
+int gb_os_spare_descriptor(void)
+{
+    return eventfd(0, EFD_CLOEXEC);
+}
+
+int gb_os_sync_data(int fd)
+{
+    return fdatasync(fd);
+}
+
+uint32_t gb_os_usable_cores(uint32_t core_count)
+{
+    /* The affinity mask reflects the cpuset controller. */
+    cpu_set_t allowed;
+    if (sched_getaffinity(0, sizeof allowed, &allowed) == 0 &&
+        (uint32_t)CPU_COUNT(&allowed) < core_count) {
+        return (uint32_t)CPU_COUNT(&allowed);
+    }
+    return core_count;
+}
+
+#else
+
+static void close_keeping_errno(int fd)
+{
+    int code = errno;
+    (void)close(fd);
+    errno = code;
+}
+
+/* POSIX cannot set these flags atomically, so a program that another thread starts at this moment
+ * inherits the descriptor. */
+static int set_flags(int fd)
+{
+    return fcntl(fd, F_SETFD, FD_CLOEXEC) < 0 || fcntl(fd, F_SETFL, O_NONBLOCK) < 0 ? -1 : 0;
+}
+
+/* Takes the result of socket or accept, and returns it, or -1. */
+static int prepare_socket(int fd)
+{
+    if (fd < 0) {
+        return -1;
+    }
+    if (set_flags(fd) != 0) {
+        close_keeping_errno(fd);
+        return -1;
+    }
+#ifdef SO_NOSIGPIPE
+    /* macOS sends SIGPIPE to the process, so blocking it on the loop's thread is not enough. This
+     * can fail for a connection that is already reset, which has the option from its listener. */
+    int on = 1;
+    (void)setsockopt(fd, SOL_SOCKET, SO_NOSIGPIPE, &on, sizeof on);
+#endif
+    return fd;
+}
+
+int gb_os_socket(int family, int type)
+{
+    return prepare_socket(socket(family, type, 0));
+}
+
+int gb_os_accept(int listener, struct sockaddr_storage *address)
+{
+    socklen_t size = sizeof *address;
+    return prepare_socket(accept(listener, (struct sockaddr *)address, &size));
+}
+
+int gb_os_pipe(int ends[2])
+{
+    if (pipe(ends) != 0) {
+        return -1;
+    }
+    if (set_flags(ends[0]) != 0 || set_flags(ends[1]) != 0) {
+        close_keeping_errno(ends[0]);
+        close_keeping_errno(ends[1]);
+        return -1;
+    }
+    return 0;
+}
+
+int gb_os_wakeup_open(int *read_fd, int *write_fd)
+{
+    int ends[2];
+    if (gb_os_pipe(ends) != 0) {
+        return -1;
+    }
+    *read_fd = ends[0];
+    *write_fd = ends[1];
+    return 0;
+}
+
+int gb_os_spare_descriptor(void)
+{
+    return gb_os_socket(AF_UNIX, SOCK_STREAM);
+}
+
+int gb_os_sync_data(int fd)
+{
+    return gb_os_sync(fd);
+}
+
+uint32_t gb_os_usable_cores(uint32_t core_count)
+{
+    return core_count;
+}
+
+#endif
+
+ssize_t gb_os_send(int fd, const void *bytes, size_t size)
+{
+#ifdef MSG_NOSIGNAL
+    return send(fd, bytes, size, MSG_NOSIGNAL);
+#else
+    return send(fd, bytes, size, 0); /* the socket has SO_NOSIGPIPE */
+#endif
+}
+
+void gb_os_keep_alive(int fd, int idle, int interval)
+{
+    int on = 1;
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+#ifdef TCP_KEEPIDLE
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof idle);
+#else
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPALIVE, &idle, sizeof idle);
+#endif
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof interval);
+}
+
+int gb_os_peer_user(int fd, uid_t *out)
+{
+#ifdef __linux__
+    struct ucred peer;
+    socklen_t size = sizeof peer;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
+        return -1;
+    }
+    *out = peer.uid;
+    return 0;
+#else
+    gid_t group;
+    return getpeereid(fd, out, &group);
+#endif
+}
+
+int gb_os_sync(int fd)
+{
+#ifdef F_FULLFSYNC
+    /* On macOS, fsync leaves the data in the drive's cache. Some file systems offer nothing more.
+     * Any other error must reach the caller, because a second attempt could hide a lost write. */
+    if (fcntl(fd, F_FULLFSYNC) != -1) {
+        return 0;
+    }
+    if (errno != ENOTSUP && errno != ENOTTY && errno != EINVAL) {
+        return -1;
+    }
+#endif
+    return fsync(fd);
+}
+
+#if defined(__GLIBC__) && !defined(GB_PORTABLE)
+
+#include <resolv.h>
+
+/* Each thread has its own `_res`. */
+int gb_os_suspend_search(unsigned long *saved)
+{
+    if (res_init() != 0) {
+        return -1;
+    }
+    *saved = _res.options;
+    _res.options &= ~(unsigned long)(RES_DNSRCH | RES_DEFNAMES | RES_NOTLDQUERY);
+    return 0;
+}
+
+void gb_os_resume_search(unsigned long saved)
+{
+    _res.options = saved;
+}
+
+#else
+
+int gb_os_suspend_search(unsigned long *saved)
+{
+    *saved = 0;
+    errno = ENOTSUP;
+    return -1;
+}
+
+void gb_os_resume_search(unsigned long saved)
+{
+    (void)saved;
+}
+
+#endif

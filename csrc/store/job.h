@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* job.h: the state of a store, and the job that writes its waiting changes to disk. */
+#ifndef GB_TRANSPORT_STORE_JOB_H
+#define GB_TRANSPORT_STORE_JOB_H
+
+#include "runtime/loop/worker.h"
+#include "store/files.h"
+#include "store/store.h"
+
+#include <time.h>
+
+#define SMALL_FILE_SIZE_MAX (64 * GB_KIB)
+
+/* What the worker is given to write for one journal; nobody else touches it until it is done. The
+ * small files go with GB_JOURNAL_OWN. */
+typedef struct store_job {
+    gb_buf bytes; /* to append; where the journal can be written anew they are part of that */
+    bool wants_rewrite;
+    bool is_rewrite;          /* it is wanted, and there was memory for `deltas` */
+    bool is_retry;            /* the previous job failed, so room is probably short */
+    bool was_behind;          /* the journal was, before this */
+    gb_journal_delta *deltas; /* rewrite: all there is */
+    size_t delta_count;
+    size_t delta_capacity;
+    uint64_t delta_size;
+    uint64_t change_count; /* the journal's, when `deltas` were taken */
+    gb_buf addresses;      /* the whole file; empty: leave it */
+    gb_buf ids;            /* the whole `cluster-id` file; empty: leave it */
+    /* out */
+    int status;           /* of the journal */
+    int addresses_status; /* of `cluster-id` and `addresses` */
+    bool needs_rewrite;   /* the journal was removed or the disk is full, and none was attempted */
+    int new_fd;           /* the journal written anew; -1: there is none */
+    uint64_t journal_size;
+    bool has_caught_up; /* `was_behind`, and what the journal lacked has been appended */
+} store_job;
+
+/* What decides whether a compaction in place finds anything to remove. */
+typedef struct store_contents {
+    uint64_t journal_size;
+    uint64_t change_count;
+    size_t value_count;
+} store_contents;
+
+/* One file in the format of journal.h, and the changes that wait for it. */
+typedef struct store_journal {
+    gb_journal_kind kind;
+    int fd; /* -1: there has been no shared value, so there is no file */
+    uint64_t size;
+    uint64_t compact_at; /* size from which the journal is written anew */
+    /* Only the job uses these two while it runs. */
+    bool has_gap;                  /* a compaction in place is unfinished */
+    store_contents incompressible; /* when the latest one found nothing to remove */
+    gb_journal_content loaded;
+    gb_journal_loss loss;
+    /* These two change only between jobs. */
+    bool states_length; /* false for an earlier release's file until it is rewritten */
+    bool is_damaged;    /* a part was missing at the start, and it has not been rewritten */
+    /* loop */
+    gb_buf buffer;
+    bool is_behind;        /* the journal lacks what no longer waits: only writing it anew helps */
+    gb_key_filter omitted; /* the keys for which it is behind */
+    bool should_rewrite;   /* once, if there is room: after a purge, damage or an upgrade */
+    uint64_t change_count;
+    int status; /* of the latest job, with the small files */
+    store_job job;
+} store_journal;
+
+struct gb_store {
+    const gb_allocator *allocator;
+    char *path;
+    uint8_t *cluster;
+    size_t cluster_size;
+    uint8_t *name;
+    size_t name_size;
+    gb_directory directory;
+    uint64_t generation;
+    store_journal journals[GB_JOURNAL_KIND_COUNT];
+    gb_buf addresses; /* the file as it stands */
+    uint32_t address_count;
+    gb_slice address_list;
+    gb_cluster_ids ids;
+    bool are_ids_unwritten;
+    char warning[GB_ERROR_TEXT_MAX + 1]; /* of the loading; empty: none */
+    /* loop */
+    gb_engine *engine;
+    const gb_store_hooks *hooks;
+    void *user;
+    gb_timer timer;
+    gb_worker worker;
+    gb_buf new_addresses;
+    bool is_stopped;
+    bool is_sync_due;
+    bool is_syncing;    /* gb_store_sync waits for the result of the current job */
+    _Atomic int status; /* of the latest job: 0 or -errno; any thread may read it */
+    gb_time_us synced_at;
+};
+
+/* The journal was just written anew, or read: of this size, all of it live. */
+static inline void store_plan_compaction(store_journal *journal, uint64_t live_size)
+{
+    journal->compact_at =
+        2 * live_size > GB_JOURNAL_COMPACT_MIN ? 2 * live_size : GB_JOURNAL_COMPACT_MIN;
+}
+
+static inline uint64_t wall_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* journal_open.c. Repairs what a crash has left, loads the journal, and opens it for appending.
+ * Errors: GB_ESTORE, GB_EIO, GB_ENOMEM. */
+gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_info *info);
+/* Records that the directory has had this file, with a seal in it. A failure is ignored, because a
+ * node must run on a full disk, and the next rewrite or start tries again. */
+void gb_store_mark(const gb_store *store, gb_journal_kind kind);
+
+/* snapshot.c. Fills `journal->job.deltas` with all that the journal must hold. Errors: GB_ENOMEM.
+ */
+gb_err gb_store_snapshot(const gb_store *store, store_journal *journal);
+/* When a record with a TTL expires, in milliseconds since 1970; 0 for any other. */
+uint64_t gb_store_expiry_ms(const gb_record *record);
+
+bool gb_store_journal_is_gone(const store_journal *journal);
+bool gb_store_has_work(const gb_store *store);
+/* Moves everything that waits into the job of each journal. */
+void gb_store_job_prepare(gb_store *store);
+/* Does the blocking I/O. `user` is the store. */
+void gb_store_job_run(void *user);
+/* Releases the job's memory, and queues what it could not write for the next job. */
+void gb_store_job_finish(gb_store *store);
+
+#endif

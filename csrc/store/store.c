@@ -1,0 +1,417 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* store.c: loading the data directory, and writing it from the loop. */
+#include "store/store.h"
+
+#include "engine/shared/value_form.h"
+#include "platform/alloc.h"
+#include "platform/err_info.h"
+#include "store/backlog.h"
+#include "store/job.h"
+#include "runtime/loop/fork.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* ---- Opening -------------------------------------------------------------------------------- */
+
+static gb_err store_load_generation(gb_store *store, gb_err_info *info)
+{
+    gb_buf buf;
+    gb_buf_init(&buf, store->allocator, SMALL_FILE_SIZE_MAX);
+    bool is_there = false;
+    gb_err err = gb_directory_read(&store->directory, "generation", &buf, &is_there, info);
+    if (err == GB_OK && is_there) {
+        err = gb_generation_decode(
+            gb_buf_slice(&buf), gb_slice_make(store->cluster, store->cluster_size),
+            gb_slice_make(store->name, store->name_size), &store->generation, info);
+    }
+    gb_buf_deinit(&buf);
+    return err;
+}
+
+/* Hints alone: a file that cannot be read keeps nobody from starting. It is told of, and written
+ * anew, so that it is told of once. */
+static gb_err store_load_addresses(gb_store *store)
+{
+    bool is_there = false;
+    gb_err_info info;
+    gb_err err =
+        gb_directory_read(&store->directory, "addresses", &store->addresses, &is_there, &info);
+    if (err == GB_OK && is_there) {
+        err = gb_addresses_file_decode(gb_buf_slice(&store->addresses), &store->address_count,
+                                       &store->address_list, &info);
+    }
+    if (err == GB_OK || err == GB_ENOMEM) {
+        return err;
+    }
+    (void)snprintf(store->warning, sizeof store->warning,
+                   "data directory %.100s: %.100s; ignoring the saved member addresses",
+                   store->path, info.text);
+    gb_buf_deinit(&store->addresses);
+    gb_addresses_file_encode(&store->new_addresses, 0, gb_slice_make(NULL, 0));
+    return store->new_addresses.err;
+}
+
+/* A node without ids adopts those of the members that it meets, so damage is only a warning. */
+static gb_err store_load_ids(gb_store *store)
+{
+    gb_buf buf;
+    gb_buf_init(&buf, store->allocator, SMALL_FILE_SIZE_MAX);
+    bool is_there = false;
+    gb_err_info info;
+    gb_err err = gb_directory_read(&store->directory, "cluster-id", &buf, &is_there, &info);
+    if (err == GB_OK && is_there) {
+        err = gb_ids_file_decode(gb_buf_slice(&buf), &store->ids, &info);
+    }
+    gb_buf_deinit(&buf);
+    if (err == GB_OK || err == GB_ENOMEM) {
+        return err;
+    }
+    (void)snprintf(store->warning, sizeof store->warning,
+                   "data directory %.100s: %.100s; ignoring the saved cluster id", store->path,
+                   info.text);
+    store->are_ids_unwritten = true;
+    return GB_OK;
+}
+
+static gb_err store_load(gb_store *store, gb_err_info *info)
+{
+    gb_err err = gb_directory_open(&store->directory, store->path, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    err = store_load_generation(store, info);
+    if (err == GB_OK) {
+        err = store_load_ids(store);
+    }
+    if (err == GB_OK) {
+        err = store_load_addresses(store);
+    }
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
+        err = gb_store_open_journal(store, &store->journals[kind], info);
+    }
+    if (err != GB_OK) {
+        gb_err_info_wrap(info, "data directory %.120s", store->path);
+    }
+    return err;
+}
+
+gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                     gb_slice name, gb_store **out, gb_err_info *info)
+{
+    gb_store *store = gb_alloc_zeroed(allocator, sizeof *store);
+    if (store == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "data directory: out of memory");
+    }
+    store->allocator = allocator;
+    store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
+    gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
+    gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        store->journals[kind].kind = (gb_journal_kind)kind;
+        store->journals[kind].fd = -1;
+        gb_buf_init(&store->journals[kind].buffer, allocator, GB_JOURNAL_BUFFER_MAX);
+    }
+    store->path = gb_alloc_copy(allocator, directory, strlen(directory));
+    store->cluster = gb_alloc_copy(allocator, cluster.base, cluster.len);
+    store->name = gb_alloc_copy(allocator, name.base, name.len);
+    gb_err err = GB_ENOMEM;
+    if (store->path != NULL && store->cluster != NULL && store->name != NULL) {
+        store->cluster_size = cluster.len;
+        store->name_size = name.len;
+        err = store_load(store, info);
+    }
+    if (err != GB_OK) {
+        if (err == GB_ENOMEM) {
+            (void)gb_err_info_set(info, err, 0, "data directory: out of memory");
+        }
+        gb_store_close(store);
+        return err;
+    }
+    *out = store;
+    return GB_OK;
+}
+
+void gb_store_close(gb_store *store)
+{
+    if (store == NULL) {
+        return;
+    }
+    GB_ASSERT(!store->worker.is_running);
+    gb_store_forget_loaded(store);
+    gb_buf_deinit(&store->addresses);
+    gb_buf_deinit(&store->new_addresses);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        gb_buf_deinit(&store->journals[kind].buffer);
+        if (store->journals[kind].fd >= 0) {
+            (void)gb_fd_close(store->journals[kind].fd);
+        }
+    }
+    gb_directory_close(&store->directory);
+    gb_free(store->allocator, store->path);
+    gb_free(store->allocator, store->cluster);
+    gb_free(store->allocator, store->name);
+    gb_free(store->allocator, store);
+}
+
+uint64_t gb_store_generation(const gb_store *store)
+{
+    return store->generation;
+}
+
+gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_info *info)
+{
+    gb_buf bytes;
+    gb_buf_init(&bytes, store->allocator, SMALL_FILE_SIZE_MAX);
+    gb_generation_encode(&bytes, generation, gb_slice_make(store->cluster, store->cluster_size),
+                         gb_slice_make(store->name, store->name_size));
+    int status = bytes.err == GB_OK
+                     ? gb_directory_write(&store->directory, "generation", gb_buf_slice(&bytes))
+                     : -ENOMEM;
+    /* A node must start on a full disk, so that values can be deleted. */
+    if (gb_is_disk_full(status) &&
+        gb_directory_overwrite(&store->directory, "generation", gb_buf_slice(&bytes))) {
+        status = 0;
+    }
+    gb_buf_deinit(&bytes);
+    if (status != 0) {
+        return gb_err_info_set(info, status == -ENOMEM ? GB_ENOMEM : GB_EIO, status,
+                               "data directory %.120s: cannot write the generation file: %s",
+                               store->path, uv_strerror(status));
+    }
+    store->generation = generation;
+    return GB_OK;
+}
+
+const gb_journal_content *gb_store_loaded(const gb_store *store, gb_journal_kind kind)
+{
+    return &store->journals[kind].loaded;
+}
+
+const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store)
+{
+    return &store->ids;
+}
+
+gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind)
+{
+    return store->journals[kind].loss;
+}
+
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind)
+{
+    return store->journals[kind].is_damaged;
+}
+
+const char *gb_store_warning(const gb_store *store)
+{
+    return store->warning;
+}
+
+void gb_store_forget_loaded(gb_store *store)
+{
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        gb_journal_content_deinit(store->allocator, &store->journals[kind].loaded);
+    }
+}
+
+bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port)
+{
+    if (position >= store->address_count) {
+        return false;
+    }
+    gb_slice rest = store->address_list;
+    for (uint32_t i = 0; i <= position; i++) {
+        gb_addresses_file_next(&rest, host, port);
+    }
+    return true;
+}
+
+/* ---- The loop ------------------------------------------------------------------------------- */
+
+static void store_schedule(gb_store *store, uint64_t pause_ms)
+{
+    if (!store->worker.is_running || store->is_stopped || store->worker.is_busy ||
+        !gb_store_has_work(store) ||
+        (gb_heap_node_is_linked(&store->timer.node) && !store->is_sync_due)) {
+        return;
+    }
+    gb_time_us now = gb_now();
+    gb_time_us at = store->synced_at + (gb_time_us)pause_ms * 1000;
+    gb_timer_set(&store->timer, at > now && !store->is_sync_due ? at : now);
+}
+
+gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info)
+{
+    if (status == 0) {
+        gb_err_info_clear(info);
+        return GB_OK;
+    }
+    return gb_err_info_set(info, GB_ESTORE, status, "cannot write to the data directory %.120s: %s",
+                           store->path, status == -ENOSPC ? "disk full" : uv_strerror(status));
+}
+
+int gb_store_status(const gb_store *store)
+{
+    return atomic_load(&store->status);
+}
+
+static void on_job_done(void *user)
+{
+    gb_store *store = user;
+    const store_journal *own = &store->journals[GB_JOURNAL_OWN];
+    const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
+    gb_store_job_finish(store);
+    int result = own->status != 0 ? own->status : shared->status;
+    if ((own->job.needs_rewrite || shared->job.needs_rewrite) && store->is_syncing) {
+        /* The rewrite follows at once and will probably succeed, so its result counts. */
+        gb_store_sync(store);
+        return;
+    }
+    /* Else the pause counts from the job's begin: a slow disk is not made slower. */
+    if (result != 0) {
+        store->synced_at = gb_now();
+    }
+    int before = atomic_exchange(&store->status, result);
+    if (result != before && !store->is_stopped) {
+        store->hooks->changed(store->user, before, result);
+    }
+    store_schedule(store, result != 0 ? GB_JOURNAL_RETRY_MS : GB_JOURNAL_SYNC_MS);
+    if (store->is_syncing) {
+        store->hooks->synced(store->user, own->job.status, shared->job.status);
+    }
+}
+
+static void on_worker_stopped(void *user)
+{
+    gb_store *store = user;
+    store->hooks->stopped(store->user);
+}
+
+static void on_store_timer(gb_timer *timer, gb_time_us now)
+{
+    gb_store *store = GB_CONTAINER_OF(timer, gb_store, timer);
+    store->synced_at = now;
+    if (store->worker.is_busy || store->is_stopped) {
+        return;
+    }
+    gb_store_job_prepare(store);
+    gb_worker_submit(&store->worker);
+}
+
+gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
+                      const gb_store_hooks *hooks, void *user)
+{
+    GB_ASSERT_ON_LOOP(loop);
+    store->engine = engine;
+    store->hooks = hooks;
+    store->user = user;
+    static const gb_worker_hooks worker_hooks = {
+        .run = gb_store_job_run, .done = on_job_done, .stopped = on_worker_stopped};
+    gb_err err = gb_timer_open(&store->timer, loop, on_store_timer);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (gb_worker_start(&store->worker, loop, &worker_hooks, store) != 0) {
+        return GB_EIO;
+    }
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+    return GB_OK;
+}
+
+void gb_store_stop(gb_store *store)
+{
+    store->is_stopped = true;
+    gb_timer_close(&store->timer);
+    gb_worker_stop(&store->worker);
+}
+
+bool gb_store_is_running(const gb_store *store)
+{
+    return store->worker.is_running;
+}
+
+void gb_store_changed(gb_store *store, const gb_record *record)
+{
+    store_journal *journal = &store->journals[GB_JOURNAL_OWN];
+    uint64_t expires_ms = gb_record_ttl_ms(record) == 0 ? 0 : wall_ms() + gb_record_ttl_ms(record);
+    journal->change_count++;
+    if (!gb_backlog_add(&journal->buffer, record, expires_ms)) {
+        /* No room to note it: the map has it, and the journal will be written from there. */
+        journal->is_behind = true;
+        gb_key_filter_add(&journal->omitted, gb_record_group(record), gb_record_key(record));
+    }
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_shared_changed(gb_store *store, const gb_record *record)
+{
+    store_journal *journal = &store->journals[GB_JOURNAL_SHARED];
+    /* The first change creates the file by a rewrite. Changes during that are appended later. */
+    bool is_first = journal->fd < 0 && journal->change_count == 0;
+    /* No change may follow one that was left out. */
+    journal->is_behind = journal->is_behind || is_first ||
+                         !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
+    journal->should_rewrite =
+        journal->should_rewrite || gb_write_view(record).type == GB_WRITE_PURGE;
+    journal->change_count++;
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_sync(gb_store *store)
+{
+    store->is_sync_due = true;
+    store_schedule(store, 0);
+}
+
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
+{
+    if (ids->count > 0 && memcmp(store->ids.ids, ids->ids, sizeof ids->ids) != 0) {
+        store->ids = *ids;
+        store->are_ids_unwritten = true;
+        store_schedule(store, GB_JOURNAL_SYNC_MS);
+    }
+}
+
+void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port)
+{
+    gb_addresses_file_append(out, host, port);
+}
+
+void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count)
+{
+    gb_buf file;
+    gb_buf_init(&file, store->allocator, SMALL_FILE_SIZE_MAX);
+    gb_addresses_file_encode(&file, count, gb_buf_slice(encoded));
+    bool is_same = gb_slice_equal(gb_buf_slice(&file), gb_buf_slice(&store->addresses));
+    if (file.err != GB_OK || encoded->err != GB_OK || is_same) {
+        gb_buf_deinit(&file);
+        return;
+    }
+    gb_buf_deinit(&store->new_addresses);
+    gb_buf_init(&store->new_addresses, store->allocator, SMALL_FILE_SIZE_MAX);
+    gb_buf_append_slice(&store->new_addresses, gb_buf_slice(&file));
+    /* What was loaded is no longer read; from now on this is what stands in the file. */
+    gb_buf_deinit(&store->addresses);
+    store->addresses = file;
+    store->address_count = 0;
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+gb_err gb_store_finish(gb_store *store, gb_err_info *info)
+{
+    GB_ASSERT(!store->worker.is_running);
+    store_journal *own = &store->journals[GB_JOURNAL_OWN];
+    store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
+    own->is_behind = own->is_behind || gb_store_journal_is_gone(own);
+    shared->is_behind = shared->is_behind || gb_store_journal_is_gone(shared);
+    int status = 0;
+    /* A second pass runs if the first found that a journal must be rewritten. */
+    for (int i = 0; i < 2 && gb_store_has_work(store); i++) {
+        gb_store_job_prepare(store);
+        gb_store_job_run(store);
+        status = own->job.status != 0 ? own->job.status : shared->job.status;
+        gb_store_job_finish(store);
+    }
+    return status == 0 ? GB_OK : gb_store_describe(store, status, info);
+}

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* store.h: the data directory of a node.
+ *
+ *   lock        held by flock while a node uses the directory
+ *   generation  the last one used, with the names that it belongs to; on disk before it is used
+ *   journal     own user deltas (journal.h)
+ *   has-journal empty; shows that `journal` has stated its length, so a bare header is damage
+ *   shared      the cluster's shared values (journal.h); absent until there is one
+ *   has-shared  empty; shows that `shared` has existed, so that its loss is noticed
+ *   addresses   where members were last seen: additional seeds. Hints: a damaged file is warned of
+ *               and written anew; damage of the others refuses to open
+ *   cluster-id  the ids of an unnamed cluster; a damaged file is ignored with a warning
+ *
+ * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
+ * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
+ * full disk the changes that fit are written (backlog.h), and the rest is retried. The journal is
+ * written anew from the map when it has grown to twice what it was then, or when more waited than
+ * GB_JOURNAL_BUFFER_MAX. If the disk is full, it is compacted in place instead (compact.h).
+ *
+ * The same thread writes `shared` in the same way, except that it keeps the order of the changes on
+ * a full disk too. That file always holds the state after some prefix of them. */
+#ifndef GB_TRANSPORT_STORE_STORE_H
+#define GB_TRANSPORT_STORE_STORE_H
+
+#include "codec/cluster_ids.h"
+#include "store/journal.h"
+#include "store/key_filter.h"
+#include "runtime/loop/loop.h"
+
+typedef struct gb_store gb_store;
+
+/* Whether a journal that the directory once had was missing at the start. */
+typedef enum gb_journal_loss {
+    GB_JOURNAL_NOT_LOST,
+    GB_JOURNAL_LOST_PARTLY, /* an unfinished rewrite has taken its place */
+    GB_JOURNAL_LOST,
+} gb_journal_loss;
+
+/* Errors: GB_EBUSY, GB_ESTORE, GB_EACCES, GB_EIO, GB_ENOMEM, with a sentence. */
+gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                     gb_slice name, gb_store **out, gb_err_info *info);
+/* NULL is allowed. */
+void gb_store_close(gb_store *store);
+
+/* 0: none stored yet. */
+uint64_t gb_store_generation(const gb_store *store);
+/* Blocks until it is on the disk. */
+gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_info *info);
+/* What the journal held; lent until gb_store_forget_loaded. */
+const gb_journal_content *gb_store_loaded(const gb_store *store, gb_journal_kind kind);
+void gb_store_forget_loaded(gb_store *store);
+/* A sentence where something was amiss that did not stand against opening; empty: nothing. Lent for
+ * the store's life. */
+const char *gb_store_warning(const gb_store *store);
+gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
+/* Whether a part of the file was missing at the start, and it has not been rewritten since. That
+ * happens as soon as the loop runs. Until then a damaged `shared` takes no other write. */
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
+/* Known addresses, lent; false: no more. */
+bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
+
+/* The stored ids of an unnamed cluster, lent; empty if there are none. */
+const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
+
+/* Called on the loop's thread. */
+typedef struct gb_store_hooks {
+    /* The store has stopped, so gb_store_is_running is false. */
+    void (*stopped)(void *user);
+    /* A write had another result than the one before. Each is 0 or -errno. */
+    void (*changed)(void *user, int before, int status);
+    /* The result of gb_store_sync for each journal: 0 or -errno. */
+    void (*synced)(void *user, int status, int shared_status);
+} gb_store_hooks;
+
+/* From now on the loop writes. Borrows `hooks`. Errors: GB_ENOMEM, GB_EIO (no thread). */
+gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
+                      const gb_store_hooks *hooks, void *user);
+/* No more writes are begun. */
+void gb_store_stop(gb_store *store);
+bool gb_store_is_running(const gb_store *store);
+/* An own user delta was set or deleted in the map. */
+void gb_store_changed(gb_store *store, const gb_record *record);
+/* The engine has a new winner among the shared values. After a purge the file is rewritten. */
+void gb_store_shared_changed(gb_store *store, const gb_record *record);
+/* Writes all changes so far without the usual pause, then calls the `synced` hook. */
+void gb_store_sync(gb_store *store);
+/* Call from the `synced` hook with its `status`. If the write only ran out of room, returns true
+ * and gives the keys whose latest change is not on disk. After other errors no key can be relied
+ * on. */
+bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
+/* Any thread: the result of the latest write, 0 or -errno. */
+int gb_store_status(const gb_store *store);
+/* Any thread: describes such a result in `info`, and returns GB_OK or GB_ESTORE. */
+gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
+/* Replaces the stored ids, unless these are empty or the same. */
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
+/* Remember these addresses (encoded with gb_store_encode_address). */
+void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
+void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
+
+/* After the loop has let go of it, before the engine closes: write what is left. Blocks.
+ * Errors: GB_ESTORE: not all of it is on the disk. */
+gb_err gb_store_finish(gb_store *store, gb_err_info *info);
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* secrets.h: the formats of the shared key file and the token file. Error texts give line numbers
+ * and never the content. */
+#ifndef GB_TRANSPORT_TLS_SECRETS_H
+#define GB_TRANSPORT_TLS_SECRETS_H
+
+#include "tls/security.h"
+
+#define GB_SHARED_KEY_SIZE 32
+#define GB_SHARED_KEYS_MAX 16
+#define GB_TOKENS_MAX 256
+
+typedef struct gb_shared_keys {
+    size_t count;
+    uint8_t keys[GB_SHARED_KEYS_MAX][GB_SHARED_KEY_SIZE];
+} gb_shared_keys;
+
+typedef struct gb_token {
+    uint8_t bytes[GB_TOKEN_SIZE_MAX]; /* padded with zeros */
+    uint8_t len;
+    uint8_t access; /* a gb_access */
+} gb_token;
+
+typedef struct gb_tokens {
+    size_t count;
+    gb_token *items;
+} gb_tokens;
+
+/* Decides which words count as a token without a role. */
+typedef enum gb_token_origin {
+    GB_TOKENS_IN_LIST,   /* a file of several lines, in which a word may be a label */
+    GB_TOKENS_CHOSEN,    /* a file's only token, or bytes from a program */
+    GB_TOKENS_OF_CLIENT, /* they grant nothing, and may have a role in the node's file */
+} gb_token_origin;
+
+/* Overwrites memory with zeros in a way that the compiler cannot remove. */
+void gb_wipe(void *memory, size_t size);
+
+/* Reads at least one key. The caller wipes `out`, also after an error. Errors: GB_ETLS. */
+gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *info);
+
+/* Reads at least one token. `out` is empty after an error. Errors: GB_ETLS, GB_ENOMEM. */
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_origin origin,
+                       gb_tokens *out, gb_err_info *info);
+/* The lines of a token file that are neither empty nor a comment. */
+size_t gb_tokens_count(gb_slice text);
+/* Wipes and frees the tokens. */
+void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
+/* The time taken depends only on the number of tokens and on the length of `token`. */
+gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);
+
+#endif

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* session.c: drives OpenSSL on bytes in memory.
+ *
+ * OpenSSL's error queue belongs to the thread, which the application may share. An entry left there
+ * makes the next call look failed, so the queue is cleared before and after each use. */
+#ifndef GB_WITHOUT_TLS
+
+#include "tls/session.h"
+
+#include <openssl/err.h>
+
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "tls/bio.h"
+#include "tls/handshake.h"
+
+struct gb_tls_session {
+    gb_security *security;
+    SSL *ssl;
+    gb_bio bio;
+    gb_handshake handshake;
+    /* At least the records in each direction since this side last had those keys replaced. */
+    size_t sent_count;
+    size_t received_count;
+    bool is_established;
+    gb_err end; /* GB_OK, or what every further read returns */
+};
+
+/* Looking costs less than clearing, and the queue is nearly always empty. */
+static void clear_errors(void)
+{
+    if (ERR_peek_error() != 0) {
+        ERR_clear_error();
+    }
+}
+
+static bool has_failed(const gb_tls_session *session)
+{
+    return session->end != GB_OK && session->end != GB_EOF;
+}
+
+static void fail(gb_tls_session *session)
+{
+    gb_handshake_explain(&session->handshake);
+    session->end = GB_ETLS;
+}
+
+static gb_err report_end(const gb_tls_session *session, gb_tls_failure *failure)
+{
+    if (session->end == GB_ETLS) {
+        *failure = session->handshake.failure;
+    }
+    return session->end;
+}
+
+gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out)
+{
+    const gb_credentials *credentials = security->credentials;
+    if (credentials == NULL) {
+        return GB_ETLS;
+    }
+    gb_tls_session *session = gb_alloc_zeroed(security->allocator, sizeof *session);
+    if (session == NULL) {
+        return GB_ENOMEM;
+    }
+    session->security = gb_security_ref(security);
+    BIO *bio = gb_bio_init(&session->bio, security->allocator, credentials->bio_method);
+    session->ssl = SSL_new(credentials->context);
+    if (bio == NULL || session->ssl == NULL ||
+        !gb_handshake_init(&session->handshake, session->ssl, security, side)) {
+        BIO_free(bio);
+        gb_tls_close(session);
+        return GB_ENOMEM;
+    }
+    SSL_set_bio(session->ssl, bio, bio);
+    clear_errors();
+    *out = session;
+    return GB_OK;
+}
+
+void gb_tls_close(gb_tls_session *session)
+{
+    if (session == NULL) {
+        return;
+    }
+    gb_security *security = session->security;
+    SSL_free(session->ssl);
+    clear_errors();
+    gb_bio_deinit(&session->bio);
+    gb_free(security->allocator, session);
+    gb_security_release(security);
+}
+
+gb_err gb_tls_feed(gb_tls_session *session, gb_slice bytes)
+{
+    /* Nothing reads the input after the end, so it would only pile up. */
+    return session->end == GB_OK ? gb_bio_feed(&session->bio, bytes) : GB_OK;
+}
+
+gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *failure)
+{
+    if (session->is_established) {
+        return GB_OK;
+    }
+    if (session->end != GB_OK) {
+        return report_end(session, failure);
+    }
+    clear_errors();
+    gb_bio_attach(&session->bio, wire);
+    int result = SSL_do_handshake(session->ssl);
+    if (session->bio.is_out_of_memory) {
+        session->end = GB_ENOMEM;
+    } else if (result != 1) {
+        if (SSL_get_error(session->ssl, result) != SSL_ERROR_WANT_READ) {
+            fail(session);
+        }
+    } else if (gb_handshake_finish(&session->handshake)) {
+        session->is_established = true;
+    } else {
+        (void)SSL_shutdown(session->ssl);
+        session->end = GB_ETLS;
+    }
+    gb_bio_detach(&session->bio);
+    clear_errors();
+    if (session->end != GB_OK) {
+        return report_end(session, failure);
+    }
+    return session->is_established ? GB_OK : GB_EAGAIN;
+}
+
+gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_t *size,
+                   gb_tls_failure *failure)
+{
+    GB_ASSERT(session->is_established && capacity > 0);
+    *size = 0;
+    clear_errors();
+    while (session->end == GB_OK && *size < capacity) {
+        /* Asking OpenSSL in vain would make it allocate and free its record buffer. */
+        if (session->bio.input.len == 0 && SSL_pending(session->ssl) == 0) {
+            break;
+        }
+        size_t count = 0;
+        if (SSL_read_ex(session->ssl, out + *size, capacity - *size, &count) == 1) {
+            *size += count;
+            session->received_count++; /* a read never spans two records */
+            continue;
+        }
+        int error = SSL_get_error(session->ssl, 0);
+        if (error == SSL_ERROR_WANT_READ) {
+            break;
+        }
+        if (error == SSL_ERROR_ZERO_RETURN && ERR_peek_error() == 0) {
+            session->end = GB_EOF;
+        } else {
+            fail(session);
+        }
+    }
+    clear_errors();
+    if (*size > 0) {
+        return GB_OK;
+    }
+    return session->end == GB_OK ? GB_EAGAIN : report_end(session, failure);
+}
+
+/* The update leaves with the next write, as does OpenSSL's answer to an update of the peer.
+ * Received records are counted too, because a peer of release 0.2 replaces its keys only when it is
+ * asked. */
+static void limit_key_use(gb_tls_session *session)
+{
+    size_t limit = session->security->records_per_key;
+    bool is_peer_due = session->received_count >= limit;
+    if ((is_peer_due || session->sent_count >= limit) &&
+        SSL_get_key_update_type(session->ssl) == SSL_KEY_UPDATE_NONE &&
+        SSL_key_update(session->ssl, is_peer_due ? SSL_KEY_UPDATE_REQUESTED
+                                                 : SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
+        session->sent_count = 0;
+        session->received_count = is_peer_due ? 0 : session->received_count;
+    }
+}
+
+gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
+{
+    GB_ASSERT(session->is_established);
+    if (has_failed(session)) {
+        return GB_ETLS;
+    }
+    if (plain.len == 0) {
+        return GB_OK;
+    }
+    limit_key_use(session);
+    session->sent_count += 1 + plain.len / SSL3_RT_MAX_PLAIN_LENGTH;
+    clear_errors();
+    gb_bio_attach(&session->bio, wire);
+    size_t count = 0;
+    if (SSL_write_ex(session->ssl, plain.base, plain.len, &count) != 1) {
+        fail(session);
+    }
+    gb_bio_detach(&session->bio);
+    clear_errors();
+    if (session->bio.is_out_of_memory) {
+        return GB_ENOMEM;
+    }
+    return has_failed(session) ? GB_ETLS : GB_OK;
+}
+
+void gb_tls_shutdown(gb_tls_session *session, gb_out *wire)
+{
+    gb_bio_attach(&session->bio, wire);
+    if (session->is_established && !has_failed(session) &&
+        (SSL_get_shutdown(session->ssl) & SSL_SENT_SHUTDOWN) == 0) {
+        clear_errors();
+        (void)SSL_shutdown(session->ssl);
+        clear_errors();
+    }
+    gb_bio_detach(&session->bio);
+}
+
+gb_err gb_tls_verify(gb_tls_session *session, const gb_security *security, gb_tls_failure *failure)
+{
+    GB_ASSERT(session->is_established);
+    bool is_good = gb_handshake_verify(&session->handshake, security, failure);
+    clear_errors();
+    return is_good ? GB_OK : GB_ETLS;
+}
+
+gb_err gb_tls_check_name(const gb_tls_session *session, const gb_security *security, gb_slice name,
+                         gb_tls_failure *failure)
+{
+    GB_ASSERT(session->is_established);
+    bool is_good = gb_handshake_check_name(&session->handshake, security, name, failure);
+    clear_errors();
+    return is_good ? GB_OK : GB_ETLS;
+}
+
+gb_access gb_tls_client_access(const gb_tls_session *session)
+{
+    return session->is_established ? session->handshake.access : GB_ACCESS_NONE;
+}
+
+int64_t gb_tls_expires_at(const gb_tls_session *session)
+{
+    return session->handshake.expires_at;
+}
+
+#endif
