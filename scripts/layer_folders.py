@@ -58,7 +58,8 @@ def check_folders(sources: Mapping[str, list[str]]) -> Iterator[Offence]:
     }
     for path, lines in sources.items():
         here = place(path.removeprefix("csrc/"))
-        if here is None:
+        # symbols.h renames the functions of all layers, and calls none.
+        if here is None or path == "csrc/platform/symbols.h":
             continue
         layer, folder = here
         if folder not in ORDER[layer]:
