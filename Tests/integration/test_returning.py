@@ -78,3 +78,4 @@ class ForeignDirectory(Case):
         (folder / "cluster-id").unlink()
         self.place.join("staging", production, arguments=stored, cluster="default")
         wait_until(lambda: value(production) == "staging", "the values are merged")
+        wait_until(lambda: "foreign_data_directory" not in str(production.ask("info", "--json").json), "the problem has ended")

@@ -11,6 +11,7 @@
 /* Replaces IDENTITY_TO_SEED, for which releases 0.2 and 0.3 would accept another cluster. */
 #define IDENTITY_GUARDED_TO_SEED 0x04u
 #define IDENTITY_NEW 0x08u
+#define IDENTITY_TO_KNOWN_SEED 0x10u
 
 /* A client may leave out cluster and name: it asks whoever answers at that door. */
 static bool name_is_valid(const gb_hello *hello, gb_slice name)
@@ -162,6 +163,7 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
         (identity->is_guarded ? IDENTITY_GUARDED : 0) | (identity->is_new ? IDENTITY_NEW : 0);
     if (identity->is_to_seed) {
         flags |= has_former ? IDENTITY_GUARDED_TO_SEED : IDENTITY_TO_SEED;
+        flags |= identity->is_to_known_seed ? IDENTITY_TO_KNOWN_SEED : 0;
     }
     gb_err err = gb_out_reserve(out, size);
     if (err != GB_OK) {
@@ -194,6 +196,7 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
     gb_identity result = {.is_present = true};
     uint8_t flags = gb_reader_u8(&reader);
     result.is_to_seed = (flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) != 0;
+    result.is_to_known_seed = (flags & IDENTITY_TO_KNOWN_SEED) != 0;
     result.is_guarded = (flags & IDENTITY_GUARDED) != 0;
     result.is_new = (flags & IDENTITY_NEW) != 0;
     gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);

@@ -17,6 +17,7 @@
 typedef struct gb_identity {
     bool is_present; /* set by decoding: the frame has these fields */
     bool is_to_seed; /* HELLO: the sender dialled a configured seed, not a remembered address */
+    bool is_to_known_seed; /* that seed has led the sender to its cluster before */
     /* The sender, or a member that it has met, restored shared values together with ids. */
     bool is_guarded;
     bool is_new; /* the sender's cluster is just forming, or has no shared values */

@@ -157,6 +157,17 @@ static bool note_restored(void *user, gb_record *record)
     return false;
 }
 
+/* A node that was refused has joined since, so the operator has dealt with its directory. */
+static void end_foreign_directory(gb_node *node, const gb_event *event)
+{
+    if (event->change == GB_CHANGE_JOINED) {
+        char name[GB_NAME_SIZE_MAX + 1];
+        (void)snprintf(name, sizeof name, "%.*s", (int)event->name.len,
+                       (const char *)event->name.base);
+        gb_problems_resolve(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, name);
+    }
+}
+
 /* ---- The loop -------------------------------------------------------------------------------- */
 
 void gb_node_start_checks(gb_node *node)
@@ -204,6 +215,7 @@ void gb_node_check_event(gb_node *node, const gb_event *event)
         checks->members_at = earlier(checks->members_at, checks->members_from_us);
         break;
     case GB_EVENT_MEMBER:
+        end_foreign_directory(node, event);
         checks->members_at = earlier(checks->members_at, checks->members_from_us);
         break;
     case GB_EVENT_REJECTED:
@@ -223,7 +235,7 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     gb_problem_checks *checks = &node->checks;
     char peer[GB_NAME_SIZE_MAX + 1];
     if (gb_engine_take_foreign_peer(node->engine, peer)) {
-        gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, "", peer);
+        gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, peer, peer);
     }
     if (checks->are_addresses_due) {
         check_own_addresses(node);

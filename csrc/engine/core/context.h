@@ -186,6 +186,7 @@ struct gb_engine {
         bool has_stored_values; /* it had shared values, with or without ids */
         bool is_guarded;        /* see gb_identity */
         bool has_met_values; /* a member's cluster had shared values, which may still be coming */
+        bool has_joined_values; /* so had the cluster that gave this node its first ids */
         uint32_t former_count;
         uint32_t former[ENGINE_FORMER_MAX]; /* hashes of the stored addresses */
         char refused[GB_NAME_SIZE_MAX + 1]; /* see gb_engine_take_foreign_peer */

@@ -103,6 +103,10 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
                !(theirs->is_new || has_address(gb_guard_former_members(e, memory), hello->addresses,
                                                hello->address_count));
     }
+    /* This node was the caller's seed, and has been emptied and moved to another cluster. */
+    if (theirs->is_to_known_seed && !theirs->is_new && e->identity.has_joined_values) {
+        return true;
+    }
     if (!theirs->is_guarded || has_address(theirs->former, e->addresses, e->address_count)) {
         return false;
     }

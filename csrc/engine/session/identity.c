@@ -71,9 +71,9 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
     if (frame_type == GB_FRAME_HELLO) {
         const gb_seed *seed = dialled_seed(e, link);
         ours.is_to_seed = seed != NULL;
-        /* A seed that has led this process to its cluster shows that the directory was not moved.
-         */
-        ours.is_guarded = ours.is_guarded && (seed == NULL || seed->met_generation == 0);
+        ours.is_to_known_seed = seed != NULL && seed->met_generation != 0;
+        /* Such a seed shows that this node's directory was not moved. */
+        ours.is_guarded = ours.is_guarded && !ours.is_to_known_seed;
         if (ours.is_to_seed && ours.is_guarded) {
             ours.former = gb_guard_former_members(e, former);
         }
@@ -199,6 +199,7 @@ void identity_merge(gb_engine *e, const gb_identity *theirs)
     e->identity.has_met_values = e->identity.has_met_values || !theirs->is_new;
     gb_cluster_ids *ids = &e->identity.ids;
     bool had_ids = ids->count > 0;
+    e->identity.has_joined_values = had_ids ? e->identity.has_joined_values : !theirs->is_new;
     if (!had_ids && theirs->ids.count == 0) {
         *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1}; /* the instance is random */
     } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids &&

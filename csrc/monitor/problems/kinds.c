@@ -55,7 +55,8 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "shared values from another cluster's data directory keep this node and a "
                        "peer apart",
             .advice = "stop the node that was moved and empty its data directory, or remove the "
-                      "files cluster-id and addresses there to merge the values",
+                      "files cluster-id and addresses there to merge the values; if it was a seed, "
+                      "change the seeds of its old cluster",
             .quiet_us = SECONDS(60),
         },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =

@@ -368,3 +368,16 @@ GB_TEST(returning, running_members_follow_their_seed_to_a_replacement)
         world_close(w);
     }
 }
+
+GB_TEST(returning, members_do_not_follow_an_emptied_seed_into_another_cluster)
+{
+    world *w = open_world(t, 4);
+    form(w, 0, 2, "production");
+    form(w, 2, 2, "staging");
+    expect_true(leave(w, 2));
+    start(w, 2, 0, NULL);
+    world_run(w, 120 * WORLD_S);
+    expect_uint(world_live_members(w, 0), 3);
+    expect_true(has(w, 0, "production") && has(w, 2, "production") && has(w, 3, "staging"));
+    world_close(w);
+}
