@@ -4,11 +4,14 @@
 #include "api/start.h"
 
 #include "engine/driver.h"
-#include "engine/shared/values.h"
 #include "engine/driver.h"
 #include "engine/shared/values.h"
-#include "platform/err_info.h"
+#include "engine/shared/values.h"
+#include "node/commands.h"
 #include "node/node.h"
+#include "node/own_changes.h"
+#include "node/turn.h"
+#include "platform/err_info.h"
 
 #include <poll.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* addresses.c: what a node advertises, and which seeds are itself. */
-#include "node/node.h"
+#include "node/addresses.h"
 
 #include "engine/driver.h"
 #include "platform/err_info.h"

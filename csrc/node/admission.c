@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* admission.c: decides whether a node has room for another incoming connection. */
-#include "node/node.h"
+#include "node/admission.h"
 
 #include "runtime/loop/descriptors.h"
 #include "net/guard.h"

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* authorize.c: decides whether a connection's credentials allow what its HELLO claims. */
-#include "node/node.h"
+#include "node/authorize.h"
 
 #include "engine/driver.h"
-#include "runtime/loop/os.h"
 #include "net/guard.h"
+#include "node/security.h"
+#include "runtime/loop/os.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls.c: requests, queries, user events and receipts, from the host's threads to the engine. */
-#include "node/node.h"
+#include "node/calls.h"
 
+#include "node/commands.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"

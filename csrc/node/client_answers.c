@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_answers.c: the table of connected clients, and the answers that wait for them. */
-#include "node/node.h"
+#include "node/client_answers.h"
 
 #include "platform/alloc.h"
 #include "net/conn.h"

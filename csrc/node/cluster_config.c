@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cluster_config.c: the node's limits and built-in detector follow the cluster configuration, and
  * other threads can read it. */
-#include "node/node.h"
+#include "node/cluster_config.h"
 
+#include "node/commands.h"
 #include "platform/alloc.h"
 
 #define RETRY_PAUSE_US 10000

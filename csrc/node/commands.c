@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* commands.c: what threads of the host ask of a node. */
-#include "node/node.h"
+#include "node/commands.h"
 
 #include "engine/driver.h"
+#include "node/addresses.h"
+#include "node/client_answers.h"
+#include "node/test_hooks.h"
 #include "platform/alloc.h"
 #include "state/map.h"
-#include "node/test_hooks.h"
 
 #include <string.h>
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* conn_owner.c: passes what happens on a node's connections to its engine. */
-#include "node/node.h"
+#include "node/conn_owner.h"
 
 #include "engine/overlay/sweep.h"
 
 #include "engine/driver.h"
+#include "node/addresses.h"
+#include "node/security.h"
 
 static gb_err on_accepted(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link)
 {

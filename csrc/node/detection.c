@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* detection.c: runs the built-in failure detector between a node's engine and its event queue. */
-#include "node/node.h"
+#include "node/detection.h"
 
 gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {

@@ -7,6 +7,8 @@
 #include "state/map.h"
 #include "node/node.h"
 
+#include "node/commands.h"
+
 typedef struct version_request {
     gb_member_versions *entries;
     size_t count;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* hook.c: lets the Swift library serve clients on the loop's thread. */
-#include "node/node.h"
+#include "node/hook.h"
 
 #include "engine/driver.h"
+#include "node/commands.h"
+#include "node/own_changes.h"
 #include "state/record.h"
 
 /* These bound the time that a turn of the loop spends in the hook. Requests need no count, because

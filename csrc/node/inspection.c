@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* inspection.c: runs the inspector between a node's engine and its event queue. */
-#include "node/node.h"
+#include "node/inspection.h"
 
 #include "engine/driver.h"
+#include "node/report.h"
 
 /* A host that has taken no event for this long has stopped detecting failures. */
 #define HOST_STALL_US UINT64_C(5000000)

@@ -3,10 +3,12 @@
 #include "node/joins.h"
 
 #include "engine/driver.h"
+#include "node/addresses.h"
+#include "node/commands.h"
+#include "node/node.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/forms.h"
-#include "node/node.h"
 
 #define OWN_ADDRESS_TEXT "this is the node's own address; give the address of another node"
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* metrics.c: collects the readings for a scrape, with a bounded wait for the loop and the disk. */
-#include "node/node.h"
+#include "node/metrics.h"
 
 #include <goferbroke/diagnostics.h>
 
-#include "platform/alloc.h"
 #include "monitor/metrics/families.h"
 #include "monitor/metrics/process.h"
+#include "node/commands.h"
+#include "platform/alloc.h"
 
 #include <stdlib.h>
 #include <string.h>

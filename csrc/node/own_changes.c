@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* own_changes.c: the loop gives the host's changes to the engine and the store. */
-#include "node/node.h"
+#include "node/own_changes.h"
 
 #include "engine/driver.h"
 #include "state/map.h"

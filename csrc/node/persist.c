@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* persist.c: a node and its data directory, on the loop. */
-#include "node/node.h"
+#include "node/persist.h"
 
 #include "engine/driver.h"
+#include "node/problems.h"
+#include "node/sync.h"
 #include "platform/err_info.h"
 #include "state/map.h"
 

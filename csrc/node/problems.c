@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* problems.c: runs each check of problems/conditions.h when its facts change, so that a healthy
  * idle node never wakes up for one. */
-#include "node/node.h"
+#include "node/problems.h"
 
 #include "engine/driver.h"
 #include "engine/shared/storage.h"
 #include "net/address.h"
+#include "node/commands.h"
 #include "tls/loaded.h"
 
 #define SECOND_US UINT64_C(1000000)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* read.c: what threads of the host read, without the loop. */
-#include "node/node.h"
+#include "node/read.h"
 
+#include "node/commands.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 #include "state/map.h"

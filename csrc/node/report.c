@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* report.c: what a node says about itself in a survey. docs/CLIENT.md describes the fields, and
  * "info" has those of the client verb. */
-#include "node/node.h"
+#include "node/report.h"
 
 #include <goferbroke/version.h>
 
 #include "net/address.h"
+#include "node/problems.h"
 
 #include <inttypes.h>
 #include <stdio.h>

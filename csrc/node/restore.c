@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* restore.c: gives the stored values to the engine of a node that is being opened. */
-#include "node/node.h"
+#include "node/restore.h"
 
 #include "platform/err_info.h"
 

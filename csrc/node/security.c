@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* security.c: puts a node's credentials in force, and reports their state and its refusals. */
-#include "node/node.h"
+#include "node/security.h"
 
 #include <goferbroke/diagnostics.h>
 
 #include "engine/driver.h"
+#include "net/guard.h"
+#include "node/authorize.h"
+#include "node/problems.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
-#include "net/guard.h"
 #include "tls/loaded.h"
 #include "tls/published.h"
 

@@ -4,9 +4,12 @@
 #include "node/seed_files.h"
 
 #include "engine/driver.h"
+#include "node/addresses.h"
+#include "node/commands.h"
+#include "node/node.h"
+#include "node/persist.h"
 #include "platform/alloc.h"
 #include "runtime/loop/worker.h"
-#include "node/node.h"
 
 #include <limits.h>
 #include <stdio.h>

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shared.c: shared values for the threads of the host. */
-#include "node/node.h"
+#include "node/shared.h"
 
 #include "engine/shared/values.h"
+#include "node/commands.h"
 #include "platform/err_info.h"
 
 #include <time.h>

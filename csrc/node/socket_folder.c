@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* socket_folder.c: restores the folder of the client socket after it was removed. */
-#include "node/node.h"
+#include "node/socket_folder.h"
 
 #include <errno.h>
 #include <limits.h>

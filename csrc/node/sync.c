@@ -3,7 +3,7 @@
  *
  * A round has two phases. First the loop applies the changes that were accepted before the calls it
  * serves. Then the store writes them. Calls that arrive during a round share the next one. */
-#include "node/node.h"
+#include "node/sync.h"
 
 #include "platform/err_info.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* traversal.c: carries out the engine's hole punches and tunnels on the node's connections. */
-#include "node/node.h"
+#include "node/traversal.h"
 
 #include <goferbroke/traversal.h>
 

@@ -1,14 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* turn.c: a node on its loop: commands in, effects out. */
-#include "node/node.h"
+#include "node/turn.h"
 
-#include "platform/alloc.h"
-#include "platform/err_info.h"
-#include "state/map.h"
 #include "net/address.h"
 #include "net/conn.h"
 #include "net/dialer.h"
+#include "node/addresses.h"
+#include "node/admission.h"
+#include "node/calls.h"
+#include "node/client_answers.h"
+#include "node/cluster_config.h"
+#include "node/detection.h"
+#include "node/hook.h"
+#include "node/inspection.h"
+#include "node/metrics.h"
+#include "node/own_changes.h"
+#include "node/persist.h"
+#include "node/problems.h"
+#include "node/security.h"
+#include "node/shared.h"
+#include "node/socket_folder.h"
+#include "node/sync.h"
+#include "node/traversal.h"
+#include "platform/alloc.h"
+#include "platform/err_info.h"
 #include "runtime/loop/fork.h"
+#include "state/map.h"
 
 #include <errno.h>
 #include <string.h>

@@ -4,6 +4,7 @@
 
 #include <goferbroke/config.h>
 
+#include "node/commands.h"
 #include "node/node.h"
 
 #include <pthread.h>

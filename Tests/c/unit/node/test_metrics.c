@@ -4,6 +4,7 @@
 #include "kit/kit.h"
 
 #include "monitor/metrics/families.h"
+#include "node/commands.h"
 #include "node/node.h"
 
 #include <math.h>

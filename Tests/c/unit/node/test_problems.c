@@ -5,6 +5,7 @@
 #include "kit/pki.h"
 #endif
 
+#include "node/commands.h"
 #include "node/node.h"
 
 #include <errno.h>

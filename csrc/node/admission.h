@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admission.h: limits on incoming connections. */
+#ifndef GB_NODE_ADMISSION_H
+#define GB_NODE_ADMISSION_H
+
+#include "node/node.h"
+
+/* Starts a listener under the node's connection limits. Errors: GB_EIO, GB_ENOMEM. */
+gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
+
+#endif

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* authorize.h: what a connection's credentials allow. */
+#ifndef GB_NODE_AUTHORIZE_H
+#define GB_NODE_AUTHORIZE_H
+
+#include "node/node.h"
+
+void gb_node_install_authorizer(gb_node *node);
+/* Checks an open connection against the credentials now in force. On an error `failure` says why.
+ */
+gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure);
+
+#endif

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls.h: requests, queries, user events and receipts. */
+#ifndef GB_NODE_CALLS_H
+#define GB_NODE_CALLS_H
+
+#include "node/node.h"
+
+/* Loop thread. Only the first takes its command. */
+void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
+void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
+/* Starts the receipts whose earlier writes have reached the engine. */
+void gb_node_start_receipts(gb_node *node, gb_time_us now);
+
+#endif

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_answers.h: connected clients, and the answers that wait for them. */
+#ifndef GB_NODE_CLIENT_ANSWERS_H
+#define GB_NODE_CLIENT_ANSWERS_H
+
+#include "node/node.h"
+
+/* Loop thread. Gives a client a slot, so that any thread can answer it. Returns
+ * NULL if none is free. */
+gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link);
+void gb_node_forget_client(gb_node *node, uint64_t link);
+/* Takes `command`. It is sent after the answers that wait for the same client. */
+void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_retry_answers(gb_node *node, gb_time_us now);
+/* Inside the hook. Sends an answer without a command. Returns false if it has to wait its turn. */
+bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
+                            gb_slice payload);
+
+#endif

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* persist.h: what a node keeps in its data directory. Loop thread. */
+#ifndef GB_NODE_PERSIST_H
+#define GB_NODE_PERSIST_H
+
+#include "node/node.h"
+
+gb_err gb_node_start_store(gb_node *node);
+/* The engine's gb_shared_observer. `user` is the node, which may have no data directory. */
+void gb_node_on_shared(void *user, const gb_record *record);
+/* On disk before anything of the new generation leaves. */
+void gb_node_store_generation(gb_node *node, uint64_t generation);
+/* Members' addresses that were known in an earlier life, beside no seeds of the host's. */
+void gb_node_use_stored_seeds(gb_node *node);
+/* Carries out gb_node_join_stored. Loop thread. */
+void gb_node_dial_stored(gb_node *node, gb_time_us now);
+/* Call after gb_node_restore. */
+void gb_node_restore_identity(gb_node *node);
+/* Writes the cluster ids if they have changed. Loop thread. */
+void gb_node_store_identity(gb_node *node);
+void gb_node_store_addresses(gb_node *node, gb_time_us now);
+
+#endif

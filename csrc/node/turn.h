@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* turn.h: the loop's side: commands, flushing the engine. */
+#ifndef GB_NODE_TURN_H
+#define GB_NODE_TURN_H
+
+#include "node/node.h"
+
+/* What was posted: attach, commands, own changes, close. */
+void gb_node_process(gb_loop_task *task);
+/* Effects out, views and events published, next deadline set. */
+void gb_node_flush(gb_loop_task *task);
+/* An event of the engine's: queued for the host, and what it means here done. */
+void gb_node_notify(gb_node *node, const gb_event *event);
+/* Replace the published picture of the members. */
+void gb_node_publish_members(gb_node *node, gb_time_us now);
+
+#endif
