@@ -3,49 +3,13 @@
 #include "kit/kit.h"
 
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <time.h>
-#include <unistd.h>
-
-/* ---- Memory
- * -------------------------------------------------------------------------------------- */
-
-static void *counted_malloc(void *user, size_t size)
-{
-    void *memory = malloc(size);
-    if (memory != NULL) {
-        atomic_fetch_add(&((kit_memory *)user)->blocks, 1);
-    }
-    return memory;
-}
-
-static void *counted_realloc(void *user, void *memory, size_t size)
-{
-    void *moved = realloc(memory, size);
-    if (moved != NULL && memory == NULL) {
-        atomic_fetch_add(&((kit_memory *)user)->blocks, 1);
-    }
-    return moved;
-}
-
-static void counted_free(void *user, void *memory)
-{
-    if (memory != NULL) {
-        atomic_fetch_sub(&((kit_memory *)user)->blocks, 1);
-        free(memory);
-    }
-}
 
 /* ---- Life
  * ---------------------------------------------------------------------------------------- */
 
 void kit_open(kit *k, gb_test *t)
 {
-    memset(k, 0, sizeof *k);
-    k->t = t;
-    k->memory.allocator = (gb_allocator){&k->memory, counted_malloc, counted_realloc, counted_free};
+    kit_open_base(k, t);
     gb_loop_options options = {.size = sizeof options, .allocator = &k->memory.allocator};
     gb_err_info info;
     expect_ok(gb_loop_open(&options, &k->loop, &info));
@@ -55,22 +19,7 @@ void kit_close(kit *k)
 {
     gb_test *t = k->t;
     expect_ok(gb_loop_close(k->loop));
-    expect_int(atomic_load(&k->memory.blocks), 0);
-    if (k->directory[0] != '\0') {
-        char command[128];
-        (void)snprintf(command, sizeof command, "rm -rf '%s'", k->directory);
-        expect_int(system(command), 0);
-    }
-}
-
-const char *kit_directory(kit *k)
-{
-    gb_test *t = k->t;
-    if (k->directory[0] == '\0') {
-        (void)snprintf(k->directory, sizeof k->directory, "/tmp/gb-test-XXXXXX");
-        expect_not_null(mkdtemp(k->directory));
-    }
-    return k->directory;
+    kit_close_base(k);
 }
 
 gb_node_options kit_options(const char *name)
@@ -109,26 +58,6 @@ gb_node *kit_join(kit *k, const char *name, uint16_t seed_port)
 
 /* ---- Waiting
  * ------------------------------------------------------------------------------------- */
-
-uint64_t kit_now_us(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
-void kit_wait(kit *k, const char *what, bool (*is_met)(void *user), void *user)
-{
-    gb_test *t = k->t;
-    uint64_t deadline = kit_now_us() + (uint64_t)KIT_PATIENCE_MS * 1000;
-    while (!is_met(user)) {
-        if (kit_now_us() > deadline) {
-            gb_test_fail(t, __FILE__, __LINE__, "waited in vain: %s", what);
-        }
-        const struct timespec pause = {0, 200000};
-        (void)nanosleep(&pause, NULL);
-    }
-}
 
 const gb_event *kit_event(kit *k, gb_node *node, uint32_t kind)
 {

@@ -28,6 +28,9 @@ typedef struct kit {
 void kit_open(kit *k, gb_test *t);
 /* Closes the loop; all memory must have come back. Removes the directory. */
 void kit_close(kit *k);
+/* The same without a loop, for tests of the layers below the node. */
+void kit_open_base(kit *k, gb_test *t);
+void kit_close_base(kit *k);
 /* A fresh directory of this test. */
 const char *kit_directory(kit *k);
 

@@ -68,7 +68,7 @@ GB_TEST(seed_list, fails_as_a_whole_and_names_the_cause)
 GB_TEST(seed_list, a_file_is_regular_and_bounded_and_gives_its_first_64_addresses)
 {
     kit k;
-    kit_open(&k, t);
+    kit_open_base(&k, t);
     const gb_allocator *allocator = &k.memory.allocator;
     const char *folder = kit_directory(&k);
     char path[128];
@@ -96,5 +96,5 @@ GB_TEST(seed_list, a_file_is_regular_and_bounded_and_gives_its_first_64_addresse
     expect_int(fclose(file), 0);
     expect_err(gb_seed_list_read(allocator, path, &list, &info), GB_EINVAL);
     expect_str(info.text, "the list has more than 65536 bytes");
-    kit_close(&k);
+    kit_close_base(&k);
 }

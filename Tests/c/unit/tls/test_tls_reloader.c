@@ -64,7 +64,7 @@ static fixture *begin(gb_test *t)
     static fixture fixtures[8];
     static size_t count;
     fixture *f = &fixtures[count++];
-    kit_open(&f->k, t);
+    kit_open_base(&f->k, t);
     f->directory = kit_directory(&f->k);
     return f;
 }
@@ -80,7 +80,7 @@ static void start(fixture *f, const char *path)
 static void finish(fixture *f)
 {
     gb_reloader_close(f->reloader);
-    kit_close(&f->k);
+    kit_close_base(&f->k);
 }
 
 static void expect_state(fixture *f, const char *token, uint64_t reloads, uint64_t failures,
@@ -148,7 +148,7 @@ GB_TEST(tls_reloader, the_stamp_changes_when_a_file_is_rewritten_replaced_or_rem
     expect_true(rewritten != first && replaced != rewritten);
     expect_true(gb_sources_stamp(sources) != replaced);
     gb_sources_close(sources);
-    kit_close(&f->k);
+    kit_close_base(&f->k);
 }
 
 GB_TEST(tls_reloader, refused_options_leave_the_previous_ones_in_force)

@@ -35,7 +35,7 @@ static void expect_facts(gb_test *t, const file_content *files, uint32_t cores, 
                          uint64_t available)
 {
     kit k;
-    kit_open(&k, t);
+    kit_open_base(&k, t);
     for (; files->name != NULL; files++) {
         write_with_folders(&k, files);
     }
@@ -43,7 +43,7 @@ static void expect_facts(gb_test *t, const file_content *files, uint32_t cores, 
     (void)snprintf(list, sizeof list, "%s/list", kit_directory(&k));
     gb_host_facts facts = {.core_count = 64, .memory_total = 10000, .memory_available = 9000};
     gb_cgroup_limit_facts(list, kit_directory(&k), &facts);
-    kit_close(&k);
+    kit_close_base(&k);
     expect_uint(facts.core_count, cores);
     expect_uint(facts.memory_total, total);
     expect_uint(facts.memory_available, available);
