@@ -7,7 +7,6 @@
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/bytes.h"
-#include "platform/varint.h"
 
 /* The first growth: most messages fit, so that small buffers grow once. */
 #define BUF_CAPACITY_MIN 256
@@ -112,14 +111,6 @@ void gb_buf_append_be64(gb_buf *buf, uint64_t value)
     }
 }
 
-void gb_buf_append_varint(gb_buf *buf, uint64_t value)
-{
-    uint8_t *at = gb_buf_extend(buf, gb_varint_size(value));
-    if (at != NULL) {
-        (void)gb_varint_encode(at, value);
-    }
-}
-
 void gb_buf_truncate(gb_buf *buf, size_t len)
 {
     GB_ASSERT(len <= buf->len);
@@ -133,10 +124,4 @@ void gb_buf_consume(gb_buf *buf, size_t count)
     if (buf->len > 0 && count > 0) {
         memmove(buf->base, buf->base + count, buf->len);
     }
-}
-
-void gb_buf_clear(gb_buf *buf)
-{
-    buf->len = 0;
-    buf->err = GB_OK;
 }

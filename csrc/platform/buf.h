@@ -48,16 +48,12 @@ void gb_buf_append_u8(gb_buf *buf, uint8_t value);
 void gb_buf_append_be16(gb_buf *buf, uint16_t value);
 void gb_buf_append_be32(gb_buf *buf, uint32_t value);
 void gb_buf_append_be64(gb_buf *buf, uint64_t value);
-void gb_buf_append_varint(gb_buf *buf, uint64_t value);
 
 /* Shorten to `len`, which is at most the present length. The sticky error stays. */
 void gb_buf_truncate(gb_buf *buf, size_t len);
 
 /* Remove `count` bytes from the front, at most the present length; moves the rest. */
 void gb_buf_consume(gb_buf *buf, size_t count);
-
-/* Empty, error forgotten, memory kept. */
-void gb_buf_clear(gb_buf *buf);
 
 /* The content. Lends until the next append. */
 static inline gb_slice gb_buf_slice(const gb_buf *buf)

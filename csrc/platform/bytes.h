@@ -165,28 +165,11 @@ static inline uint64_t gb_reader_varint(gb_reader *reader)
     return value;
 }
 
-/* A varint of at most `max`; GB_ETOOBIG over it. */
-static inline uint64_t gb_reader_varint_max(gb_reader *reader, uint64_t max)
-{
-    uint64_t value = gb_reader_varint(reader);
-    if (value > max) {
-        gb_reader_fail(reader, GB_ETOOBIG);
-        return 0;
-    }
-    return value;
-}
-
 /* Exactly `count` bytes. */
 static inline gb_slice gb_reader_bytes(gb_reader *reader, size_t count)
 {
     const uint8_t *at = count == 0 ? NULL : gb_reader_take(reader, count);
     return gb_slice_make(at, at == NULL ? 0 : count);
-}
-
-/* A varint length of at most `max`, GB_ETOOBIG over it, and as many bytes. */
-static inline gb_slice gb_reader_slice(gb_reader *reader, size_t max)
-{
-    return gb_reader_bytes(reader, (size_t)gb_reader_varint_max(reader, max));
 }
 
 /* How reading went: GB_OK if nothing failed and no byte is left over; bytes left over are
@@ -202,8 +185,7 @@ static inline gb_err gb_reader_finish(gb_reader *reader)
 /* --- Writing --- */
 
 /* A cursor over the caller's memory. A field that does not fit is not written at all and makes
- * the writer overflow; after that every write does nothing. Mark before an entry and rewind after
- * an overflow, and the message ends with the entry before. */
+ * the writer overflow; after that every write does nothing. */
 typedef struct gb_writer {
     uint8_t *base;
     size_t capacity;
@@ -307,19 +289,6 @@ static inline void gb_writer_slice(gb_writer *writer, gb_slice bytes)
 static inline size_t gb_writer_slice_size(size_t len)
 {
     return gb_varint_size(len) + len;
-}
-
-/* A place to return to. Taken before an overflow, not after: what did not fit is not there. */
-static inline size_t gb_writer_mark(const gb_writer *writer)
-{
-    return writer->len;
-}
-
-/* Back to `mark`, the overflow forgotten. */
-static inline void gb_writer_rewind(gb_writer *writer, size_t mark)
-{
-    writer->len = mark;
-    writer->is_overflowed = false;
 }
 
 /* What has been written. */

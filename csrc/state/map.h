@@ -330,9 +330,6 @@ gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, g
 gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
                         bool (*visit)(void *user, gb_record *record), void *user,
                         uint64_t *generation);
-/* Any thread, inside a read section: each participant (name, generation) once. */
-void gb_map_read_names(const gb_map *map,
-                       bool (*visit)(void *user, const gb_participant *participant), void *user);
 
 /* ---- For other tables of records, with the same readers -------------------------------------- */
 

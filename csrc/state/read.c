@@ -65,14 +65,3 @@ gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_
     }
     return GB_OK;
 }
-
-void gb_map_read_names(const gb_map *map,
-                       bool (*visit)(void *user, const gb_participant *participant), void *user)
-{
-    gb_table_walk walk = gb_table_walk_start(&map->participants);
-    for (const gb_participant *participant; (participant = gb_table_walk_next(&walk)) != NULL;) {
-        if (!visit(user, participant)) {
-            break;
-        }
-    }
-}

@@ -14,11 +14,10 @@ GB_TEST(buf, appended_fields_are_big_endian_and_in_order)
     gb_buf_append_be16(&buf, 0x0203);
     gb_buf_append_be32(&buf, 0x04050607);
     gb_buf_append_be64(&buf, UINT64_C(0x08090a0b0c0d0e0f));
-    gb_buf_append_varint(&buf, 300);
     gb_buf_append_slice(&buf, gb_slice_from_str("xyz"));
     gb_buf_append(&buf, NULL, 0);
-    static const uint8_t expected[] = {1,  2,  3,  4,  5,  6,    7,    8,   9,   10,
-                                       11, 12, 13, 14, 15, 0xac, 0x02, 'x', 'y', 'z'};
+    static const uint8_t expected[] = {1,  2,  3,  4,  5,  6,  7,   8,   9,
+                                       10, 11, 12, 13, 14, 15, 'x', 'y', 'z'};
     expect_ok(buf.err);
     expect_slice(gb_buf_slice(&buf), gb_slice_make(expected, sizeof expected));
     gb_buf_deinit(&buf);
@@ -53,11 +52,6 @@ GB_TEST(buf, an_append_that_does_not_fit_leaves_nothing_behind)
     gb_buf_append_u8(&buf, 'x');
     expect_slice(gb_buf_slice(&buf), gb_slice_from_str("12345678"));
     expect_null(gb_buf_extend(&buf, 1));
-
-    gb_buf_clear(&buf);
-    gb_buf_append_u8(&buf, 'x');
-    expect_ok(buf.err);
-    expect_slice(gb_buf_slice(&buf), gb_slice_from_str("x"));
     gb_buf_deinit(&buf);
 }
 

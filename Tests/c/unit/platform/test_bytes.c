@@ -48,8 +48,9 @@ GB_TEST(bytes, what_is_written_is_read)
     expect_uint(gb_reader_be16(&reader), 0x1234);
     expect_uint(gb_reader_be32(&reader), 0x12345678);
     expect_uint(gb_reader_be64(&reader), UINT64_C(0x123456789abcdef0));
-    expect_uint(gb_reader_varint_max(&reader, 300), 300);
-    expect_slice(gb_reader_slice(&reader, 3), gb_slice_from_str("abc"));
+    expect_uint(gb_reader_varint(&reader), 300);
+    expect_slice(gb_reader_bytes(&reader, (size_t)gb_reader_varint(&reader)),
+                 gb_slice_from_str("abc"));
     expect_slice(gb_reader_bytes(&reader, 2), gb_slice_from_str("de"));
     expect_ok(gb_reader_finish(&reader));
 }
@@ -68,12 +69,12 @@ GB_TEST(bytes, a_message_cut_anywhere_is_malformed)
         (void)gb_reader_be32(&reader);
         (void)gb_reader_be64(&reader);
         (void)gb_reader_varint(&reader);
-        (void)gb_reader_slice(&reader, 3);
+        (void)gb_reader_bytes(&reader, (size_t)gb_reader_varint(&reader));
         (void)gb_reader_bytes(&reader, 2);
         expect_err(gb_reader_finish(&reader), GB_EMALFORMED);
         /* Sticky: nothing more comes out. */
         expect_uint(gb_reader_u8(&reader), 0);
-        expect_uint(gb_reader_slice(&reader, 10).len, 0);
+        expect_uint(gb_reader_bytes(&reader, 1).len, 0);
         expect_uint(gb_reader_remaining(&reader), 0);
     }
 }
@@ -101,11 +102,11 @@ GB_TEST(bytes, a_slice_is_written_whole_or_not_at_all)
     gb_writer writer;
     gb_writer_init(&writer, memory, sizeof memory);
     gb_writer_u8(&writer, 1);
-    size_t mark = gb_writer_mark(&writer);
     gb_writer_slice(&writer, gb_slice_from_str("abc"));
     expect_true(writer.is_overflowed);
     expect_uint(writer.len, 1);
-    gb_writer_rewind(&writer, mark);
+    gb_writer_init(&writer, memory, sizeof memory);
+    gb_writer_u8(&writer, 1);
     gb_writer_slice(&writer, gb_slice_from_str("ab"));
     expect_false(writer.is_overflowed);
     expect_slice(gb_writer_slice_of(&writer), gb_slice_from_str("\x01\x02"
@@ -126,14 +127,13 @@ GB_TEST(bytes, bytes_left_over_are_malformed)
     expect_ok(gb_reader_finish(&reader));
 }
 
-GB_TEST(bytes, a_length_over_its_limit_is_too_big_even_if_the_bytes_are_there)
+GB_TEST(bytes, the_first_failure_stays)
 {
     gb_reader reader;
     gb_reader_init(&reader, gb_slice_from_str("\x03"
                                               "abc"));
-    expect_uint(gb_reader_slice(&reader, 2).len, 0);
-    expect_err(reader.err, GB_ETOOBIG);
-    /* The first failure stays. */
+    gb_reader_fail(&reader, GB_ETOOBIG);
+    expect_uint(gb_reader_bytes(&reader, 2).len, 0);
     gb_reader_fail(&reader, GB_EMALFORMED);
     expect_err(gb_reader_finish(&reader), GB_ETOOBIG);
 }
@@ -147,7 +147,7 @@ GB_TEST(bytes, a_length_of_64_bits_does_not_wrap)
     gb_writer_u8(&writer, 'x');
     gb_reader reader;
     gb_reader_init(&reader, gb_writer_slice_of(&writer));
-    expect_uint(gb_reader_slice(&reader, SIZE_MAX).len, 0);
+    expect_uint(gb_reader_bytes(&reader, (size_t)gb_reader_varint(&reader)).len, 0);
     expect_err(gb_reader_finish(&reader), GB_EMALFORMED);
 }
 

@@ -87,13 +87,7 @@ GB_TEST(read, expired_keys_are_hidden)
     gb_map_close(map);
 }
 
-static bool collect_name(void *user, const gb_participant *participant)
-{
-    ((unsigned *)user)[participant->name[0] - 'a']++;
-    return true;
-}
-
-GB_TEST(read, lanes_and_names_are_visited_once_and_a_visit_may_stop)
+GB_TEST(read, lanes_are_visited_once_and_a_visit_may_stop)
 {
     gb_participant *self;
     gb_map *map = state_open_owner(t, "a", &self);
@@ -103,11 +97,6 @@ GB_TEST(read, lanes_and_names_are_visited_once_and_a_visit_may_stop)
     state_set(t, map, self, "2", "", 0);
     state_set(t, map, self, "3", "", 0);
     state_delete(t, map, self, "3", 0);
-    unsigned names[3] = {0};
-    gb_map_read_names(map, collect_name, names);
-    expect_uint(names[0], 1);
-    expect_uint(names[1], 1);
-    expect_uint(names[2], 0);
     unsigned count = 0;
     uint64_t generation = 0;
     gb_slice name = gb_slice_from_str("a");
@@ -190,15 +179,6 @@ static bool check_visit(void *user, gb_record *record)
     return true;
 }
 
-static bool names_visit(void *user, const gb_participant *participant)
-{
-    shared *s = user;
-    if (participant->generation == 0 || participant->name_size == 0) {
-        atomic_fetch_add(&s->wrong, 1);
-    }
-    return true;
-}
-
 static void *reader(void *user)
 {
     shared *s = user;
@@ -217,7 +197,6 @@ static void *reader(void *user)
         }
         (void)gb_map_read_lane(s->map, gb_slice_from_str("n"), GB_LANE_USER, 0, check_visit, s,
                                NULL);
-        gb_map_read_names(s->map, names_visit, s);
     }
     return NULL;
 }
