@@ -3,6 +3,7 @@
  * other threads can read it. */
 #include "node/cluster_config.h"
 
+#include "engine/shared/values.h"
 #include "node/commands.h"
 #include "platform/alloc.h"
 
@@ -64,6 +65,10 @@ static void follow_limits(gb_node *node)
     gb_engine_settings settings;
     gb_engine_read_settings(node->engine, &settings);
     gb_node_set_limits(node, &settings);
+    atomic_store(&node->key_size_max,
+                 (uint32_t)gb_values_limit(node->engine, GB_LIMIT_KEY_SIZE, 0));
+    atomic_store(&node->group_size_max,
+                 (uint32_t)gb_values_limit(node->engine, GB_LIMIT_GROUP_SIZE, 0));
 }
 
 void gb_node_follow_settings(gb_node *node)

@@ -322,7 +322,8 @@ static gb_key_place own_place(void *user, gb_lane lane, gb_slice group, gb_slice
     return place;
 }
 
-static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
+static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_slice key,
+                        bool is_deletion)
 {
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
@@ -330,10 +331,15 @@ static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_sl
     if (lane != GB_LANE_USER && lane != GB_LANE_SYSTEM && lane != GB_LANE_CONFIG) {
         return GB_EINVAL;
     }
-    if (group.len == 0 || group.len > GB_GROUP_SIZE_MAX) {
+    /* The cluster's limits are checked here, because the engine must still take stored values and
+     * changes that were accepted before a limit was lowered. Such keys can also be deleted. */
+    bool is_limited = lane == GB_LANE_USER && !is_deletion;
+    uint32_t group_max = is_limited ? atomic_load(&node->group_size_max) : GB_GROUP_SIZE_MAX;
+    uint32_t key_max = is_limited ? atomic_load(&node->key_size_max) : GB_KEY_SIZE_MAX;
+    if (group.len == 0 || group.len > group_max) {
         return GB_EGROUP;
     }
-    return key.len > GB_KEY_SIZE_MAX ? GB_EKEY_SIZE : GB_OK;
+    return key.len > key_max ? GB_EKEY_SIZE : GB_OK;
 }
 
 static gb_err own_check_value(const gb_node *node, gb_lane lane, const gb_delta *delta)
@@ -353,7 +359,7 @@ static gb_err own_check_value(const gb_node *node, gb_lane lane, const gb_delta 
 static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
                       bool is_ordered)
 {
-    gb_err err = own_check(node, lane, delta->group, delta->key);
+    gb_err err = own_check(node, lane, delta->group, delta->key, is_deletion);
     if (err == GB_OK && !is_deletion) {
         err = own_check_value(node, lane, delta);
     }

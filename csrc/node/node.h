@@ -246,6 +246,8 @@ struct gb_node {
     atomic_bool should_close;         /* gb_node_close */
     _Atomic uint32_t key_count_max;
     _Atomic uint32_t value_size_max;
+    _Atomic uint32_t key_size_max;
+    _Atomic uint32_t group_size_max;
     /* The limits that the host gave last, which the cluster configuration may have replaced. */
     _Atomic uint32_t given_key_count_max;
     _Atomic uint32_t given_value_size_max;

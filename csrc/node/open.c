@@ -482,6 +482,8 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     }
     if (err == GB_OK) {
         gb_node_set_limits(node, &options->settings);
+        atomic_store(&node->key_size_max, GB_KEY_SIZE_MAX);
+        atomic_store(&node->group_size_max, GB_GROUP_SIZE_MAX);
         atomic_store(&node->given_key_count_max, options->settings.key_count_max);
         atomic_store(&node->given_value_size_max, options->settings.value_size_max);
         err = node_choose_generation(node, options, info);

@@ -14,6 +14,8 @@
 static const gb_config_key keys[] = {
     GB_CLUSTER_KEYS(ENGINE_FIELD, NO_FIELD),
     GB_SHARED_LIMIT_KEYS(NO_FIELD),
+    {"Cluster.MaxKeySize", GB_FORM_SIZE, 0, 0, "1KiB", "1", "1KiB"},
+    {"Cluster.MaxKeyGroupSize", GB_FORM_SIZE, 0, 0, "255", "1", "255"},
     /* Only Swift nodes act on these. They are checked here, so that an invalid entry cannot
      * replace a valid one on some nodes only. */
     {"Cluster.ClusterNetworkType", GB_FORM_CHOICE, 0, 0, "LOCAL",
@@ -22,8 +24,6 @@ static const gb_config_key keys[] = {
     {"Cluster.SystemFacts", GB_FORM_BOOLEAN, 0, 0, "true", NULL, NULL},
     {"Cluster.SystemLoad", GB_FORM_BOOLEAN, 0, 0, "false", NULL, NULL},
     {"Cluster.SystemFactsInterval", GB_FORM_DURATION, 0, 0, "1m", "1s", "1d"},
-    {"Cluster.MaxKeySize", GB_FORM_SIZE, 0, 0, "1KiB", "1", "1KiB"},
-    {"Cluster.MaxKeyGroupSize", GB_FORM_SIZE, 0, 0, "255", "1", "255"},
 };
 _Static_assert(COUNT(keys) <= 64, "gb_cluster_config.overridden has a bit for each");
 

@@ -70,6 +70,8 @@ void gb_values_follow_config(gb_engine *e)
         v->bytes_limit = gb_values_limit(e, GB_LIMIT_SIZE, e->shared.own_limits.bytes);
         v->tombstone_limit =
             gb_values_limit(e, GB_LIMIT_TOMBSTONES, e->shared.own_limits.tombstones);
+        v->key_size_limit = gb_values_limit(e, GB_LIMIT_KEY_SIZE, 0);
+        v->group_size_limit = gb_values_limit(e, GB_LIMIT_GROUP_SIZE, 0);
     }
 }
 

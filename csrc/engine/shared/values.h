@@ -34,6 +34,8 @@
 #define GB_LIMIT_KEYS "Cluster.MaxSharedKeys"
 #define GB_LIMIT_SIZE "Cluster.MaxSharedSize"
 #define GB_LIMIT_TOMBSTONES "Cluster.MaxSharedTombstones"
+#define GB_LIMIT_KEY_SIZE "Cluster.MaxKeySize"
+#define GB_LIMIT_GROUP_SIZE "Cluster.MaxKeyGroupSize"
 
 typedef struct gb_shared_values {
     gb_shared_table table;
@@ -53,6 +55,8 @@ typedef struct gb_shared_values {
     uint64_t key_limit;
     uint64_t bytes_limit;
     uint64_t tombstone_limit;
+    uint64_t key_size_limit;
+    uint64_t group_size_limit;
 
     /* The purge records in the table. The last place is for one that makes another obsolete. */
     gb_write purges[GB_SHARED_PURGES_MAX + 1];

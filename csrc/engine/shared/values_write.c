@@ -97,6 +97,23 @@ static gb_err check_write(gb_slice group, gb_slice key, uint8_t type, gb_slice v
     return err == GB_OK ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));
 }
 
+static gb_err check_name(const gb_shared_values *v, gb_slice group, gb_slice key, gb_err_info *info)
+{
+    if (group.len > v->group_size_limit) {
+        return gb_err_info_set(info, GB_EGROUP, 0,
+                               "the group has %zu bytes, but the limit is %" PRIu64
+                               " (" GB_LIMIT_GROUP_SIZE ")",
+                               group.len, v->group_size_limit);
+    }
+    if (key.len > v->key_size_limit) {
+        return gb_err_info_set(info, GB_EKEY_SIZE, 0,
+                               "the key has %zu bytes, but the limit is %" PRIu64
+                               " (" GB_LIMIT_KEY_SIZE ")",
+                               key.len, v->key_size_limit);
+    }
+    return GB_OK;
+}
+
 /* `held` is the winner of the key, or NULL. A write that adds nothing is always allowed, so a
  * cluster that is over a limit can get back under it. */
 static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size_t name_size,
@@ -217,6 +234,11 @@ static gb_err write_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_slic
     /* The second condition: an earlier allocation has failed, and is not made up for yet. */
     if (gb_values_open(e) != GB_OK || e->own.kept != NULL) {
         return gb_err_info_set(info, GB_ENOMEM, 0, "%s", gb_strerror(GB_ENOMEM));
+    }
+    /* A key from before a limit was lowered can still be deleted. */
+    err = type == GB_VALUE_TOMBSTONE ? GB_OK : check_name(gb_values_of(e), group, key, info);
+    if (err != GB_OK) {
+        return err;
     }
     return write_checked(e, group, key, &(gb_write){.type = type, .value = value}, ttl_ms, info);
 }

@@ -57,6 +57,69 @@ GB_TEST(cluster_config, a_node_enforces_the_clusters_limit_also_after_it_is_conf
     kit_close(&k);
 }
 
+static gb_err set_in(gb_node *node, gb_lane lane, const char *group, const char *key)
+{
+    return gb_node_set(node, lane, TEXT(group), TEXT(key), GB_VALUE_STRING, TEXT("v"), 0);
+}
+
+static gb_err share(gb_node *node, const char *group, const char *key, gb_err_info *info)
+{
+    return gb_node_set_shared(node, TEXT(group), TEXT(key), GB_VALUE_STRING, TEXT("v"), 0, info);
+}
+
+GB_TEST(cluster_config, limits_on_names_refuse_new_writes_and_spare_stored_values)
+{
+    kit k;
+    kit_open(&k, t);
+    const gb_config_entry file[] = {{.key = TEXT("Cluster.MaxKeySize"), .text = TEXT("5")},
+                                    {.key = TEXT("Cluster.MaxKeyGroupSize"), .text = TEXT("4")}};
+    gb_node *a = found(&k, file, 2);
+    const gb_endpoint seed = {"127.0.0.1", gb_node_port(a)};
+    gb_node_options options = kit_options("b");
+    options.seeds = &seed;
+    options.seed_count = 1;
+    options.data_directory = kit_directory(&k);
+    gb_node *b = kit_node(&k, &options);
+    char key[GB_KEY_SIZE_MAX + 1] = {0};
+    memset(key, 'k', GB_KEY_SIZE_MAX);
+    const char *group = key + GB_KEY_SIZE_MAX - GB_GROUP_SIZE_MAX;
+    expect_ok(set_in(b, GB_LANE_USER, group, key));
+    expect_ok(kit_set(b, key, "v"));
+    expect_ok(share(b, "12345", key, NULL));
+    expect_ok(gb_node_join(b));
+    kit_wait(&k, "b has the configuration", is_settled, b);
+
+    expect_ok(set_in(b, GB_LANE_USER, "1234", "12345"));
+    expect_err(set_in(b, GB_LANE_USER, "1234", "123456"), GB_EKEY_SIZE);
+    expect_err(set_in(b, GB_LANE_USER, "12345", "12345"), GB_EGROUP);
+    expect_err(gb_node_set_ordered(b, TEXT("g"), TEXT(key), GB_VALUE_STRING, TEXT("v"), 0),
+               GB_EKEY_SIZE);
+    gb_err_info info;
+    expect_ok(share(b, "1234", "12345", &info));
+    expect_err(share(b, "1234", "123456", &info), GB_EKEY_SIZE);
+    expect_str(info.text, "the key has 6 bytes, but the limit is 5 (Cluster.MaxKeySize)");
+    expect_err(share(b, "12345", "12345", &info), GB_EGROUP);
+    expect_not_null(strstr(info.text, "Cluster.MaxKeyGroupSize"));
+    expect_ok(set_in(b, GB_LANE_SYSTEM, GB_GROUP_SYSTEM, "123456"));
+    expect_ok(gb_node_set_tag(b, TEXT("longer"), TEXT("v")));
+
+    expect_ok(gb_node_close(b));
+    b = kit_node(&k, &options);
+    expect_true(kit_has(b, "b", key, "v"));
+    gb_shared_value value;
+    gb_record *record = NULL;
+    expect_ok(gb_node_get_shared(b, TEXT("12345"), TEXT(key), &value, &record));
+    gb_node_record_release(b, record);
+    expect_ok(gb_node_join(b));
+    kit_wait(&k, "b has the configuration again", is_settled, b);
+    kit_wait_value(&k, a, "b", key, "v");
+    expect_ok(gb_node_delete(b, GB_LANE_USER, TEXT(group), TEXT(key)));
+    expect_ok(gb_node_delete_shared(b, TEXT("12345"), TEXT(key), NULL));
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
 GB_TEST(cluster_config, the_built_in_detector_follows_a_change)
 {
     kit k;
