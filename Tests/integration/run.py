@@ -53,7 +53,7 @@ def main():
     apart += ("test_file_spread", "test_packages", "test_go_install", "test_rolling_restart", "test_soak")
     apart += ("test_backend_folder", "test_dns_load")
     apart += ("test_service_recipes", "test_large_cluster")
-    apart += ("test_container", "test_watchdog")
+    apart += ("test_amalgamation", "test_container", "test_watchdog")
     apart += ("test_kubernetes_api", "test_kubernetes_pods")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:

@@ -31,6 +31,7 @@ class ContentTests(Case):
     def test_every_file_has_the_version_and_a_checksum(self):
         checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=DIST, text=True)
         patterns = ("gofer-{}-*.tar.gz", "gofer_{}_*.deb", "libgoferbroke_{}_*.deb", "libgoferbroke-dev_{}_*.deb", "goferbroke-{}-*.whl")
+        patterns += ("goferbroke-{}-amalgamation.tar.gz",)
         self.assertCountEqual(checked.splitlines(), [f"{shipped(pattern.format(VERSION)).name}: OK" for pattern in patterns])
 
     def test_gofer_is_small_and_names_its_commit(self):

@@ -8,9 +8,9 @@
 readonly exempt_list=scripts/lint-exempt.txt
 
 # Prints every file that is not exempt. The released programs in Tests/Compatibility must stay unchanged, and
-# sdk/go/internal/core is generated.
+# sdk/go/internal/generated is generated.
 files_to_lint() {
-    find . \( -name .git -o -name '.build*' -o -path './build*' -o -name __pycache__ -o -path ./sdk/go/internal/core \
+    find . \( -name .git -o -name '.build*' -o -path './build*' -o -name __pycache__ -o -path ./sdk/go/internal/generated \
         -o -path './Tests/Compatibility/0.*' \) -prune -o -type f -printf '%P\n' |
         grep -vxFf "$exempt_list" | sort
 }

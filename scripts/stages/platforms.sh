@@ -19,12 +19,12 @@ copy_library_headers() {
     mkdir -p "$1" && cp -r /usr/include/{uv,uv.h,ares*.h,ldns,openssl} "$1" && cp -r "/usr/include/$(gcc -print-multiarch)/openssl" "$1"
 }
 
-# cross_compile TARGET: compiles every C file of the core and the benchmarks, with the warnings of cmake/CMakeLists.txt as errors.
+# cross_compile TARGET: compiles the core, its amalgamation and the benchmarks, with the warnings of cmake/CMakeLists.txt as errors.
 cross_compile() {
-    local folder=$c_scratch/cross/$1 zig
+    local folder=$c_scratch/cross/$1 zig sources=(csrc Sources/CGoferBrokeBench sdk/go/internal/generated/goferbroke)
     zig=$(find "$c_scratch/zig" -type f -path '*/ziglang/zig')
-    find csrc Sources/CGoferBrokeBench -type d -printf "$folder/%p\0" | xargs -0 mkdir -p || return 1
-    find csrc Sources/CGoferBrokeBench -name '*.c' -print0 |
+    find "${sources[@]}" -type d -printf "$folder/%p\0" | xargs -0 mkdir -p || return 1
+    find "${sources[@]}" -name '*.c' -print0 |
         ZIG_GLOBAL_CACHE_DIR=$folder/cache ZIG_LOCAL_CACHE_DIR=$folder/cache xargs -0 -P "$(nproc)" -I FILE \
         "$zig" cc -target "$1" -std=gnu11 -D_GNU_SOURCE -O0 -g0 -fno-sanitize=undefined -Wall -Wextra -Wshadow -Wconversion -Werror \
         -I include -I csrc -I Sources/CGoferBrokeBench/include -isystem "$c_scratch/cross/include" -c FILE -o "$folder/FILE.o"

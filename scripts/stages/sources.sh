@@ -9,7 +9,7 @@ stage_format() {
         -o -name '*.swift' -print | sort)
     swift format lint --strict --parallel "${files[@]}" || status=1
     mapfile -t files < <(find csrc include Sources Tests/c Tests/conformance Tests/Compatibility/name-clash Examples/c Benchmarks sdk \
-        \( -name '.build*' -o -name build -o -path sdk/go/internal/core \) -prune -o -name '*.[ch]' -print | sort)
+        \( -name '.build*' -o -name build -o -path sdk/go/internal/generated \) -prune -o -name '*.[ch]' -print | sort)
     clang-format --dry-run -Werror "${files[@]}" || status=1
     return $status
 }

@@ -4,12 +4,12 @@
 
 package goferbroke
 
-// #cgo CFLAGS: -I${SRCDIR}/internal/core/headers/include
+// #cgo CFLAGS: -I${SRCDIR}/internal/generated
 // #cgo LDFLAGS: -luv -lcares -lssl -lcrypto -lpthread
 import "C"
 
 import (
-	_ "github.com/kristianJW54/GoferBroke/sdk/go/internal/core"
-	// Only a direct import makes Go rebuild this package whenever a header changes.
-	_ "github.com/kristianJW54/GoferBroke/sdk/go/internal/core/headers"
+	// Only a direct import makes Go rebuild this package whenever the header changes.
+	_ "github.com/kristianJW54/GoferBroke/sdk/go/internal/generated"
+	_ "github.com/kristianJW54/GoferBroke/sdk/go/internal/generated/core"
 )
