@@ -83,6 +83,7 @@ static const struct {
     {"Cluster.MaxGossSynAck", NULL},
     {"Cluster.MaxSequenceIDPool", NULL},
     {"Cluster.EndpointsURLMap", NULL},
+    {"AwaitFormerMembers", NULL},
     {"NetworkType", NULL},
     {"ClientPort", NULL},
     {"ClientSocket", NULL},

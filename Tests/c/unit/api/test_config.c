@@ -424,8 +424,7 @@ GB_TEST(config, each_key_of_gofer_node_is_the_same_or_unsupported)
             expect_row_has(t, row, key);
             shared_count++;
         } else if (strstr(info.text, "is not supported by the C library") == NULL) {
-            gb_test_fail(t, __FILE__, __LINE__, "add it to csrc/api/keys.c: %s",
-                         info.text);
+            gb_test_fail(t, __FILE__, __LINE__, "add it to csrc/api/keys.c: %s", info.text);
         }
     }
     expect_true(shared_count > 50);
