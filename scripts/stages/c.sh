@@ -44,8 +44,8 @@ build_user() {
     env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR="${GOFERBROKE_WARNINGS_AS_ERRORS:?}" && cmake --build "$c_scratch/user" -j "$jobs" "${targets[@]}"
 }
 
-# Builds ahead for c-asan and c-install. Their tests depend on real time and run alone, but the builds can overlap with other work.
-stage_c-build() { build_asan && build_user; }
+# Builds ahead for c-asan, c-tsan and c-install. Their tests depend on real time and run alone, but the builds can overlap with other work.
+stage_c-build() { build_asan && build_tsan && build_user; }
 
 stage_c-asan() {
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
@@ -83,13 +83,4 @@ stage_c-install() {
     scripts/symbols "$c_scratch/user/libgoferbroke.a" || return 1
     check_without_tls || return 1
     cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
-}
-
-stage_c-quick() {
-    configure release -DCMAKE_BUILD_TYPE=RelWithDebInfo && cmake --build "$c_scratch/release" || return 1
-    # All but the suites of test_transport that move a hundred megabytes.
-    local programs suites
-    mapfile -t programs < <(unit_programs release | grep -v '^test_transport$')
-    suites=$("$c_scratch/release/test_transport" --list | sed 's/\..*/./' | sort -u | grep -v '^bulk\.' | tr '\n' ' ')
-    run_unit release "${programs[@]}" "test_transport $suites"
 }

@@ -54,11 +54,6 @@ stage_swift-test() {
     return $status
 }
 
-# The two pure modules.
-stage_swift-quick() {
-    swift_tests "${swift_options[@]}" -j "$jobs" --filter 'GoferBrokeConfigurationTests|GoferBrokeMembershipTests'
-}
-
 # Without the 64 nodes on one loop: they share the threads that the other tests have, and take minutes there.
 stage_swift-tsan() {
     export TSAN_OPTIONS=halt_on_error=1
