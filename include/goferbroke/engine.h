@@ -2,7 +2,7 @@
 /* engine.h: the protocol as a pure machine: (event, now) -> effects. No I/O, clock, thread or
  * global.
  *
- * The driver (csrc/transport, or a simulator) hands in events, each with `now` (monotonic
+ * The driver (csrc/node, or a simulator) hands in events, each with `now` (monotonic
  * microseconds, never falling), then calls gb_engine_flush once and takes the effects out with
  * gb_engine_effect_next, in order, until there are none. Events may be batched before a flush: what
  * is told to one link leaves as one buffer.
