@@ -3,12 +3,17 @@
 #include "engine/shared/departed.h"
 
 #include "engine/core/peer.h"
+#include "engine/replication/admission.h"
 #include "engine/shared/holders.h"
 #include "engine/shared/marks.h"
 #include "engine/shared/values.h"
 #include "platform/planted.h"
 
 #define REPUBLISHES_FLAG "republishes"
+/* Members may consider a node dead while its lane still reaches them. Without this flag, they would
+ * drop its copies as fast as it publishes them again. */
+#define RETURNED_FLAG "returned"
+#define RETURNED_TTL_MS 30000u
 /* Gives the new copies a head start to a member that is joining. */
 #define DROP_PAUSE ENGINE_S
 
@@ -75,6 +80,11 @@ static bool republish_dropped(gb_engine *e)
 {
     uint64_t until = earlier(dropped_until(e, e->self), gb_map_version(e->self, GB_LANE_SYSTEM));
     const gb_record *next = next_copy(e, gb_map_first(e->self, GB_LANE_SYSTEM), until);
+    if (next != NULL && self_set(e, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                                 gb_slice_from_str(RETURNED_FLAG), GB_VALUE_BYTES,
+                                 gb_slice_make(NULL, 0), RETURNED_TTL_MS) != GB_OK) {
+        return false;
+    }
     while (next != NULL) {
         const gb_shared_entry *entry = entry_carried_by(e, next);
         next = next_copy(e, next->newer, until); /* first, because publishing frees the record */
@@ -93,6 +103,11 @@ static bool drop_copies(gb_engine *e, const gb_peer *peer)
     if (may_return &&
         (version > UINT32_MAX || !gb_values_has_flag(p, GB_GROUP_SHARED, REPUBLISHES_FLAG))) {
         return true;
+    }
+    const gb_record *returned = gb_map_get(p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                                           gb_slice_from_str(RETURNED_FLAG));
+    if (may_return && returned != NULL && gb_record_is_visible(returned, e->now)) {
+        return false;
     }
     bool has_any = false;
     for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {

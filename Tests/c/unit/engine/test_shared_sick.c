@@ -311,3 +311,14 @@ GB_TEST(shared_sick, a_partition_leaves_two_copies_in_every_map)
         world_close(w);
     }
 }
+
+GB_TEST(shared_sick, a_running_member_that_is_considered_dead_rarely_repeats_its_copies)
+{
+    world *w = open_cluster(t, 3, 3);
+    set_many(w, 0, 30, 10);
+    act_on(w, 0, 2, GB_ACT_DEAD);
+    act_on(w, 1, 2, GB_ACT_DEAD);
+    world_run(w, 60 * WORLD_S);
+    expect_true(gb_map_version(engine(w, 2)->self, GB_LANE_SYSTEM) < 120);
+    world_close(w);
+}
