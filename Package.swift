@@ -91,6 +91,7 @@ let package = Package(
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
                 .product(name: "ServiceContextModule", package: "swift-service-context"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                .product(name: "SystemPackage", package: "swift-system"),
             ],
             swiftSettings: swiftSettings
         ),
@@ -145,15 +146,19 @@ let package = Package(
             ],
             swiftSettings: swiftSettings
         ),
-        // Health checks and the DNS server. It is not a product: only `gofer` links it.
+        // What `gofer node` adds to the library: services, checks, DNS, handlers and the file service.
+        // It is not a product: only `gofer` links it.
         .target(
-            name: "GoferBrokeServices",
+            name: "GoferBrokeAgent",
             dependencies: [
                 "CLdns",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
+                "GoferBrokeKit",
                 .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                .product(name: "SystemPackage", package: "swift-system"),
             ],
             swiftSettings: swiftSettings
         ),
@@ -166,7 +171,7 @@ let package = Package(
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
                 "GoferBrokeKit",
-                "GoferBrokeServices",
+                "GoferBrokeAgent",
                 "GoferBrokeSimulation",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Configuration", package: "swift-configuration"),
@@ -243,9 +248,9 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .testTarget(
-            name: "GoferBrokeServicesTests",
+            name: "GoferBrokeAgentTests",
             dependencies: [
-                "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeServices",
+                "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeAgent",
                 .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
@@ -257,7 +262,7 @@ let package = Package(
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
-                "GoferBrokeServices",
+                "GoferBrokeAgent",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

@@ -6,6 +6,7 @@
 
 #include <goferbroke/message.h>
 #include <goferbroke/monitoring.h>
+#include <goferbroke/security.h>
 
 /* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns
  * true if it did; the event is then not queued. It must not wait or run application code.
@@ -137,6 +138,10 @@ typedef struct gb_bridge_host_state {
 /* As gb_node_metrics, with the host's state, which may be NULL. */
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size);
+
+/* As gb_security_check, but the certificate and key are a client's, which a node with the other
+ * options must admit. */
+gb_err gb_bridge_check_client(const gb_security_options *options, gb_err_info *info);
 
 /* The server's side of one HTTPS connection, without I/O. One thread at a time. */
 struct gb_tls_session;

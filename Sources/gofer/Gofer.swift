@@ -4,6 +4,7 @@
 internal import ArgumentParser
 internal import Dispatch
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 #if canImport(Glibc)
@@ -63,6 +64,8 @@ struct Gofer: AsyncParsableCommand {
 @main
 enum Main {
     static func main() {
+        // A parent may have left it ignored, and then the system discards the exit status of every child.
+        signal(SIGCHLD, SIG_DFL)
         #if os(Linux)
             ContainerInit.runIfProcessOne()
         #endif
@@ -178,7 +181,7 @@ enum CommandLineFixes {
         for argument in arguments.dropFirst(command.count) {
             let isOption = awaitsValue || self.isLongOption(argument) || argument == "-h"
             let takesValue =
-                ["--type", "--ttl", "--node", "--timeout", "--file", "--owner", "--wait", "--tag", "--to"] + ClientCredentials.flags
+                ["--type", "--ttl", "--node", "--timeout", "--file", "--owner", "--wait", "--tag", "--to"] + CredentialFlags.all
             awaitsValue = !awaitsValue && takesValue.contains(argument)
             if isOption {
                 options.append(argument)

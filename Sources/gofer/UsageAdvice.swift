@@ -2,6 +2,7 @@
 // Turns an error of the argument parser into a sentence that says what to type.
 
 internal import ArgumentParser
+internal import GoferBrokeAgent
 
 /// What to say about a command line that the argument parser refused.
 struct UsageAdvice {

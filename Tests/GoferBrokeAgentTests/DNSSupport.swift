@@ -5,7 +5,7 @@ import GoferBroke
 import GoferBrokeConfiguration
 import Testing
 
-@testable import GoferBrokeServices
+@testable import GoferBrokeAgent
 
 func dnsNumber(_ value: Int) -> [UInt8] { [UInt8(value >> 8), UInt8(value & 0xFF)] }
 

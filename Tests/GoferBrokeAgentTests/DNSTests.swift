@@ -4,7 +4,7 @@
 import GoferBroke
 import Testing
 
-@testable import GoferBrokeServices
+@testable import GoferBrokeAgent
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials

@@ -5,7 +5,7 @@ import Dispatch
 import GoferBroke
 import Testing
 
-@testable import gofer
+@testable import GoferBrokeAgent
 
 @Suite struct HostResolverTests {
     @Test func aHungNameTakesOnePlaceHoweverOftenItIsAsked() async {

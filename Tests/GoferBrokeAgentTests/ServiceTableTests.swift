@@ -2,7 +2,7 @@
 
 import GoferBroke
 import GoferBrokeConfiguration
-import GoferBrokeServices
+import GoferBrokeAgent
 import Testing
 
 @Suite struct ServiceTableTests {

@@ -6,6 +6,7 @@ import GoferBrokeConfiguration
 import Testing
 
 @testable import GoferBroke
+@testable import GoferBrokeAgent
 @testable import gofer
 
 private let everything = Set(ScriptHandler.MemberEvent.allCases.map(ScriptHandler.Filter.member) + [.user(nil), .change(nil)])

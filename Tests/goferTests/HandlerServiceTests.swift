@@ -6,6 +6,7 @@ import GoferBrokeConfiguration
 import Testing
 
 @testable import GoferBroke
+@testable import GoferBrokeAgent
 @testable import gofer
 
 private let web = ["service.web": "80"]

@@ -3,11 +3,11 @@
 
 import GoferBrokeConfiguration
 import GoferBrokeMembership
-import GoferBrokeServices
 import Logging
 import Testing
 
 @testable import GoferBroke
+@testable import GoferBrokeAgent
 @testable import gofer
 
 @Suite("Keys and who reads them")

@@ -5,6 +5,7 @@ import GoferBroke
 import Logging
 import Testing
 
+@testable import GoferBrokeAgent
 @testable import gofer
 
 private func terminal(_ width: Int?, coloured: Bool = false) -> Terminal {

@@ -94,7 +94,7 @@ static bool explain(X509_STORE_CTX *context, gb_fault *fault)
     case X509_V_ERR_PERMITTED_VIOLATION:
     case X509_V_ERR_EXCLUDED_VIOLATION:
         return gb_fault_set(fault, error, "issue it with names that its CAs permit",
-                            "has a name that a CA's name constraints forbid");
+                            "has a name that a CA's name constraints forbid (%s)", reason);
     default:
         return gb_fault_set(fault, error == X509_V_OK ? X509_V_ERR_UNSPECIFIED : error,
                             "check it with `openssl verify`", "cannot be verified (%s)", reason);

@@ -224,6 +224,8 @@ static gb_err check_certificate(gb_security *security, const gb_sources *sources
     if (security->settings.is_client) {
         /* A client's CA file is for checking nodes, and need not hold the client's own issuer. */
         is_good = gb_verify_dates(leaf, &fault);
+    } else if (security->settings.is_client_check) {
+        is_good = gb_verify_certificate(security, leaf, rest, GB_USE_CLIENT, &verified, &fault);
     } else {
         bool is_member = security->credentials->shared.count == 0;
         gb_slice name = gb_slice_from_str(security->settings.name);

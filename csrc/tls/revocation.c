@@ -96,7 +96,9 @@ static gb_err check_origins(const gb_credentials *credentials, const gb_sources 
                                    issuer);
         }
     }
-    if (has_signed_list(credentials, NULL) || has_intermediate_ca(credentials)) {
+    /* The check of a client does not know the node's intermediate CAs. */
+    if (has_signed_list(credentials, NULL) || has_intermediate_ca(credentials) ||
+        sources->settings.is_client_check) {
         return GB_OK;
     }
     return gb_sources_fail(sources, GB_SOURCE_CRL, info,

@@ -2,6 +2,8 @@
 /* security.c: makes a gb_security from a snapshot of its sources, and owns its lifetime. */
 #include "tls/security.h"
 
+#include <goferbroke_bridge.h>
+
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
@@ -69,6 +71,20 @@ gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_
     if (err == GB_OK) {
         err = gb_security_load(sources, out, info);
     }
+    gb_sources_close(sources);
+    return err;
+}
+
+gb_err gb_bridge_check_client(const gb_security_options *options, gb_err_info *info)
+{
+    gb_sources *sources = NULL;
+    gb_security *security = NULL;
+    gb_err err = gb_sources_open_node(NULL, options, NULL, NULL, &sources, info);
+    if (err == GB_OK) {
+        sources->settings.is_client_check = true;
+        err = gb_security_load(sources, &security, info);
+    }
+    gb_security_release(security);
     gb_sources_close(sources);
     return err;
 }

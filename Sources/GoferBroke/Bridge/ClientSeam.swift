@@ -30,3 +30,12 @@ package enum ClientInput: Sendable {
     /// A client is gone; its streams end.
     case closed(link: UInt64)
 }
+
+/// The most frequent request: `set` of a string without a time to live, all in ASCII that needs no escape.
+///
+/// Its parts point into the payload, so serving it allocates nothing for them.
+struct PlainSet {
+    var group = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
+    var key = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
+    var value = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
+}

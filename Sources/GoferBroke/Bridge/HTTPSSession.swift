@@ -7,17 +7,16 @@ internal import CGoferBroke
 package final class HTTPSSession {
     package enum State: Sendable {
         case open
-        /// The client has sent close_notify. The server may still send.
+        /// The peer has sent close_notify. This side may still send.
         case inputClosed
         case failed
     }
 
     private let core: OpaquePointer
 
-    /// Uses the certificate that the node has now. Nil if it has none, or has been closed.
-    package init?(node: GossipNode) {
+    init?(handle: NodeHandle) {
         var core: OpaquePointer?
-        guard node.handle.withCore({ gb_bridge_https_open($0, &core) }) == GB_OK, let core else { return nil }
+        guard handle.withCore({ gb_bridge_https_open($0, &core) }) == GB_OK, let core else { return nil }
         self.core = core
     }
 

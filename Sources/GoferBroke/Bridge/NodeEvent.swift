@@ -5,11 +5,6 @@ internal import CGoferBroke
 package import GoferBrokeConfiguration
 package import GoferBrokeMembership
 
-/// Why the core tells of a member.
-package enum MemberNews: Sendable {
-    case joined, restarted, updated, status, forgotten
-}
-
 /// A delta of the map that changed; `delta` is nil where it was deleted.
 package struct DeltaNews: Sendable {
     package var participant: String

@@ -680,10 +680,3 @@ extension NodeStatistics {
         self.pacingWaits = stats.pacing_waits
     }
 }
-
-extension GossipNode {
-    /// Lends the core's `gb_node` for the call, to those who measure what programs of other languages get; nil where the node was closed.
-    package func withCore<Result>(_ body: (OpaquePointer) -> Result) -> Result? {
-        self.handle.withCore(body)
-    }
-}

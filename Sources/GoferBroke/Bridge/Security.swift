@@ -68,6 +68,15 @@ extension SecurityOptions {
         _ = try self.lend(from: CStringPool(), operation: operation)
     }
 
+    /// Throws unless a node with these CAs and revocation lists would admit a client that has this certificate and key.
+    package func checkAsClient() throws(GoferBrokeError) {
+        let (operation, pool) = ("check the credentials", CStringPool())
+        let options = try self.lend(from: pool, operation: operation)
+        var info = gb_err_info()
+        let err = withExtendedLifetime(pool) { gb_bridge_check_client(options, &info) }
+        try GoferBrokeError.check(err, info, operation)
+    }
+
     func checkInCore(cluster: String?, name: String?) throws(GoferBrokeError) -> SecurityStatus {
         let operation = "check the credentials"
         let pool = CStringPool()

@@ -35,3 +35,12 @@ enum SeedList {
         return addresses
     }
 }
+
+/// Why a source gave no addresses.
+struct DiscoveryFailure: Error, Hashable {
+    let reason: String
+
+    init(_ reason: String) {
+        self.reason = reason
+    }
+}

@@ -48,24 +48,3 @@ package struct ClientBinaryMessage: Sendable {
         return payload
     }
 }
-
-extension GossipNode {
-    /// Lets `handler` serve the binary requests of this node's clients, each in its turn among the requests of its connection.
-    /// The node keeps the handler for as long as it exists.
-    package func serveBinaryRequests(_ handler: @escaping ClientBinaryMessage.Handler) {
-        self.clientDoor.binaryServer.withLock { $0 = ClientBinaryMessage.Server(handler: handler) }
-    }
-}
-
-extension ClientDoor {
-    func answerBinary(_ request: ClientRequest) async throws(ClientFailure) -> [UInt8] {
-        guard !request.isReadOnly else {
-            throw ClientFailure(.forbidden, "this client is read-only and cannot transfer files; use a read-write token or certificate")
-        }
-        let message = try ClientBinaryMessage(payload: request.payload)
-        guard let server = self.binaryServer.withLock({ $0 }) else {
-            throw ClientFailure(.noHandler, "this node has no file store; run it as gofer node with --data-directory")
-        }
-        return try await server.handler(message)
-    }
-}

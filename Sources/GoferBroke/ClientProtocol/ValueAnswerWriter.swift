@@ -85,6 +85,14 @@ extension DeltaChange {
     }
 }
 
+/// Which control characters a JSON string has as `\n` and the like. Each output keeps the bytes that it was released with.
+package enum JSONEscapes {
+    case short, shortLineFeed, numeric
+
+    /// The text as a JSON string.
+    package func quoted(_ text: String) -> String { ValueAnswerWriter.quoted(text, self) }
+}
+
 /// It has its own buffer, because an answer is made of some forty pieces and appending each to an array would dominate.
 private struct ValueAnswerWriter: ~Copyable {
     private var buffer = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 256)
@@ -155,18 +163,25 @@ private struct ValueAnswerWriter: ~Copyable {
         }
     }
 
-    private mutating func append(quoting text: UnsafeBufferPointer<UInt8>) {
+    static func quoted(_ text: String, _ escapes: JSONEscapes) -> String {
+        var writer = ValueAnswerWriter(event: nil)
+        var text = text
+        text.withUTF8 { writer.append(quoting: $0, escapes) }
+        return String(decoding: writer.buffer[..<writer.count], as: UTF8.self)
+    }
+
+    private mutating func append(quoting text: UnsafeBufferPointer<UInt8>, _ escapes: JSONEscapes = .short) {
         self.append("\"")
         var start = 0
         for (index, byte) in text.enumerated() where byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
             self.append(bytes: UnsafeBufferPointer(rebasing: text[start..<index]))
             start = index + 1
             switch byte {
-            case 0x08: self.append("\\b")
-            case 0x09: self.append("\\t")
-            case 0x0a: self.append("\\n")
-            case 0x0c: self.append("\\f")
-            case 0x0d: self.append("\\r")
+            case 0x08 where escapes == .short: self.append("\\b")
+            case 0x09 where escapes == .short: self.append("\\t")
+            case 0x0a where escapes != .numeric: self.append("\\n")
+            case 0x0c where escapes == .short: self.append("\\f")
+            case 0x0d where escapes == .short: self.append("\\r")
             case ..<0x20:
                 self.append(byte < 0x10 ? "\\u000" : "\\u001")
                 self.append(byte: byte & 0xf < 10 ? UInt8(ascii: "0") + byte & 0xf : UInt8(ascii: "a") + byte & 0xf - 10)

@@ -80,4 +80,9 @@ extension ClusterNode {
     }
 }
 
-extension GossipNode: ClusterNode {}
+extension ClusterNode {
+    /// The members that the filter selects, in the order of ``members``. This node is included if it matches.
+    public func members(matching filter: MemberFilter) -> [Member] {
+        self.members.filter(filter.matches)
+    }
+}

@@ -38,7 +38,7 @@ extension ClusterNode {
     /// Decodes a delta for a typed reader. A real node logs the first failure for each key; a simulated node has no log.
     func decode<Value: DeltaValue>(_ delta: Delta) -> Value? {
         if let value = delta.value(as: Value.self) { return value }
-        (self as? GossipNode)?.typeMismatches.logMismatch(delta, expected: Value.self)
+        (self as? any TypeMismatchLogging)?.typeMismatches.logMismatch(delta, expected: Value.self)
         return nil
     }
 }
@@ -62,7 +62,7 @@ struct TypeMismatchLog: Sendable {
         self.logger = logger
     }
 
-    fileprivate func logMismatch<Value: DeltaValue>(_ delta: Delta, expected: Value.Type) {
+    func logMismatch<Value: DeltaValue>(_ delta: Delta, expected: Value.Type) {
         let outcome = self.typeMismatches.withLock { $0.note(group: delta.group, key: delta.key) }
         guard outcome != .ignore else { return }
         self.logger.warning(
@@ -79,4 +79,9 @@ struct TypeMismatchLog: Sendable {
             )
         }
     }
+}
+
+/// A node that has a log.
+protocol TypeMismatchLogging {
+    var typeMismatches: TypeMismatchLog { get }
 }

@@ -73,3 +73,8 @@ extension GossipEvent {
         }
     }
 }
+
+/// Why the core tells of a member.
+package enum MemberNews: Sendable {
+    case joined, restarted, updated, status, forgotten
+}

@@ -48,10 +48,3 @@ public struct MemberFilter: Sendable, Hashable {
             && self.service.map { name in member.services.contains { $0.health == .healthy && $0.service == name.lowercased() } } ?? true
     }
 }
-
-extension ClusterNode {
-    /// The members that the filter selects, in the order of ``members``. This node is included if it matches.
-    public func members(matching filter: MemberFilter) -> [Member] {
-        self.members.filter(filter.matches)
-    }
-}

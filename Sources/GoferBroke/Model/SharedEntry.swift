@@ -136,3 +136,22 @@ public struct SharedStatistics: Sendable, Hashable {
     /// Creates statistics that are all zero.
     public init() {}
 }
+
+/// A set or a deletion of a shared value.
+package struct SharedWrite: Sendable {
+    package var name: SharedName
+    /// Nil deletes the key.
+    package var value: (type: DeltaValueType, bytes: [UInt8])?
+    package var timeToLive: Duration?
+
+    package init(_ name: SharedName, value: (type: DeltaValueType, bytes: [UInt8])?, timeToLive: Duration? = nil) {
+        self.name = name
+        self.value = value
+        self.timeToLive = timeToLive
+    }
+
+    /// What the write attempts, for errors.
+    package var operation: String {
+        "\(self.value == nil ? "delete" : "set") shared \(self.name)"
+    }
+}

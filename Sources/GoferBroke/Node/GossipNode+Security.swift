@@ -76,3 +76,10 @@ extension SecurityStatus {
         return metadata
     }
 }
+
+extension HTTPSSession {
+    /// Uses the certificate that the node has now. Nil if it has none, or has been closed.
+    package convenience init?(node: GossipNode) {
+        self.init(handle: node.handle)
+    }
+}

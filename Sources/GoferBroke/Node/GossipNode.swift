@@ -315,3 +315,14 @@ struct WeakNode: Sendable {
         self.node = node
     }
 }
+
+extension GossipNode: ClusterNode {}
+
+extension GossipNode: TypeMismatchLogging {}
+
+extension GossipNode {
+    /// Lends the core's `gb_node` for the call, to those who measure what programs of other languages get; nil where the node was closed.
+    package func withCore<Result>(_ body: (OpaquePointer) -> Result) -> Result? {
+        self.handle.withCore(body)
+    }
+}

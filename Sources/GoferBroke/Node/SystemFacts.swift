@@ -6,7 +6,7 @@ internal import GoferBrokeConfiguration
 /// What a node tells of its machine: at the start, and what changed at most once in the larger of `SystemFactsInterval` and half
 /// a second for each member, so that facts don't make idle cost grow with the cluster.
 struct SystemFacts: Sendable {
-    static let group: DeltaLabel = "system"
+    static let group = ChangeFilter.factsGroup
 
     /// Why applications can't change what stands in the group.
     static func reserved(_ operation: String) -> GoferBrokeError {

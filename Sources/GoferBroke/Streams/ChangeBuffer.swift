@@ -1,29 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes of deltas that wait for one consumer: per (participant, key) the newest.
 
-/// Which deltas a consumer wants.
-struct ChangeFilter: Sendable, Hashable {
-    let lane: DeltaLane
-    /// Nil: all.
-    let group: DeltaLabel?
-    /// Nil: all of the group.
-    let key: DeltaLabel?
-
-    init(group: DeltaLabel? = nil, key: DeltaLabel? = nil) {
-        // Facts of machines stand in a lane of their own.
-        self.lane = group == SystemFacts.group ? .system : .user
-        self.group = group
-        self.key = key
-    }
-
-    func matches(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel) -> Bool {
-        guard lane == self.lane else { return false }
-        if let wanted = self.group, wanted != group { return false }
-        if let wanted = self.key, wanted != key { return false }
-        return true
-    }
-}
-
 /// A name told apart by its bytes: to `String` two spellings of one accented letter are equal, in the cluster they are two nodes.
 struct NodeName: Sendable, Hashable {
     let text: String

@@ -11,7 +11,7 @@ internal import Dispatch
     internal import Darwin
 #endif
 
-/// A process in a process group of its own. No call blocks. The owner must call ``reap()`` once, and nothing afterwards.
+/// A process that this one started. The owner must call ``reap(waits:)`` once, and nothing afterwards.
 package struct ChildProcess: Sendable {
     /// A failed system call.
     package struct Failure: Error, CustomStringConvertible {
@@ -40,6 +40,14 @@ package struct ChildProcess: Sendable {
             _ = fcntl(ends[isInput ? 1 : 0], F_SETFL, O_NONBLOCK)
         }
 
+        /// Reads once, so that endless output cannot occupy a thread. Nil if nothing has arrived, and empty at the end of the data.
+        package func readChunk() -> [UInt8]? {
+            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 65_536) { buffer in
+                let count = read(self.readEnd, buffer.baseAddress, buffer.count)
+                return count < 0 ? nil : Array(buffer[..<count])
+            }
+        }
+
         /// Lets the reader see the end of the data.
         package func closeWriteEnd() {
             if self.writeEnd >= 0 { close(self.writeEnd) }
@@ -52,10 +60,47 @@ package struct ChildProcess: Sendable {
         }
     }
 
-    private let id: Int32
+    /// Where a standard stream of the child leads.
+    package enum Stream {
+        case pipe(Pipe)
+        case null, inherited
+    }
 
-    /// Starts `words[0]`, which is searched in `PATH`. Without `input`, the child reads /dev/null.
-    package init(_ words: [String], environment: [String: String], input: Pipe? = nil, output: Pipe, errors: Pipe) throws(Failure) {
+    /// How a process ended.
+    package enum Ending: Equatable, Sendable {
+        case exited(Int32)
+        case signalled(Int32)
+        /// It has not ended yet, or something else has taken its status.
+        case unknown
+
+        /// Such as "exited with status 3". Nil only for the status 0.
+        package var failure: String? {
+            switch self {
+            case .exited(let status): status == 0 ? nil : "exited with status \(status)"
+            case .signalled(let signal): "was ended by signal \(signal)"
+            case .unknown: "ended with an unknown status (this program must not ignore SIGCHLD or wait for all children)"
+            }
+        }
+    }
+
+    /// What one step of polling found.
+    package enum Progress {
+        case idle, busy, done
+    }
+
+    package static let pollIntervals = Duration.milliseconds(1)...Duration.milliseconds(50)
+
+    package let id: Int32
+
+    /// Starts `words[0]`, which is searched in `PATH`.
+    package init(
+        _ words: [String],
+        environment: [String: String],
+        input: Stream = .null,
+        output: Stream,
+        errors: Stream,
+        hasOwnGroup: Bool = true
+    ) throws(Failure) {
         func check(_ code: Int32) throws(Failure) {
             guard code == 0 else { throw Failure(operation: "cannot run the command", code: code) }
         }
@@ -70,12 +115,16 @@ package struct ChildProcess: Sendable {
         defer { posix_spawn_file_actions_destroy(&actions) }
         try check(posix_spawnattr_init(&attributes))
         defer { posix_spawnattr_destroy(&attributes) }
-        if let input { try check(posix_spawn_file_actions_adddup2(&actions, input.readEnd, STDIN_FILENO)) }
-        try check(posix_spawn_file_actions_adddup2(&actions, output.writeEnd, STDOUT_FILENO))
-        try check(posix_spawn_file_actions_adddup2(&actions, errors.writeEnd, STDERR_FILENO))
-        if input == nil { try check(posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)) }
+        let streams = [(input, STDIN_FILENO), (output, STDOUT_FILENO), (errors, STDERR_FILENO)]
+        for case (.pipe(let pipe), let target) in streams {
+            try check(posix_spawn_file_actions_adddup2(&actions, target == STDIN_FILENO ? pipe.readEnd : pipe.writeEnd, target))
+        }
+        for case (.null, let target) in streams {
+            try check(posix_spawn_file_actions_addopen(&actions, target, "/dev/null", target == STDIN_FILENO ? O_RDONLY : O_WRONLY, 0))
+        }
         // FD_CLOEXEC misses the descriptors that this process inherited, and those that another thread has only just opened.
         #if canImport(Darwin)
+            for case (.inherited, let target) in streams { try check(posix_spawn_file_actions_addinherit_np(&actions, target)) }
             let closingFlag = POSIX_SPAWN_CLOEXEC_DEFAULT
         #else
             // Only glibc 2.34 and later have this function, and Swift does not import it.
@@ -91,7 +140,7 @@ package struct ChildProcess: Sendable {
         try check(posix_spawnattr_setsigmask(&attributes, &signals))
         sigfillset(&signals)
         try check(posix_spawnattr_setsigdefault(&attributes, &signals))
-        let flags = POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | closingFlag
+        let flags = (hasOwnGroup ? POSIX_SPAWN_SETPGROUP : 0) | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | closingFlag
         try check(posix_spawnattr_setflags(&attributes, Int16(flags)))
 
         let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }
@@ -109,7 +158,42 @@ package struct ChildProcess: Sendable {
     /// Whether the process has ended. Other processes of its group may still run.
     package var hasExited: Bool {
         var info = siginfo_t()
-        return waitid(P_PID, id_t(self.id), &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_signo != 0
+        guard waitid(P_PID, id_t(self.id), &info, WEXITED | WNOHANG | WNOWAIT) == 0 else { return true }
+        // macOS also reports a stopped child.
+        return info.si_signo != 0 && Int(info.si_code) != Int(CLD_STOPPED)
+    }
+
+    /// Returns whether `step` was done before the deadline and before the task was cancelled. Polling occupies no thread.
+    package static func poll(until deadline: ContinuousClock.Instant, _ step: () -> Progress) async -> Bool {
+        var interval = self.pollIntervals.lowerBound
+        while case let progress = step(), progress != .done {
+            interval = progress == .busy ? self.pollIntervals.lowerBound : min(interval * 1.5, self.pollIntervals.upperBound)
+            guard .now < deadline, (try? await Task.sleep(until: min(.now + interval, deadline))) != nil else { return false }
+        }
+        return true
+    }
+
+    /// Polls until the process has exited, and returns whether it has. `exchange` serves the pipes, and returns whether bytes moved.
+    package func wait(until deadline: ContinuousClock.Instant, exchange: () -> Bool) async -> Bool {
+        await Self.poll(until: deadline) {
+            guard self.hasExited else { return exchange() ? .busy : .idle }
+            // A pipe holds at most 1 MiB. The bound matters if a background process keeps writing.
+            for _ in 0..<17 {
+                guard exchange() else { break }
+            }
+            return .done
+        }
+    }
+
+    /// As ``wait(until:exchange:)``, but leaves no process of the group running.
+    package func waitAndKillGroup(until deadline: ContinuousClock.Instant, exchange: () -> Bool) async -> Bool {
+        defer { self.killGroup() }
+        return await withTaskCancellationHandler {
+            await self.wait(until: deadline, exchange: exchange)
+        } onCancel: {
+            // At once, because this process may be about to exit.
+            self.killGroup()
+        }
     }
 
     /// Sends SIGTERM to every process of the group.
@@ -122,22 +206,15 @@ package struct ChildProcess: Sendable {
         kill(-self.id, SIGKILL)
     }
 
-    /// Releases a process that has exited or was killed.
-    ///
-    /// - Returns: How it failed, such as "exited with status 3"; nil if its status is 0 or it has not ended yet.
-    package func reap() -> String? {
+    /// Releases a process that has exited or was killed. It blocks only with `waits`.
+    package func reap(waits: Bool = false) -> Ending {
         var status: Int32 = 0
-        if waitpid(self.id, &status, WNOHANG) == 0 {
-            DispatchQueue.global().async {
-                while waitpid(self.id, nil, 0) < 0, errno == EINTR {}
-            }
-        }
-        guard status != 0 else { return nil }
-        return status & 0x7F == 0 ? Self.failure(status: status >> 8 & 0xFF) : "was ended by signal \(status & 0x7F)"
+        var ended: pid_t
+        repeat { ended = waitpid(self.id, &status, waits ? 0 : WNOHANG) } while ended < 0 && errno == EINTR
+        if ended == 0 { DispatchQueue.global().async { _ = self.reap(waits: true) } }
+        guard ended == self.id else { return .unknown }
+        return status & 0x7F == 0 ? .exited(status >> 8 & 0xFF) : .signalled(status & 0x7F)
     }
-
-    /// What ``reap()`` returns for an exit status.
-    package static func failure(status: Int32) -> String { "exited with status \(status)" }
 
     /// The last line of a command's output, shortened and after a colon, to append to an error. It is empty if there is no line.
     package static func detail(in output: [UInt8]) -> String {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Small files in the data directory. Every function blocks.
 
-internal import SystemPackage
+package import SystemPackage
 
 #if canImport(Glibc)
     internal import Glibc
@@ -11,25 +11,46 @@ internal import SystemPackage
     internal import Darwin
 #endif
 
-enum DurableFile {
+/// Every function throws `Errno`.
+package enum DurableFile {
     /// After a crash or a failure, the file has either its old or its new contents.
-    static func replace(_ name: String, in directory: String, with bytes: [UInt8]) throws {
+    package static func replace(_ name: String, in directory: String, with bytes: [UInt8]) throws {
         let path = directory + "/" + name
         let temporary = path + ".tmp"
         defer { unlink(temporary) }
         try self.write(bytes, to: temporary, options: [.create, .truncate], sync: true)
+        try self.commit(temporary, to: path)
+    }
+
+    /// Gives a file that is already synced its final name, so that a power failure does not undo it.
+    package static func commit(_ temporary: String, to path: String) throws {
         guard rename(temporary, path) == 0 else { throw Errno(rawValue: errno) }
-        let folder = try FileDescriptor.open(directory, .readOnly, options: .closeOnExec)
-        try folder.closeAfter { if fsync(folder.rawValue) != 0 { throw Errno(rawValue: errno) } }
+        let directory = path.utf8.lastIndex(of: UInt8(ascii: "/")).map { String(decoding: path.utf8[...$0], as: UTF8.self) } ?? "."
+        do {
+            let folder = try FileDescriptor.open(directory, .readOnly, options: .closeOnExec)
+            try folder.closeAfter { try self.sync(folder.rawValue) }
+        } catch let error as Errno where [.permissionDenied, .invalidArgument, .notSupported].contains(error) {
+            // A folder may be writable but not readable, and some file systems cannot sync one.
+        }
+    }
+
+    /// Returns when the file is on the disk.
+    package static func sync(_ descriptor: Int32) throws {
+        #if canImport(Darwin)
+            // There fsync leaves the data in the drive's cache. Only some file systems can do better.
+            if fcntl(descriptor, F_FULLFSYNC) == 0 { return }
+            guard errno != EIO, errno != ENOSPC else { throw Errno(rawValue: errno) }
+        #endif
+        guard fsync(descriptor) == 0 else { throw Errno(rawValue: errno) }
     }
 
     /// Returns the file's size.
     @discardableResult
-    static func write(_ bytes: [UInt8], to path: String, options: FileDescriptor.OpenOptions, sync: Bool) throws -> Int64 {
+    package static func write(_ bytes: [UInt8], to path: String, options: FileDescriptor.OpenOptions, sync: Bool) throws -> Int64 {
         let file = try FileDescriptor.open(path, .writeOnly, options: options.union(.closeOnExec), permissions: .ownerReadWrite)
         return try file.closeAfter { () throws -> Int64 in
             try file.writeAll(bytes)
-            if sync, fsync(file.rawValue) != 0 { throw Errno(rawValue: errno) }
+            if sync { try self.sync(file.rawValue) }
             return try file.seek(offset: 0, from: .end)
         }
     }

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // gofer node --dns
 
-internal import GoferBroke
+package import GoferBroke
 internal import GoferBrokeConfiguration
-internal import GoferBrokeServices
-internal import ServiceLifecycle
+package import ServiceLifecycle
 
 /// The DNS server as a member of the node's service group.
-struct NodeDNS: Service {
-    let server: DNSServer
+package struct NodeDNS: Service {
+    package let server: DNSServer
 
     /// Starts the server if it is configured. Shuts the node down if that fails.
-    static func start(on node: GossipNode) async throws(CommandFailure) -> NodeDNS? {
+    package static func start(on node: GossipNode) async throws(GoferBrokeError) -> NodeDNS? {
         let dns = node.nodeConfiguration.dns
         guard let port = dns.port else { return nil }
         // Names whose lookups hang must not keep the other members out of the answers.
@@ -26,11 +25,11 @@ struct NodeDNS: Service {
             var explained = error
             if error.code != .notSupported { explained.reason += "; choose another address with --dns" }
             await node.shutdown()
-            throw CommandFailure(explained)
+            throw explained
         }
     }
 
-    func run() async {
+    package func run() async {
         await cancelWhenGracefulShutdown { await self.server.run() }
     }
 }

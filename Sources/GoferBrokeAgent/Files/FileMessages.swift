@@ -1,50 +1,66 @@
 // SPDX-License-Identifier: Apache-2.0
 // What `gofer file` and the file store of `gofer node` send each other. See "Files" in docs/CLIENT.md.
 
-internal import GoferBroke
+package import GoferBroke
 internal import GoferBrokeKit
 
 /// A payload is one line of JSON, a separator, and then the bytes of the file, if there are any.
-enum FilePayload {
-    static let requestName = "gofer.file"
+package enum FilePayload {
+    package static let requestName = "gofer.file"
     /// It is never part of UTF-8, so the payload travels as base64. As a JSON string, zeros would take six times their size.
     private static let binarySeparator: UInt8 = 0xff
 
-    static func join(_ header: some Encodable, _ bytes: [UInt8] = []) throws(ClientFailure) -> [UInt8] {
+    package static func join(_ header: some Encodable, _ bytes: [UInt8] = []) throws(ClientFailure) -> [UInt8] {
         try ClientJSON.encode(header) + [bytes.isEmpty ? UInt8(ascii: "\n") : Self.binarySeparator] + bytes
     }
 
-    static func split(_ payload: [UInt8]) -> (header: [UInt8], bytes: [UInt8]) {
+    package static func split(_ payload: [UInt8]) -> (header: [UInt8], bytes: [UInt8]) {
         guard let end = payload.firstIndex(where: { $0 == UInt8(ascii: "\n") || $0 == Self.binarySeparator }) else { return (payload, []) }
         return (Array(payload[..<end]), Array(payload[(end + 1)...]))
     }
 }
 
-struct FileRequest: Codable {
-    enum Operation: String, Codable {
+package struct FileRequest: Codable {
+    package enum Operation: String, Codable {
         case begin, write, finish, abort, fetch, read, list, remove, wait, previous
     }
 
-    var op: Operation
-    var name: String?
-    var size: Int?
-    var pin: FileFacts.Pin?
-    var upload: Int?
-    var id: String?
-    var offset: Int?
-    var after: String?
-    var wait: ClientWait?
-    var timeoutMilliseconds: Int?
+    package var op: Operation
+    package var name: String?
+    package var size: Int?
+    package var pin: FileFacts.Pin?
+    package var upload: Int?
+    package var id: String?
+    package var offset: Int?
+    package var after: String?
+    package var wait: ClientWait?
+    package var timeoutMilliseconds: Int?
 
     private enum CodingKeys: String, CodingKey {
         case op, name, size, pin, upload, id, offset, after, wait
         case timeoutMilliseconds = "timeout_ms"
     }
+
+    package init(
+        op: Operation,
+        name: String? = nil,
+        size: Int? = nil,
+        pin: FileFacts.Pin? = nil,
+        upload: Int? = nil,
+        id: String? = nil,
+        offset: Int? = nil,
+        after: String? = nil,
+        wait: ClientWait? = nil,
+        timeoutMilliseconds: Int? = nil
+    ) {
+        (self.op, self.name, self.size, self.pin, self.upload) = (op, name, size, pin, upload)
+        (self.id, self.offset, self.after, self.wait, self.timeoutMilliseconds) = (id, offset, after, wait, timeoutMilliseconds)
+    }
 }
 
 /// The JSON of a binary request.
-struct FileTransfer: Encodable {
-    enum Verb: String, Encodable {
+package struct FileTransfer: Encodable {
+    package enum Verb: String, Encodable {
         case write = "file_write"
         case read = "file_read"
 
@@ -52,11 +68,15 @@ struct FileTransfer: Encodable {
         var fields: [String] { self == .write ? ["upload", "offset"] : ["name", "id", "offset"] }
     }
 
-    var verb: Verb
-    var upload: Int?
-    var name: String?
-    var id: String?
-    var offset: Int
+    package var verb: Verb
+    package var upload: Int?
+    package var name: String?
+    package var id: String?
+    package var offset: Int
+
+    package init(verb: Verb, upload: Int? = nil, name: String? = nil, id: String? = nil, offset: Int) {
+        (self.verb, self.upload, self.name, self.id, self.offset) = (verb, upload, name, id, offset)
+    }
 }
 
 extension FileTransfer: Decodable {
@@ -74,7 +94,7 @@ extension FileTransfer: Decodable {
     }
 
     /// Unknown verbs and fields are refused by name, as in any other request.
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: Field.self)
         func field<Value: Decodable>(_ name: String) throws -> Value { try container.decode(Value.self, forKey: Field(stringValue: name)) }
         func shown(_ text: String) -> String { String(String.UnicodeScalarView(text.unicodeScalars.prefix(64))).quoted }
@@ -93,24 +113,37 @@ extension FileTransfer: Decodable {
     }
 }
 
-struct FileAnswer: Codable {
-    var upload: Int?
-    var file: FileFacts?
-    var files: [FileFacts]?
-    var done: Bool?
-    var removed: String?
+package struct FileAnswer: Codable {
+    package var upload: Int?
+    package var file: FileFacts?
+    package var files: [FileFacts]?
+    package var done: Bool?
+    package var removed: String?
     /// Repeats the `wait` of a `begin`. Release 0.2 ignores that field, so a client can tell before it publishes anything.
-    var wait: ClientWait?
+    package var wait: ClientWait?
     /// True in the answers that precede a transfer, if the node takes binary requests. Release 0.2 does not.
-    var binary: Bool?
+    package var binary: Bool?
+
+    package init(
+        upload: Int? = nil,
+        file: FileFacts? = nil,
+        files: [FileFacts]? = nil,
+        done: Bool? = nil,
+        removed: String? = nil,
+        wait: ClientWait? = nil,
+        binary: Bool? = nil
+    ) {
+        (self.upload, self.file, self.files, self.done, self.removed) = (upload, file, files, done, removed)
+        (self.wait, self.binary) = (wait, binary)
+    }
 }
 
 /// The members that hold a file, in the form of the receipt of `set`.
-struct FileReceipt: Codable {
-    var complete: Bool
-    var confirmed: [String]
-    var tooOld: [String]
-    var missing: [String: String]
+package struct FileReceipt: Codable {
+    package var complete: Bool
+    package var confirmed: [String]
+    package var tooOld: [String]
+    package var missing: [String: String]
 
     private enum CodingKeys: String, CodingKey {
         case complete, confirmed, missing
@@ -124,21 +157,25 @@ struct FileReceipt: Codable {
 }
 
 /// A published file, as `--json` prints it.
-struct FileFacts: Codable {
-    struct Pin: Codable {
-        var tag: String
-        var value: String
+package struct FileFacts: Codable {
+    package struct Pin: Codable {
+        package var tag: String
+        package var value: String
+
+        package init(tag: String, value: String) {
+            (self.tag, self.value) = (tag, value)
+        }
     }
 
-    var name: String
-    var id: String
-    var size: Int
-    var pin: Pin?
-    var holders: [String]
-    var partialHolders: [String]
-    var localSize: Int
+    package var name: String
+    package var id: String
+    package var size: Int
+    package var pin: Pin?
+    package var holders: [String]
+    package var partialHolders: [String]
+    package var localSize: Int
     /// Only in the answer to `wait`.
-    var receipt: FileReceipt?
+    package var receipt: FileReceipt?
 
     private enum CodingKeys: String, CodingKey {
         case name, id, size, pin, holders, receipt

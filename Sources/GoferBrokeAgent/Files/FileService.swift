@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The file store of `gofer node`, and the request through which the node's own clients use it.
 
-internal import GoferBroke
-internal import GoferBrokeConfiguration
+package import GoferBroke
+package import GoferBrokeConfiguration
 internal import GoferBrokeKit
 
 /// Serves `gofer file`. A client sends and receives bytes, and never names a path on the node.
-final class FileService: Sendable {
+package final class FileService: Sendable {
     private struct Upload: Sendable {
         let upload: FileUpload
         var usedAt: Duration
@@ -32,7 +32,7 @@ final class FileService: Sendable {
     }
 
     /// Runs the store until the node stops. There is no store without a data directory or with a `FileQuota` of 0.
-    static func start(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) {
+    package static func start(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) {
         guard !configuration.dataDirectory.isEmpty else { return }
         guard configuration.files.quota > 0 else { return try self.withdrawRecords(on: node, configuration: configuration) }
         let store = try FileStore(on: node, directory: "\(configuration.dataDirectory)/files", options: self.options(configuration))

@@ -26,7 +26,7 @@ struct ScriptEnvironment: Sendable {
         } else if let port = node.clientPort {
             let host = node.nodeConfiguration.host
             base["GOFER_NODE"] = "\(Endpoint(host: ["0.0.0.0": "127.0.0.1", "::": "::1"][host] ?? host, port: port))"
-            for name in ClientCredentials.flags.map(ClientCredentials.variable(for:)) {
+            for name in CredentialFlags.all.map(CredentialFlags.variable(for:)) {
                 base[name] = inherited[name]
             }
         } else {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects a node's events and queries to its script handlers.
 
-internal import GoferBroke
+package import GoferBroke
 internal import GoferBrokeConfiguration
-internal import Logging
+package import Logging
 
 /// The script handlers of one node. Each has its own queues, so a slow script delays no other handler.
-struct ScriptHandlers: Sendable {
+package struct ScriptHandlers: Sendable {
     private struct Handler {
         let filters: Set<ScriptHandler.Filter>
         let runner: ScriptRunner
@@ -16,7 +16,7 @@ struct ScriptHandlers: Sendable {
     private let node: GossipNode
     private let handlers: [Handler]
 
-    init(node: GossipNode, environment: [String: String], logger: Logger) {
+    package init(node: GossipNode, environment: [String: String], logger: Logger) {
         let inherited = environment
         let environment = ScriptEnvironment(node: node, inherited: inherited)
         self.node = node
@@ -31,7 +31,7 @@ struct ScriptHandlers: Sendable {
     }
 
     /// Runs the handlers while `body` runs the node. Scripts may finish within `LeaveTimeout` of the start of the leave.
-    func run(during body: () async throws -> Void) async throws {
+    package func run(during body: () async throws -> Void) async throws {
         guard !self.handlers.isEmpty else { return try await body() }
         let (node, filters, runners) = (self.node, Set(self.handlers.flatMap(\.filters)), self.handlers.map(\.runner))
         for case .query(let name) in filters {

@@ -42,7 +42,6 @@ struct ScriptRun {
         var isTruncated = false
     }
 
-    private static let pollIntervals = Duration.milliseconds(1)...Duration.milliseconds(50)
     /// The time between SIGTERM and SIGKILL.
     private static let terminationTime = Duration.seconds(2)
     /// The most pipes that are kept open for processes that scripts left in the background.
@@ -53,7 +52,6 @@ struct ScriptRun {
     private let outputPipe: ChildProcess.Pipe
     private let child: ChildProcess
     private var input: ArraySlice<UInt8>
-    private var chunk = [UInt8](repeating: 0, count: 65_536)
     private var output = Output()
     private var isOutputClosed = false
 
@@ -67,33 +65,27 @@ struct ScriptRun {
         } catch {
             return .failure(ScriptFailure(reason: "\(error)", progress: .interrupted))
         }
-        let deadline = ContinuousClock.now + timeout
-        var interval = self.pollIntervals.lowerBound
+        let child = run.child
+        let isInTime = await child.wait(until: .now + timeout) {
+            let hasWritten = run.writeInput()
+            return run.readOutput(keeping: outputSizeMax) || hasWritten
+        }
         var interruption: String?
-        while interruption == nil {
-            let (hasWritten, hasRead) = (run.writeInput(), run.readOutput(keeping: outputSizeMax))
-            if run.child.hasExited { break }
-            if hasWritten || hasRead { interval = self.pollIntervals.lowerBound }
-            if ContinuousClock.now >= deadline {
-                interruption = "did not finish within \(Quantity.text(timeout)) (HandlerTimeout) and was killed"
-            } else if (try? await Task.sleep(for: interval)) == nil {
-                interruption = "was killed because the node stops"
-            }
-            interval = min(interval * 1.5, self.pollIntervals.upperBound)
+        if !isInTime {
+            let late = "did not finish within \(Quantity.text(timeout)) (HandlerTimeout) and was killed"
+            interruption = Task.isCancelled ? "was killed because the node stops" : late
+            await run.terminate(keeping: outputSizeMax)
+        } else if !run.isOutputClosed {
+            run.discardLaterOutput()
         }
-        if interruption != nil { await run.terminate(keeping: outputSizeMax) }
-        // A pipe holds at most 1 MiB. The bound matters if a background process keeps writing.
-        for _ in 0..<17 {
-            guard run.readOutput(keeping: outputSizeMax) else { break }
-        }
-        if interruption == nil, !run.isOutputClosed { run.discardLaterOutput() }
-        let exitFailure = run.child.reap()
-        guard let failure = interruption ?? exitFailure else { return .success(run.output) }
+        let ending = child.reap()
+        guard let failure = interruption ?? ending.failure else { return .success(run.output) }
+        let status: Int32? = if isInTime, case .exited(let status) = ending { status } else { nil }
         // These are the shell's statuses for a syntax error and for a command that it cannot run or find.
-        let isShellError = [2, 126, 127].contains { failure == ChildProcess.failure(status: $0) }
+        let isShellError = [2, 126, 127].contains(status)
         let fault = ScriptFile.fault(inShellCommand: command, environment: environment, needsInterpreterLine: isShellError)
         let detail = ChildProcess.detail(in: run.output.bytes) + (fault.map { "; \($0)" } ?? "")
-        let hasExited = (1...255).contains { $0 != 126 && $0 != 127 && failure == ChildProcess.failure(status: $0) }
+        let hasExited = ![nil, 126, 127].contains(status)
         return .failure(ScriptFailure(reason: "the script \(failure)", detail: detail, progress: hasExited ? .exited : .interrupted))
     }
 
@@ -104,9 +96,10 @@ struct ScriptRun {
         while ContinuousClock.now < deadline {
             _ = self.readOutput(keeping: outputSizeMax)
             // A task of its own, because this one may be cancelled.
-            await Task { try? await Task.sleep(for: Self.pollIntervals.upperBound) }.value
+            await Task { try? await Task.sleep(for: ChildProcess.pollIntervals.upperBound) }.value
         }
         self.child.killGroup()
+        _ = self.readOutput(keeping: outputSizeMax)
     }
 
     /// Keeps reading the pipe, so that a background process that prints does not die of SIGPIPE.
@@ -129,8 +122,8 @@ struct ScriptRun {
 
     private init(_ command: String, environment: [String: String], input: [UInt8]) throws(ChildProcess.Failure) {
         let (inputPipe, outputPipe) = (try ChildProcess.Pipe(isInput: true), try ChildProcess.Pipe())
-        let words = ["/bin/sh", "-c", command]
-        self.child = try ChildProcess(words, environment: environment, input: inputPipe, output: outputPipe, errors: outputPipe)
+        let (words, output) = (["/bin/sh", "-c", command], ChildProcess.Stream.pipe(outputPipe))
+        self.child = try ChildProcess(words, environment: environment, input: .pipe(inputPipe), output: output, errors: output)
         outputPipe.closeWriteEnd()
         (self.inputPipe, self.outputPipe, self.input) = (inputPipe, outputPipe, input[...])
     }
@@ -145,14 +138,11 @@ struct ScriptRun {
         return count > 0
     }
 
-    /// Reads once, so that endless output cannot occupy a thread. Returns whether there were bytes or the output has just ended.
+    /// Returns whether there were bytes or the output has just ended.
     private mutating func readOutput(keeping sizeMax: Int) -> Bool {
-        guard !self.isOutputClosed else { return false }
-        let (descriptor, size) = (self.outputPipe.readEnd, self.chunk.count)
-        let count = read(descriptor, &self.chunk, size)
-        guard count >= 0 else { return false }
-        self.isOutputClosed = count == 0
-        self.output.bytes += self.chunk.prefix(count)
+        guard !self.isOutputClosed, let chunk = self.outputPipe.readChunk() else { return false }
+        self.isOutputClosed = chunk.isEmpty
+        self.output.bytes += chunk
         if self.output.bytes.count > sizeMax {
             self.output.bytes.removeFirst(self.output.bytes.count - sizeMax)
             self.output.isTruncated = true

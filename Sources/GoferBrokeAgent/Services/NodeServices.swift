@@ -1,26 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // The services of `gofer node`, and the request through which `gofer services` changes them.
 
-internal import GoferBroke
-internal import GoferBrokeConfiguration
-internal import GoferBrokeServices
+package import GoferBroke
+package import GoferBrokeConfiguration
 internal import Logging
 
 /// No request carries a check: those come from the configuration alone.
-final class NodeServices: Sendable {
+package final class NodeServices: Sendable {
     /// What a node needs before it opens, so that the other members never see it with the wrong services.
-    struct Start {
+    package struct Start {
         let file: ServiceFile?
         let table: ServiceTable
-        let tags: [String: String]
+        package let tags: [String: String]
 
-        init(_ configuration: NodeConfiguration) throws(CommandFailure) {
+        package init(_ configuration: NodeConfiguration) throws(ClientFailure) {
             self.file = configuration.dataDirectory.isEmpty ? nil : try ServiceFile(directory: configuration.dataDirectory)
             self.table = ServiceTable(configuration, changes: self.file?.changes ?? ServiceChanges())
             self.tags = ServiceTable.otherTags(configuration).merging(self.table.tags) { $1 }
             guard self.tags.count <= TagList.countMax else {
                 let counts = "\(self.table.entries.count) services and \(self.tags.count - self.table.entries.count) tags"
-                throw CommandFailure(.configuration, .configuration, "each service is a tag, and \(counts) exceed \(TagList.countMax) tags")
+                throw ClientFailure(.configuration, "each service is a tag, and \(counts) exceed \(TagList.countMax) tags")
             }
         }
     }
@@ -37,7 +36,7 @@ final class NodeServices: Sendable {
     private let monitor: ServiceMonitor
     private let file: ServiceFile?
 
-    init(_ start: Start, on node: GossipNode, environment: [String: String]) throws(GoferBrokeError) {
+    package init(_ start: Start, on node: GossipNode, environment: [String: String]) throws(GoferBrokeError) {
         (self.node, self.runtime, self.file) = (node, try node.requireRuntime(for: "manage services"), start.file)
         let variables = ScriptEnvironment(node: node, inherited: environment).base
         self.monitor = try ServiceMonitor(node: node, table: start.table, environment: variables)
@@ -59,19 +58,19 @@ final class NodeServices: Sendable {
     }
 
     /// Refuses a check of an unknown service, which is probably a misspelling that would leave the real one unchecked.
-    static func validate(_ configuration: NodeConfiguration) throws(CommandFailure) {
+    package static func validate(_ configuration: NodeConfiguration) throws(ClientFailure) {
         let ports = ServiceTable.ports(configuration)
         guard let name = configuration.services.checks.map(\.service).first(where: { ports[$0] == nil }) else { return }
         let message = "there is a check for \(name.quoted), but no such service; correct the name, or add the service"
-        throw CommandFailure(.configuration, .configuration, message)
+        throw ClientFailure(.configuration, message)
     }
 
-    func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
+    package func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
         try self.monitor.configure(configuration)
         self.storeLater()
     }
 
-    func stop() async {
+    package func stop() async {
         await self.monitor.stop()
     }
 

@@ -4,7 +4,6 @@
 internal import Dispatch
 internal import GoferBroke
 internal import GoferBrokeConfiguration
-internal import GoferBrokeServices
 
 #if canImport(Glibc)
     internal import Glibc
@@ -23,7 +22,7 @@ final class ServiceFile: Sendable {
     private let stored: Mutex<ServiceChanges>
 
     /// Reads the file. A node does not start with one that it cannot read, because it might offer a drained service.
-    init(directory: String) throws(CommandFailure) {
+    init(directory: String) throws(ClientFailure) {
         let path = directory + "/services"
         var changes = ServiceChanges()
         if access(path, F_OK) == 0 {
@@ -33,7 +32,7 @@ final class ServiceFile: Sendable {
                 read.added.allSatisfy({ ServiceName.reasonToRefuse($0.key) == nil && $0.key == $0.key.lowercased() && $0.value > 0 })
             else {
                 let advice = "delete it to start without the services that were added or drained at run time"
-                throw CommandFailure(.failed, .dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
+                throw ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
             }
             changes = read
         }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The JSON of the request `gofer.services`.
 
-internal import GoferBroke
+package import GoferBroke
 
-struct ServiceRequest: Codable {
-    enum Operation: String, Codable {
+package struct ServiceRequest: Codable {
+    package enum Operation: String, Codable {
         case add, remove, drain, resume
         /// Collects `output` from the members that have a failing instance.
         case outputs
@@ -14,32 +14,40 @@ struct ServiceRequest: Codable {
         case confirm
     }
 
-    static let key = RequestKey<[UInt8], [UInt8]>("gofer.services")
+    package static let key = RequestKey<[UInt8], [UInt8]>("gofer.services")
 
-    var op: Operation
+    package var op: Operation
     /// For `drain`, `resume` and `outputs`, none means all.
-    var names: [String] = []
-    var ports: [String: UInt16] = [:]
+    package var names: [String] = []
+    package var ports: [String: UInt16] = [:]
+
+    package init(op: Operation, names: [String] = [], ports: [String: UInt16] = [:]) {
+        (self.op, self.names, self.ports) = (op, names, ports)
+    }
 }
 
 /// Also the output of `gofer services --json`.
-struct ServiceAnswer: Codable {
-    struct Instance: Codable {
-        var service: String
-        var node: String
-        var address: String?
-        var port: UInt16
-        var health: String
-        var output: String?
+package struct ServiceAnswer: Codable {
+    package struct Instance: Codable {
+        package var service: String
+        package var node: String
+        package var address: String?
+        package var port: UInt16
+        package var health: String
+        package var output: String?
     }
 
-    var services: [Instance] = []
+    package var services: [Instance] = []
     /// What the operator should know, although the change was made.
-    var notes: [String]?
+    package var notes: [String]?
+
+    package init(services: [Instance] = [], notes: [String]? = nil) {
+        (self.services, self.notes) = (services, notes)
+    }
 }
 
 extension ServiceAnswer.Instance {
-    init(_ instance: ServiceInstance) {
+    package init(_ instance: ServiceInstance) {
         self.init(
             service: instance.service,
             node: instance.node,

@@ -26,12 +26,12 @@ extension Character {
 
 extension String {
     /// Columns of a terminal.
-    var columns: Int {
+    package var columns: Int {
         self.utf8.allSatisfy { (0x20...0x7e).contains($0) } ? self.utf8.count : self.reduce(0) { $0 + $1.columns }
     }
 
     /// The text in at most so many columns; what is cut off shows as `…`.
-    func elided(to width: Int) -> String {
+    package func elided(to width: Int) -> String {
         guard self.columns > width else { return self }
         guard width > 1 else { return width == 1 ? "…" : "" }
         var kept = ""
@@ -45,14 +45,14 @@ extension String {
     }
 
     /// The same with the beginning and, as names differ there, more of the end.
-    func elidedInside(to width: Int) -> String {
+    package func elidedInside(to width: Int) -> String {
         guard self.columns > width, width > 4 else { return self.elided(to: width) }
         let end = String(String(self.reversed()).elided(to: width - (width - 1) / 3).dropLast().reversed())
         return self.elided(to: width - end.columns) + end
     }
 
     /// The text in lines of at most so many columns, broken between words; a longer word is cut.
-    func wrapped(to width: Int) -> [String] {
+    package func wrapped(to width: Int) -> [String] {
         var lines: [String] = []
         for word in self.split(separator: " ").map({ String($0).elided(to: width) }) {
             if let last = lines.last, last.columns + 1 + word.columns <= width {
@@ -65,7 +65,7 @@ extension String {
     }
 
     /// The text with blanks up to so many columns.
-    func padded(to width: Int, right: Bool = false) -> String {
+    package func padded(to width: Int, right: Bool = false) -> String {
         let blanks = String(repeating: " ", count: max(0, width - self.columns))
         return right ? blanks + self : self + blanks
     }

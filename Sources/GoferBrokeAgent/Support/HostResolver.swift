@@ -47,12 +47,7 @@ final class HostResolver: Sendable {
     }
 
     @Sendable static func lookUp(_ host: String) -> String? {
-        var list: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, nil, &list) == 0, let list else { return nil }
-        defer { freeaddrinfo(list) }
-        let entry = (sequence(first: list) { $0.pointee.ai_next }.first { $0.pointee.ai_family == AF_INET } ?? list).pointee
-        var text = [CChar](repeating: 0, count: 128)
-        guard getnameinfo(entry.ai_addr, entry.ai_addrlen, &text, 128, nil, 0, NI_NUMERICHOST) == 0 else { return nil }
-        return String(decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+        let addresses = (try? HostAddress.all(of: host)) ?? []
+        return (addresses.first(where: \.isIPv4) ?? addresses.first)?.text
     }
 }

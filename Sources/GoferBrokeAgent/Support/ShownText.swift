@@ -2,7 +2,7 @@
 // Text from the cluster, made safe for a terminal: a value must never drive it.
 
 /// What of a text is kept when it is made visible.
-enum Lines {
+package enum Lines {
     /// Line breaks and tabs become visible escapes: for cells, names and log lines.
     case one
     /// Line breaks and tabs stay: for a value printed alone.
@@ -11,7 +11,7 @@ enum Lines {
 
 extension Unicode.Scalar {
     /// Characters that move the cursor, change colours, or reorder what stands beside them.
-    var drivesTerminal: Bool {
+    package var drivesTerminal: Bool {
         switch self.value {
         case 0x202A...0x202E, 0x2066...0x2069, 0x200E, 0x200F, 0x061C: return true
         default: break
@@ -25,7 +25,7 @@ extension Unicode.Scalar {
 
 extension String {
     /// The text with everything that drives a terminal as an escape: `\n`, `\u{1b}`.
-    func shown(_ lines: Lines = .one) -> String {
+    package func shown(_ lines: Lines = .one) -> String {
         guard self.utf8.hasUnprintable, self.unicodeScalars.contains(where: \.drivesTerminal) else { return self }
         var result = ""
         for scalar in self.unicodeScalars {
@@ -60,7 +60,7 @@ extension Unicode.Scalar {
 
 extension [UInt8] {
     /// Bytes for a terminal: text where they are text, `\xNN` for each byte that is not.
-    func shown(_ lines: Lines = .one) -> String {
+    package func shown(_ lines: Lines = .one) -> String {
         if let text = String(validating: self, as: UTF8.self) { return text.shown(lines) }
         var result = ""
         for byte in self {
@@ -71,10 +71,10 @@ extension [UInt8] {
     }
 
     /// Two lower-case digits a byte.
-    var hex: String { self.map(\.hex).joined() }
+    package var hex: String { self.map(\.hex).joined() }
 
     /// Reads what ``hex`` writes, in either case; blanks between bytes are fine. Nil for anything else.
-    init?(hex text: String) {
+    package init?(hex text: String) {
         let digits = text.unicodeScalars.filter { $0 != " " && $0 != "\n" && $0 != "\t" }
         guard digits.count.isMultiple(of: 2) else { return nil }
         var bytes: [UInt8] = []
@@ -97,11 +97,11 @@ extension UInt8 {
 }
 
 /// JSON of a node, made safe to print on one line.
-enum ShownJSON {
+package enum ShownJSON {
     /// The same JSON on one line, with characters that drive a terminal as `\u` escapes.
     ///
     /// - Parameter bytes: Valid JSON. There such characters are either blanks between tokens or inside strings.
-    static func line(_ bytes: [UInt8]) -> String {
+    package static func line(_ bytes: [UInt8]) -> String {
         let text = String(decoding: bytes, as: UTF8.self)
         guard bytes.hasUnprintable, text.unicodeScalars.contains(where: \.drivesTerminal) else { return text }
         var result = ""
@@ -119,4 +119,9 @@ enum ShownJSON {
         }
         return result
     }
+}
+
+extension String {
+    /// The text in quotes, safe and not too long, for a sentence.
+    package var quoted: String { "\"\(self.shown().elided(to: 80))\"" }
 }

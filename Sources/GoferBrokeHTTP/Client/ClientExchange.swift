@@ -39,7 +39,7 @@ final class ClientExchange: @unchecked Sendable {
     func send(_ head: HTTPRequestHead, body: ByteBuffer?) -> EventLoopFuture<Result<HTTPClient.Response, Failure>> {
         let ended = self.start { channel in
             let pipeline = channel.pipeline.syncOperations
-            if let tls = self.client.tls { try pipeline.addHandler(ClientTLSHandler(tls, host: self.client.host)) }
+            if let tls = self.client.tls { try pipeline.addHandler(TLSHandler(client: ClientTLSSession(tls, host: self.client.host))) }
             try pipeline.addHandler(ResponseSizeLimit())
             try pipeline.addHTTPClientHandlers()
             try pipeline.addHandler(ResponseReader(exchange: self))

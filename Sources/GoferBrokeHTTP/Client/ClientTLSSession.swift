@@ -1,16 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Encrypts one connection of the HTTP client. OpenSSL reads and writes only memory, and NIO owns the socket.
+// The client's side of one TLS connection, without I/O.
 
 internal import COpenSSL
-internal import NIOCore
+internal import GoferBroke
 
-/// Add it to a connected channel. The first flush starts the handshake. Failures arrive as ``HTTPClient/Failure``.
-final class ClientTLSHandler: ChannelDuplexHandler {
-    typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
-    typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
-
+final class ClientTLSSession: TLSSession {
     /// The most plaintext in one TLS record.
     private static let recordSize = 16_384
     /// Bounds what a server can send that never becomes plaintext, such as session tickets. It leaves room for long certificate chains.
@@ -18,9 +12,9 @@ final class ClientTLSHandler: ChannelDuplexHandler {
 
     private let session: OpaquePointer
     /// Plaintext that waits for the end of the handshake.
-    private var unsent = ByteBuffer()
+    private var unsent: [UInt8] = []
     private var inputSize = 0
-    private var hasFailed = false
+    private(set) var failure: HTTPClient.Failure?
 
     /// The server's certificate must be for `host`, a name or an IP address, if `tls` verifies certificates.
     init(_ tls: ClientTLS, host: String) throws(HTTPClient.Failure) {
@@ -45,59 +39,54 @@ final class ClientTLSHandler: ChannelDuplexHandler {
             && SSL_ctrl(self.session, SSL_CTRL_SET_TLSEXT_HOSTNAME, Int(TLSEXT_NAMETYPE_host_name), &text) == 1
     }
 
-    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        self.unsent.writeImmutableBuffer(Self.unwrapOutboundIn(data))
-        promise?.succeed()
-    }
-
-    func flush(context: ChannelHandlerContext) {
-        self.advance(context)
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let records = Self.unwrapInboundIn(data)
-        self.inputSize += records.readableBytes
-        guard self.inputSize <= Self.inputSizeMax else { return context.fireErrorCaught(HTTPClient.Failure.tooLarge) }
-        _ = records.withUnsafeReadableBytes { BIO_write(SSL_get_rbio(self.session), $0.baseAddress, Int32($0.count)) }
-        self.advance(context)
-    }
-
-    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
-        // Servers log an error for a connection that ends without close_notify.
-        if !self.hasFailed, SSL_is_init_finished(self.session) == 1 {
-            SSL_shutdown(self.session)
-            self.sendRecords(context)
-        }
-        context.close(mode: mode, promise: promise)
-    }
-
-    /// Continues the handshake, decrypts what has arrived, and sends what is waiting.
-    private func advance(_ context: ChannelHandlerContext) {
-        guard !self.hasFailed else { return }
-        ERR_clear_error()
-        var plain = ByteBuffer()
-        var result = SSL_do_handshake(self.session)
-        if result > 0, self.unsent.readableBytes > 0 {
-            result = self.unsent.withUnsafeReadableBytes { SSL_write(self.session, $0.baseAddress, Int32(clamping: $0.count)) }
-            self.unsent.moveReaderIndex(forwardBy: Int(max(result, 0)))
-        }
+    func receive(_ bytes: UnsafeRawBufferPointer) -> (plain: [UInt8], reply: [UInt8], state: HTTPSSession.State) {
+        self.inputSize += bytes.count
+        if self.inputSize > Self.inputSizeMax { self.failure = .tooLarge }
+        guard self.failure == nil else { return ([], [], .failed) }
+        BIO_write(SSL_get_rbio(self.session), bytes.baseAddress, Int32(bytes.count))
+        var result = self.advance()
+        var plain: [UInt8] = []
+        var record = [UInt8](repeating: 0, count: Self.recordSize)
         while result > 0 {
-            plain.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.recordSize) {
-                result = SSL_read(self.session, $0.baseAddress, Int32(Self.recordSize))
-                return Int(max(result, 0))
-            }
+            result = SSL_read(self.session, &record, Int32(Self.recordSize))
+            plain += record.prefix(Int(max(result, 0)))
         }
-        let status = SSL_get_error(self.session, result)
-        let failure = status == SSL_ERROR_WANT_READ || status == SSL_ERROR_ZERO_RETURN ? nil : self.failure()
-        self.hasFailed = failure != nil
-        self.sendRecords(context)
-        if plain.readableBytes > 0 { context.fireChannelRead(Self.wrapInboundOut(plain)) }
-        if let failure { context.fireErrorCaught(failure) }
-        // The server's close_notify ends a body that has no length.
-        if status == SSL_ERROR_ZERO_RETURN { self.close(context: context, mode: .all, promise: nil) }
+        let state = self.state(after: result)
+        return (plain, self.takeRecords(), state)
     }
 
-    private func failure() -> HTTPClient.Failure {
+    func encrypt(_ plain: UnsafeRawBufferPointer) -> [UInt8]? {
+        self.unsent += plain
+        return self.failure != nil || self.state(after: self.advance()) == .failed ? nil : self.takeRecords()
+    }
+
+    /// Servers log an error for a connection that ends without close_notify.
+    func shutDown() -> [UInt8] {
+        if self.failure == nil, SSL_is_init_finished(self.session) == 1 { SSL_shutdown(self.session) }
+        return self.takeRecords()
+    }
+
+    /// Continues the handshake, and encrypts what is waiting. Returns OpenSSL's last result.
+    private func advance() -> Int32 {
+        ERR_clear_error()
+        let result = SSL_do_handshake(self.session)
+        guard result > 0, !self.unsent.isEmpty else { return result }
+        let count = SSL_write(self.session, self.unsent, Int32(clamping: self.unsent.count))
+        self.unsent.removeFirst(Int(max(count, 0)))
+        return count
+    }
+
+    private func state(after result: Int32) -> HTTPSSession.State {
+        switch SSL_get_error(self.session, result) {
+        case SSL_ERROR_NONE, SSL_ERROR_WANT_READ: return .open
+        case SSL_ERROR_ZERO_RETURN: return .inputClosed
+        default:
+            self.failure = self.takeFailure()
+            return .failed
+        }
+    }
+
+    private func takeFailure() -> HTTPClient.Failure {
         switch ClientTLS.takeReason() {
         case "certificate verify failed":
             let reason = String(cString: X509_verify_cert_error_string(SSL_get_verify_result(self.session)))
@@ -107,13 +96,10 @@ final class ClientTLSHandler: ChannelDuplexHandler {
         }
     }
 
-    private func sendRecords(_ context: ChannelHandlerContext) {
+    private func takeRecords() -> [UInt8] {
         let size = BIO_ctrl_pending(SSL_get_wbio(self.session))
-        guard size > 0 else { return }
-        var records = ByteBuffer()
-        records.writeWithUnsafeMutableBytes(minimumWritableBytes: size) {
-            Int(max(BIO_read(SSL_get_wbio(self.session), $0.baseAddress, Int32(clamping: size)), 0))
+        return [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
+            count = Int(max(BIO_read(SSL_get_wbio(self.session), buffer.baseAddress, Int32(clamping: size)), 0))
         }
-        context.writeAndFlush(Self.wrapOutboundOut(records), promise: nil)
     }
 }

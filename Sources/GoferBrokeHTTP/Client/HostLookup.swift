@@ -64,23 +64,16 @@ final class HostLookup: Sendable {
     }
 
     private static func resolve(_ host: String) -> Outcome {
-        var hints = addrinfo()
-        hints.ai_protocol = Int32(IPPROTO_TCP)
-        var list: UnsafeMutablePointer<addrinfo>?
-        let code = getaddrinfo(host, nil, &hints, &list)
-        guard code == 0, let list else {
-            let reason = (code == EAI_SYSTEM ? String(cString: strerror(errno)) : String(cString: gai_strerror(code))).lowercased()
-            return .failure(.cannotConnect(code == EAI_NONAME ? "the host name has no address" : "the name lookup failed: \(reason)"))
-        }
-        defer { freeaddrinfo(list) }
-        let addresses = sequence(first: list) { $0.pointee.ai_next }.compactMap { entry -> SocketAddress? in
-            guard let address = UnsafeRawPointer(entry.pointee.ai_addr) else { return nil }
-            switch entry.pointee.ai_family {
-            case AF_INET: return SocketAddress(address.loadUnaligned(as: sockaddr_in.self), host: host)
-            case AF_INET6: return SocketAddress(address.loadUnaligned(as: sockaddr_in6.self), host: host)
-            default: return nil
+        func convert(_ address: HostAddress) -> SocketAddress {
+            address.socketAddress.withUnsafeBytes { bytes in
+                if address.isIPv4 { return SocketAddress(bytes.loadUnaligned(as: sockaddr_in.self), host: host) }
+                return SocketAddress(bytes.loadUnaligned(as: sockaddr_in6.self), host: host)
             }
         }
-        return .success(addresses)
+        do {
+            return .success(try HostAddress.all(of: host).map(convert))
+        } catch {
+            return .failure(.cannotConnect(error.reason))
+        }
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes a message of OTLP as JSON or as protobuf.
 
+internal import GoferBroke
+
 /// A field of a message, with its number for protobuf and its name for JSON.
 struct OTLPField {
     enum Value {
@@ -86,16 +88,5 @@ enum OTLPEncoding: Sendable {
         return String(scalars)
     }
 
-    private static func quoted(_ text: String) -> String {
-        var json = "\""
-        for scalar in text.unicodeScalars {
-            if scalar.value < 0x20 {
-                json += (scalar.value < 0x10 ? "\\u000" : "\\u00") + String(scalar.value, radix: 16)
-            } else {
-                if scalar == "\"" || scalar == "\\" { json += "\\" }
-                json.unicodeScalars.append(scalar)
-            }
-        }
-        return json + "\""
-    }
+    private static func quoted(_ text: String) -> String { JSONEscapes.numeric.quoted(text) }
 }

@@ -25,14 +25,14 @@ public final class BalancedServer: Sendable {
         var isLeaving = false
         var isStopped = false
         /// The node's leave hook owns it, and through it the server. A hook cannot be removed, so `stop` empties it.
-        weak var leaveTarget: Lock<BalancedServer?>?
+        weak var leaveTarget: Mutex<BalancedServer?>?
     }
 
     private let node: any ClusterNode
     private let runtime: any NodeRuntime
     private let drainKey: RequestKey<[UInt8], [UInt8]>
     private let quietTime: Duration
-    private let state = Lock(State())
+    private let state = Mutex(State())
     private let metrics: MetricsRegistration
     private let stopped = NodePromise<Void>()
 
@@ -59,7 +59,7 @@ public final class BalancedServer: Sendable {
                 MetricFamily(balancer: name, "server_failures", .counter, failed, "Handlers of a balanced server that threw an error."),
             ]
         }
-        let target = Lock<BalancedServer?>(self)
+        let target = Mutex<BalancedServer?>(self)
         self.state.withLock { $0.leaveTarget = target }
         self.runtime.beforeLeaving { await target.withLock { $0 }?.drainForLeave() }
     }
@@ -99,7 +99,7 @@ public final class BalancedServer: Sendable {
     /// It does not drain, because that would affect the whole node. Later requests get `noHandler`. To fail none, first delete the tag
     /// that the callers select, and call ``drain(timeout:)``.
     public func stop() async {
-        let last = self.state.withLock { state -> (services: [RequestService], target: Lock<BalancedServer?>?)? in
+        let last = self.state.withLock { state -> (services: [RequestService], target: Mutex<BalancedServer?>?)? in
             guard !state.isStopped else { return nil }
             defer { (state.isStopped, state.services) = (true, [:]) }
             return (state.services.values.sorted { $0.name < $1.name }, state.leaveTarget)

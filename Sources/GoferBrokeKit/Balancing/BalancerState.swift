@@ -37,10 +37,10 @@ final class BalancerState: Sendable {
 
     static let reportInterval = Duration.seconds(10)
 
-    private let state: Lock<State>
+    private let state: Mutex<State>
 
     init(_ picker: MemberPicker) {
-        self.state = Lock(State(picker: picker))
+        self.state = Mutex(State(picker: picker))
     }
 
     var picker: MemberPicker { self.state.withLock { $0.picker } }

@@ -17,9 +17,9 @@ final class DrainResponder: Sendable {
         let service: RequestService
     }
 
-    private static let registrations = Lock<[Registration]>([])
+    private static let registrations = Mutex<[Registration]>([])
 
-    private let balancers = Lock<[BalancerState]>([])
+    private let balancers = Mutex<[BalancerState]>([])
 
     static func key(name: String, operation: String) throws(GoferBrokeError) -> RequestKey<[UInt8], [UInt8]> {
         guard (1...200).contains(name.utf8.count), !name.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })

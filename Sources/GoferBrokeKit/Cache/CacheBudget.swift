@@ -78,12 +78,12 @@ final class CacheBudget: Sendable {
 
     static let slotSize = 64 << 10
 
-    private static let budgets = Lock<[ObjectIdentifier: Reference]>([:])
+    private static let budgets = Mutex<[ObjectIdentifier: Reference]>([:])
 
     /// Held so that its identity is not used again while this budget exists.
     private let messenger: Messenger?
     private let runtime: any NodeRuntime
-    private let pools = Lock<[PoolName: Pool]>([:])
+    private let pools = Mutex<[PoolName: Pool]>([:])
 
     private init(messenger: Messenger?, runtime: any NodeRuntime) {
         self.messenger = messenger

@@ -33,14 +33,14 @@ final class CacheFlight: Sendable {
     let key: CacheKey
     let kind: Kind
     let origin: Origin
-    let progress: Lock<Progress>
+    let progress: Mutex<Progress>
     let outcome = NodePromise<Outcome>()
 
     init(key: CacheKey, kind: Kind, origin: Origin, start: Duration) {
         self.key = key
         self.kind = kind
         self.origin = origin
-        self.progress = Lock(Progress(start: start))
+        self.progress = Mutex(Progress(start: start))
     }
 
     /// Stands for an outcome that needs no work.

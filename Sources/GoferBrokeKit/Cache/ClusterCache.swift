@@ -21,7 +21,7 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
     /// The cache's tag, key group and request name.
     let label: String
     let loader: @Sendable (String) async throws -> Value
-    let state: Lock<CacheState>
+    let state: Mutex<CacheState>
     let budget: CacheBudget
     let stopRequested = NodePromise<Bool>()
     let tasksEnded = NodePromise<Bool>()
@@ -52,7 +52,7 @@ public final class ClusterCache<Value: DeltaValue>: Sendable {
         let runtime = try node.requireRuntime(for: operation)
         (self.node, self.runtime, self.options, self.label, self.loader) = (node, runtime, options, label, loader)
         let members = node.members(matching: .tag(label, Self.tagValue))
-        self.state = Lock(CacheState(options: options, members: members, origin: runtime.random(), now: runtime.now))
+        self.state = Mutex(CacheState(options: options, members: members, origin: runtime.random(), now: runtime.now))
         (self.name, self.budget) = (name, CacheBudget.shared(by: node, runtime: runtime))
         try self.start()
     }

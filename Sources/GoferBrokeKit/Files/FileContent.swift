@@ -17,8 +17,8 @@ final class FileContent: Sendable {
     let size: Int
     private let folder: FileFolder
     private let path: String
-    private let state = Lock(State())
-    private let isDeleted = Lock(false)
+    private let state = Mutex(State())
+    private let isDeleted = Mutex(false)
 
     init(id: FileDigest, size: Int, folder: FileFolder) {
         self.id = id

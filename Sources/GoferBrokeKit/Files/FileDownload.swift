@@ -6,7 +6,7 @@ internal import GoferBroke
 /// Spaces transfers so that they stay within a rate. It allows a burst of one transfer.
 final class FileRateLimiter: Sendable {
     private let rate: Int
-    private let freeAt = Lock<Duration?>(nil)
+    private let freeAt = Mutex<Duration?>(nil)
 
     /// `rate` is in bytes per second; 0 means no limit.
     init(rate: Int) {
@@ -61,13 +61,13 @@ final class FileDownload: Sendable {
     let result = NodePromise<Result<Void, GoferBrokeError>>()
     private let store: FileStore
     private let content: FileContent
-    private let state: Lock<State>
+    private let state: Mutex<State>
     private let signal = NodeSignal()
 
     init(_ content: FileContent, holders: [FileHolder], store: FileStore) {
         self.store = store
         self.content = content
-        self.state = Lock(State(holders: holders, progressAt: store.runtime.now))
+        self.state = Mutex(State(holders: holders, progressAt: store.runtime.now))
     }
 
     func setHolders(_ holders: [FileHolder]) {

@@ -229,9 +229,7 @@ struct FileFolder: Sendable {
     /// After a crash, the file has either its old or its new contents.
     func replace(_ file: String, with bytes: [UInt8]) throws {
         try Self.withFile(file + ".tmp", .writeOnly, [.create, .truncate]) { _ = try $0.writeAll(bytes) }
-        try Self.sync(file + ".tmp")
-        try Self.move(file + ".tmp", to: file)
-        try Self.sync(self.path)
+        try Self.commit(file + ".tmp", to: file)
     }
 
     // MARK: Single files
@@ -289,7 +287,12 @@ struct FileFolder: Sendable {
     }
 
     static func sync(_ path: String) throws {
-        try self.withFile(path, .readOnly) { if fsync($0.rawValue) != 0 { throw Errno(rawValue: errno) } }
+        try self.withFile(path, .readOnly) { try DurableFile.sync($0.rawValue) }
+    }
+
+    static func commit(_ temporary: String, to path: String) throws {
+        try self.sync(temporary)
+        do { try DurableFile.commit(temporary, to: path) } catch let error as Errno { throw self.failure(error, path) }
     }
 
     static func move(_ path: String, to target: String) throws {

@@ -73,7 +73,7 @@ public final class FileStore: Sendable {
     let slowDisk: DiskQueue
     let sendLimiter: FileRateLimiter
     let receiveLimiter: FileRateLimiter
-    let state = Lock(State())
+    let state = Mutex(State())
     let work = NodeSignal()
     let tasks: FileTasks
     let stopped = NodePromise<Void>()
@@ -335,10 +335,7 @@ public final class FileStore: Sendable {
                 try await self.disk.run { [offset] in try FileFolder.write(bytes, to: temporary, at: offset) }
                 offset += bytes.count
             }
-            try await self.slowDisk.run {
-                try FileFolder.sync(temporary)
-                try FileFolder.move(temporary, to: path)
-            }
+            try await self.slowDisk.run { try FileFolder.commit(temporary, to: path) }
         }
     }
 }

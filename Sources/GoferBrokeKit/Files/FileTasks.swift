@@ -17,7 +17,7 @@ final class FileTasks: Sendable {
     }
 
     private let runtime: any NodeRuntime
-    private let state = Lock(State())
+    private let state = Mutex(State())
 
     init(on runtime: any NodeRuntime) {
         self.runtime = runtime

@@ -20,7 +20,7 @@ public final class FileUpload: Sendable {
     private let pin: FileStore.Pin?
     let path: String
     /// Nil during a call, after an error and after the end.
-    private let progress = Lock<Progress?>(Progress())
+    private let progress = Mutex<Progress?>(Progress())
 
     init(store: FileStore, name: String, size: Int, pin: FileStore.Pin?, path: String) {
         self.store = store
@@ -47,7 +47,7 @@ public final class FileUpload: Sendable {
     package func write(slice bytes: ArraySlice<UInt8>, at offset: Int?) async throws(GoferBrokeError) {
         try await self.store.perform("put file \(self.name)") {
             // The lock hands over the only reference, so that appending a hash does not copy all earlier ones.
-            let taken = Lock(try self.takeProgress())
+            let taken = Mutex(try self.takeProgress())
             let writtenSize = taken.withLock { $0.writtenSize }
             if let offset, offset != writtenSize {
                 throw GoferBrokeError(file: .invalidArgument, "the next bytes belong at offset \(writtenSize), not at \(offset)")

@@ -10,7 +10,7 @@ enum ShardEpochFloor {
         var epoch: UInt64
     }
 
-    private static let entries = Lock<[Entry]>([])
+    private static let entries = Mutex<[Entry]>([])
 
     static func of(_ node: any ClusterNode) -> UInt64 {
         let messenger = node.messenger

@@ -38,7 +38,7 @@ private final class RunningHandler: Sendable {
     let shards: Shards
     let shard: Int
     /// A task that the handler has started can outlive it.
-    let hasReturned = Lock(false)
+    let hasReturned = Mutex(false)
 
     init(of shards: Shards, _ shard: Int) {
         (self.shards, self.shard) = (shards, shard)

@@ -84,7 +84,7 @@ public final class Shards: Sendable {
     public let options: Options
     let node: any ClusterNode
     let runtime: any NodeRuntime
-    let state: Lock<ShardState>
+    let state: Mutex<ShardState>
     /// One for each task that waits.
     let signals = (review: NodeSignal(), acquire: NodeSignal(), consumer: NodeSignal(), router: NodeSignal())
     /// Fulfilled when everything is released and the tag is gone, and at the end.
@@ -118,7 +118,7 @@ public final class Shards: Sendable {
         self.options = options
         self.node = node
         self.runtime = try node.requireRuntime(for: "start shards")
-        self.state = Lock(ShardState(options: options, node: node.name, table: table, now: self.runtime.now))
+        self.state = Mutex(ShardState(options: options, node: node.name, table: table, now: self.runtime.now))
         try self.start()
     }
 

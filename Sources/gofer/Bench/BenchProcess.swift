@@ -23,12 +23,13 @@ internal import GoferBrokeConfiguration
 /// Another process of this program, which ends with this one at the latest.
 final class BenchProcess {
     /// Its process id.
-    let id: Int32
+    var id: Int32 { self.child.id }
+    private let child: ChildProcess
     /// Nothing is written to it. It ends with this process, however that ends.
     private let input: ChildProcess.Pipe
     private let output: ChildProcess.Pipe
     /// The wait status, once the process is reaped. From then on, another process may have its id.
-    private var status: Int32?
+    private var status: ChildProcess.Ending?
 
     /// Starts `gofer` with these arguments.
     ///
@@ -40,11 +41,18 @@ final class BenchProcess {
         let (input, output) = (try ChildProcess.Pipe(isInput: true), try ChildProcess.Pipe())
         // figures() waits for the output.
         _ = fcntl(output.readEnd, F_SETFL, 0)
-        self.id = try Self.spawn(
-            ["bench", "child"] + options + arguments,
-            input: input.readEnd,
-            output: isShown ? nil : output.writeEnd,
-            isSilent: isSilent
+        var path = [CChar](repeating: 0, count: Int(PATH_MAX))
+        let isKnown = gb_bench_program_path(&path, path.count)
+        let program = (isKnown ? String(validating: path.prefix { $0 != 0 }, as: UTF8.self) : nil) ?? CommandLine.arguments[0]
+        // What the user's environment says of nodes is not meant for these.
+        let environment = Environment.all.filter { !$0.key.hasPrefix(ConfigurationEnvironment.prefix) }
+        self.child = try ChildProcess(
+            [program, "bench", "child"] + options + arguments,
+            environment: environment,
+            input: .pipe(input),
+            output: isShown ? .inherited : .pipe(output),
+            errors: isSilent ? .null : .inherited,
+            hasOwnGroup: false
         )
         output.closeWriteEnd()
         (self.input, self.output) = (input, output)
@@ -53,49 +61,6 @@ final class BenchProcess {
     deinit {
         self.send(SIGKILL)
         self.reap()
-    }
-
-    /// Unlike a `ChildProcess`, this process may share the terminal, and it chooses its own process group.
-    private static func spawn(_ arguments: [String], input: Int32, output: Int32?, isSilent: Bool) throws(CommandFailure) -> Int32 {
-        var path = [CChar](repeating: 0, count: Int(PATH_MAX))
-        let isKnown = gb_bench_program_path(&path, path.count)
-        let program = (isKnown ? String(validating: path.prefix { $0 != 0 }, as: UTF8.self) : nil) ?? CommandLine.arguments[0]
-        func check(_ code: Int32) throws(CommandFailure) {
-            guard code != 0 else { return }
-            throw CommandFailure(.failed, .failed, "cannot run \(program.quoted): \(String(cString: strerror(code)))")
-        }
-        #if canImport(Darwin)
-            var actions: posix_spawn_file_actions_t?
-            var attributes: posix_spawnattr_t?
-        #else
-            var actions = posix_spawn_file_actions_t()
-            var attributes = posix_spawnattr_t()
-        #endif
-        try check(posix_spawn_file_actions_init(&actions))
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        try check(posix_spawnattr_init(&attributes))
-        defer { posix_spawnattr_destroy(&attributes) }
-        try check(posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO))
-        if let output { try check(posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)) }
-        if isSilent { try check(posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0)) }
-        // The threads that run tasks block most signals, and the child must not inherit that.
-        var signals = sigset_t()
-        sigemptyset(&signals)
-        try check(posix_spawnattr_setsigmask(&attributes, &signals))
-        try check(posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK)))
-
-        // What the user's environment says of nodes is not meant for these.
-        let environment = Environment.all.filter { !$0.key.hasPrefix(ConfigurationEnvironment.prefix) }
-        let variables: [UnsafeMutablePointer<CChar>?] = environment.map { strdup("\($0.key)=\($0.value)") }
-        let words: [UnsafeMutablePointer<CChar>?] = ([program] + arguments).map { strdup($0) }
-        defer {
-            for copy in words + variables {
-                free(copy)
-            }
-        }
-        var child: pid_t = 0
-        try check(posix_spawnp(&child, program, &actions, &attributes, words + [nil], variables + [nil]))
-        return child
     }
 
     /// Sends a signal, as long as it runs.
@@ -126,14 +91,12 @@ final class BenchProcess {
     /// Blocks until it has ended; throws where it failed.
     func waitForEnd() throws(CommandFailure) {
         self.reap()
-        guard self.status == 0 else { throw Self.failure }
+        guard self.status == .exited(0) else { throw Self.failure }
     }
 
     private func reap() {
         guard self.status == nil else { return }
-        var status: Int32 = 0
-        while waitpid(self.id, &status, 0) < 0, errno == EINTR {}
-        self.status = status
+        self.status = self.child.reap(waits: true)
     }
 
     private static let failure = CommandFailure(.failed, .failed, "a process of the measurement failed")

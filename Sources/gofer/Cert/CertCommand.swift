@@ -2,6 +2,7 @@
 // gofer cert, and its subcommands that change a CA's folder.
 
 internal import ArgumentParser
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// `gofer cert`

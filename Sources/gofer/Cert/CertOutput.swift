@@ -2,6 +2,7 @@
 // The --json option of the commands that make and check credentials.
 
 internal import ArgumentParser
+internal import GoferBrokeAgent
 
 /// Prints a command's result for people, or as one JSON object.
 struct CertOutput: ParsableArguments {

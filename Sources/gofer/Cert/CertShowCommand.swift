@@ -2,6 +2,7 @@
 // gofer cert show
 
 internal import ArgumentParser
+internal import GoferBrokeAgent
 
 /// `gofer cert show`
 struct CertShowCommand: ParsableCommand {

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// `gofer cert verify`
@@ -54,15 +55,14 @@ struct CertVerifyCommand: ParsableCommand {
             if let value { try CertificateNames.check(value, what) }
         }
         let paths = try self.paths()
-        let chain = try Certificate.read(paths.certificate)
-        let own = chain[0]
+        let own = try Certificate.read(paths.certificate)[0]
         var (use, roleName) = ("a node", "member")
         // With an identity pattern, a node accepts only clients whose subject states a role.
         if self.name == nil, let role = own.clientRole, self.identity == nil || own.statedRole != nil {
-            try self.checkClient(own, intermediates: Array(chain.dropFirst()), paths)
+            try self.check(paths, isClient: true)
             (use, roleName) = ("a \(role.rawValue) client (but not a node)", role.rawValue)
         } else {
-            try self.checkNode(paths)
+            try self.check(paths, isClient: false)
         }
         let end = own.notAfter?.description
         try self.output.write(
@@ -101,7 +101,7 @@ struct CertVerifyCommand: ParsableCommand {
         return paths
     }
 
-    private func checkNode(_ paths: Paths) throws(CommandFailure) {
+    private func check(_ paths: Paths, isClient: Bool) throws(CommandFailure) {
         let options = SecurityOptions(
             mode: .require,
             ca: .file(paths.ca),
@@ -112,24 +112,10 @@ struct CertVerifyCommand: ParsableCommand {
             identity: self.identity
         )
         do {
+            if isClient { return try options.checkAsClient() }
             _ = try options.check(cluster: self.cluster, name: self.name ?? self.issuedName)
         } catch {
             throw .failed(error.reason)
-        }
-    }
-
-    /// The library checks only members' credentials without a connection, so this repeats what a client port does.
-    private func checkClient(_ own: Certificate, intermediates: [Certificate], _ paths: Paths) throws(CommandFailure) {
-        guard own.matches(try PrivateKey(path: paths.key, passwordFile: self.passwordFile)) else {
-            throw .failed("the key \(paths.key.quoted) does not match the certificate \(paths.certificate.quoted); give the matching pair")
-        }
-        let chain = try own.clientChain(intermediates: intermediates, trusted: Certificate.read(paths.ca))
-        guard let crl = paths.crl else { return }
-        let lists = try RevocationList.all(in: PEMFile.read(crl))
-        guard !lists.isEmpty else { throw .failed("\(crl.quoted) has no PEM revocation list") }
-        for (certificate, issuer) in zip(chain, chain.dropFirst())
-        where lists.contains(where: { $0.contains(certificate) && $0.isSigned(by: issuer) }) {
-            throw .failed("the certificate \(certificate.subject.quoted) is revoked in \(crl.quoted); issue a new one")
         }
     }
 }

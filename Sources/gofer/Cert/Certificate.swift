@@ -2,6 +2,7 @@
 // Reads X.509 certificates. All text that comes from one is untrusted.
 
 internal import COpenSSL
+internal import GoferBrokeAgent
 
 /// What a client may do. The raw value is the organizational unit (OU) in a client certificate's subject.
 enum CertificateRole: String {
@@ -138,34 +139,5 @@ final class Certificate {
     func isSigned(by issuer: Certificate) -> Bool {
         defer { ERR_clear_error() }
         return X509_verify(self.pointer, X509_get0_pubkey(issuer.pointer)) == 1
-    }
-
-    /// Verifies this certificate for the client purpose, and returns its chain, from itself to the highest trusted CA.
-    func clientChain(intermediates: [Certificate], trusted: [Certificate]) throws(CommandFailure) -> [Certificate] {
-        let store = try OpenSSL.require(X509_STORE_new())
-        defer { X509_STORE_free(store) }
-        // A CA that another CA of the file issued is no anchor, so that the chain is checked up to the highest one.
-        let anchors = trusted.filter { ca in ca.isSigned(by: ca) || !trusted.contains { ca.issuer == $0.subject && ca.isSigned(by: $0) } }
-        let intermediates = trusted.filter { ca in !anchors.contains { $0 === ca } } + intermediates
-        for certificate in anchors { try OpenSSL.check(X509_STORE_add_cert(store, certificate.pointer)) }
-        let untrusted = try OpenSSL.require(OPENSSL_sk_new_null())
-        defer { withExtendedLifetime(intermediates) { OPENSSL_sk_free(untrusted) } }
-        for certificate in intermediates { try OpenSSL.check(OPENSSL_sk_push(untrusted, UnsafeRawPointer(certificate.pointer))) }
-        let context = try OpenSSL.require(X509_STORE_CTX_new())
-        defer { X509_STORE_CTX_free(context) }
-        try OpenSSL.check(X509_STORE_CTX_init(context, store, self.pointer, untrusted))
-        try OpenSSL.check(X509_STORE_CTX_set_purpose(context, X509_PURPOSE_SSL_CLIENT))
-        // The same rules as in csrc/transport/tls/verify.c.
-        X509_STORE_CTX_set_flags(context, UInt(X509_V_FLAG_PARTIAL_CHAIN))
-        X509_STORE_CTX_set_depth(context, 8)
-        X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(context), 2)
-        guard X509_verify_cert(context) == 1 else {
-            let reason = String(cString: X509_verify_cert_error_string(Int(X509_STORE_CTX_get_error(context))))
-            throw .failed("the client certificate is not valid: \(reason); issue a new one from the cluster's CA with gofer cert client")
-        }
-        return OpenSSL.elements(of: X509_STORE_CTX_get0_chain(context)).map { element in
-            X509_up_ref(OpaquePointer(element))
-            return Certificate(owning: OpaquePointer(element))
-        }
     }
 }

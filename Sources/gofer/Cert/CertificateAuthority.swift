@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A cluster's certificate authority: creates itself, and issues and revokes certificates.
 
+internal import GoferBrokeAgent
+
 /// A CA whose files are in a folder. Several processes may use it at the same time.
 struct CertificateAuthority {
     /// The result of issuing a certificate.

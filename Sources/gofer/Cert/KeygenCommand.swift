@@ -2,6 +2,7 @@
 // gofer keygen
 
 internal import ArgumentParser
+internal import GoferBrokeAgent
 
 /// `gofer keygen`
 struct KeygenCommand: ParsableCommand {

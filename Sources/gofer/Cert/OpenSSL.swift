@@ -3,6 +3,7 @@
 
 internal import COpenSSL
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 extension CommandFailure {
     /// A failure with exit status 1.

@@ -2,6 +2,7 @@
 // Reads credential files, and writes them so that a reader never sees a part of one.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 #if canImport(Glibc)
@@ -70,12 +71,11 @@ struct PEMFile {
         defer { for file in files { unlink(file.path + suffix) } }
         for file in files { try file.write(to: file.path + suffix) }
         for file in files {
-            guard rename(file.path + suffix, file.path) == 0 else { throw self.systemFailure("replace", file.path) }
-            // Without this, a power failure could undo a revocation that was reported as done.
-            let folder = open(file.path.lastIndex(of: "/").map { String(file.path[...$0]) } ?? ".", O_RDONLY | O_CLOEXEC)
-            guard folder >= 0 else { continue }
-            fsync(folder)
-            close(folder)
+            do {
+                try DurableFile.commit(file.path + suffix, to: file.path)
+            } catch {
+                throw .failed("cannot replace \(file.path.quoted): \(error)")
+            }
         }
     }
 
@@ -86,7 +86,8 @@ struct PEMFile {
         let descriptor = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, self.isSecret ? 0o600 : 0o644)
         guard descriptor >= 0 else { throw Self.systemFailure("create", self.path) }
         defer { close(descriptor) }
-        let problem = Console.write(self.bytes, to: descriptor) ?? (fsync(descriptor) == 0 ? nil : String(cString: strerror(errno)))
+        var problem = Console.write(self.bytes, to: descriptor)
+        do { try DurableFile.sync(descriptor) } catch { problem = problem ?? "\(error)" }
         if let problem {
             unlink(target)
             throw .failed("cannot write \(self.path.quoted): \(problem)")

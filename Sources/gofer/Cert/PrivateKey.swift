@@ -2,6 +2,7 @@
 // A private key in OpenSSL.
 
 internal import COpenSSL
+internal import GoferBrokeAgent
 
 /// Owns an `EVP_PKEY`.
 final class PrivateKey {

@@ -2,6 +2,7 @@
 // Reads and makes certificate revocation lists (CRLs).
 
 internal import COpenSSL
+internal import GoferBrokeAgent
 
 /// Owns an `X509_CRL`.
 final class RevocationList {

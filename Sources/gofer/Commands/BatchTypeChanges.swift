@@ -2,6 +2,7 @@
 // Sums up the lines of a batch that changed the type of a key.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// Counts the lines for each pair of types.
 struct BatchTypeChanges {

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// The credentials with which a command connects to a client port. A Unix socket needs none.
 struct ClientCredentials: ParsableArguments {
@@ -22,21 +23,11 @@ struct ClientCredentials: ParsableArguments {
     @Option(name: .long, help: .file("A file whose first token is sent. (default: $GOFER_TOKEN_FILE)"), completion: .file())
     var tokenFile: String?
 
-    /// The names of these options. Each takes a value.
-    static let flags = [
-        "--tls-ca", "--tls-cert", "--tls-key", "--tls-key-password-file", "--tls-identity", "--cluster-key-file", "--token-file",
-    ]
-
-    /// The environment variable that stands in for one of ``flags``.
-    static func variable(for flag: String) -> String {
-        "GOFER_" + String(flag.dropFirst(2).uppercased().map { $0 == "-" ? "_" : $0 })
-    }
-
     /// Each flag, or else its environment variable. An empty variable counts as not set.
     func options(environment: [String: String]) throws(CommandFailure) -> SecurityOptions {
         func value(_ flag: String, _ given: String?) throws(CommandFailure) -> String? {
             guard given?.isEmpty != true else { throw .usage("\(flag) is empty; give a value or omit the option") }
-            return given ?? environment[Self.variable(for: flag)].flatMap { $0.isEmpty ? nil : $0 }
+            return given ?? environment[CredentialFlags.variable(for: flag)].flatMap { $0.isEmpty ? nil : $0 }
         }
         return SecurityOptions(
             clusterKeys: try value("--cluster-key-file", self.clusterKeyFile).map { .file($0) },

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// Options of every command that talks to a node.
 struct ClientOptions: ParsableArguments {

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// `gofer join`

@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// `gofer info`
 struct InfoCommand: ParsableCommand {

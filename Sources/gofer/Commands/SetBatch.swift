@@ -2,6 +2,7 @@
 // gofer set --batch and gofer shared set --batch: sets one value for each line of JSON.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// Sends the lines of a batch to a node, and reports each line that fails. Such a line does not stop the others.
 struct SetBatch {

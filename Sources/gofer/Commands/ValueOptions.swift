@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// One value with its key, or a batch of them.
 struct ValueOptions: ParsableArguments {

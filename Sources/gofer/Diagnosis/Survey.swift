@@ -2,6 +2,7 @@
 // Collects the answers to the verbs `survey` and `trace`.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// The elements of one `survey` or `trace` stream.
 struct Survey {

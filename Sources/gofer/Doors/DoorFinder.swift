@@ -2,6 +2,7 @@
 // Which node a command talks to.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// An open conversation with a node.
 protocol NodeConnection {

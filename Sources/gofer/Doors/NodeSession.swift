@@ -2,6 +2,7 @@
 // Asking a node, and taking its answers apart.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// A conversation with one node.
 struct NodeSession {

@@ -2,6 +2,7 @@
 // The folder where nodes of a user put their client sockets, and the names in it.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 #if canImport(Glibc)
     internal import Glibc

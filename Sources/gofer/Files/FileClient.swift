@@ -2,6 +2,7 @@
 // Moves files between this machine and a node's file store.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import SystemPackage
 
 #if canImport(Glibc)
@@ -181,7 +182,10 @@ struct FileClient {
             offset += bytes.count
             bar.show(Double(offset) / Double(facts.size))
         }
-        try Self.local("write", path) { if fsync(file.rawValue) != 0 || rename(temporary, path) != 0 { throw Errno(rawValue: errno) } }
+        try Self.local("write", path) {
+            try DurableFile.sync(file.rawValue)
+            try DurableFile.commit(temporary, to: path)
+        }
     }
 
     /// Passes the file's pieces to `body` in order.

@@ -4,6 +4,7 @@
 // The text of each field is passed on as it is, so that no number is rounded. JSONDecoder cannot do that, and it hides duplicate fields.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 
 /// One line of a batch.
 struct BatchLine {

@@ -2,6 +2,7 @@
 // Files that are named on the command line.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// Reading a file, or standard input, whole.

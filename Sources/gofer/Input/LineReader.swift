@@ -2,6 +2,7 @@
 // Reads a file or standard input line by line, in bounded memory.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 internal import SystemPackage
 

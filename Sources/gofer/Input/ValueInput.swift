@@ -3,6 +3,7 @@
 
 internal import ArgumentParser
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// Reading what was typed.
@@ -194,9 +195,4 @@ enum ValueInput {
         else { throw ValidationError(Quantity.numberHint(text) ?? "expected whole seconds, such as 90 or 1m30s") }
         return Int(clamping: micros / 1_000_000)
     }
-}
-
-extension String {
-    /// The text in quotes, safe and not too long, for a sentence.
-    var quoted: String { "\"\(self.shown().elided(to: 80))\"" }
 }

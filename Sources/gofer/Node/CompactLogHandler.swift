@@ -3,6 +3,7 @@
 
 internal import Dispatch
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 internal import Logging
 

@@ -33,7 +33,6 @@
             // Initialized here, because a signal handler must not do that.
             self.child.store(0, ordering: .sequentiallyConsistent)
             self.pending.store(0, ordering: .sequentiallyConsistent)
-            signal(SIGCHLD, SIG_DFL)
             for number in [SIGTERM, SIGINT, SIGQUIT] { self.startForwarding(number) }
             // The child inherits this, so a SIGHUP cannot kill a node that has not installed its handler yet.
             signal(SIGHUP, SIG_IGN)

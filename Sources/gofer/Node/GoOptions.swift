@@ -2,6 +2,7 @@
 // The flags of the original Go program that are more than another spelling of a `gofer node` option.
 
 internal import ArgumentParser
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// `-mode`, `-nodeAddr`, `-clusterIP` and `-clusterPort`.

@@ -5,7 +5,7 @@ internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
-internal import GoferBrokeServices
+internal import GoferBrokeAgent
 internal import Logging
 internal import ServiceLifecycle
 internal import Synchronization

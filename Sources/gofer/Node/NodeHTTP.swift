@@ -2,6 +2,7 @@
 // gofer node --http
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
 internal import Logging

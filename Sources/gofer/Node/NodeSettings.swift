@@ -3,6 +3,7 @@
 
 internal import Configuration
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// The flags of `gofer node` that were given; none has a default.
@@ -149,7 +150,7 @@ struct NodeSettings: Sendable {
         } catch {
             throw CommandFailure(error)
         }
-        try NodeServices.validate(settings.node.configuration)
+        do { try NodeServices.validate(settings.node.configuration) } catch { throw CommandFailure(error) }
         return settings
     }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What simulations and benchmarks found, for programs.
 
+internal import GoferBroke
+
 /// JSON without a detour over types: names are ours, text is escaped, numbers that are none are null.
 enum JSONText {
     indirect enum Value {
@@ -25,22 +27,5 @@ enum JSONText {
         }
     }
 
-    static func quoted(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case "\n": result += "\\n"
-            default:
-                if scalar.value < 0x20 {
-                    let digits = String(scalar.value, radix: 16)
-                    result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-                } else {
-                    result.unicodeScalars.append(scalar)
-                }
-            }
-        }
-        return result + "\""
-    }
+    static func quoted(_ text: String) -> String { JSONEscapes.shortLineFeed.quoted(text) }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tables that fit the terminal: wide cells are cut with `…`, and columns that find no room are named below.
 
+internal import GoferBrokeAgent
+
 /// A table of text.
 struct Table {
     /// A column.

@@ -2,6 +2,7 @@
 // What simulations found, for people and for programs.
 
 internal import GoferBroke
+internal import GoferBrokeAgent
 internal import GoferBrokeSimulation
 
 /// What a scenario found, for people and for programs.

@@ -26,7 +26,7 @@ extension ClusterNode {
             signal.finish()
             return LiveFeed(signal: signal) { self.deltas(of: key, from: filter) }
         }
-        return LiveValues(source: source ?? once, logging: (self as? GossipNode).map(WeakNode.init))
+        return LiveValues(source: source ?? once, logging: (self as? any TypeMismatchLogging)?.typeMismatches)
     }
 
     private func deltas<Value: DeltaValue>(of key: DeltaKey<Value>, from filter: MemberFilter) -> [Delta] {
@@ -45,7 +45,7 @@ public struct LiveValues<Value: DeltaValue>: AsyncSequence, Sendable {
 
     let source: LiveSource
     /// The real node that logs values of the wrong type.
-    let logging: WeakNode?
+    let logging: TypeMismatchLog?
 
     /// Begins to watch. Each iterator gets the current set first.
     public func makeAsyncIterator() -> AsyncIterator {
@@ -55,7 +55,7 @@ public struct LiveValues<Value: DeltaValue>: AsyncSequence, Sendable {
     /// Watches for as long as it exists.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let feed: LiveFeed
-        let logging: WeakNode?
+        let logging: TypeMismatchLog?
         var last: [Delta]?
 
         /// Waits for a set that differs from the last one. Nil after the node has stopped or the task was cancelled.
@@ -63,7 +63,10 @@ public struct LiveValues<Value: DeltaValue>: AsyncSequence, Sendable {
             while await self.feed.signal.wait(), let found = await self.feed.read() {
                 var (deltas, values): ([Delta], Element) = ([], [])
                 for delta in found {
-                    guard let value: Value = self.logging?.node?.decode(delta) ?? delta.value(as: Value.self) else { continue }
+                    guard let value = delta.value(as: Value.self) else {
+                        self.logging?.logMismatch(delta, expected: Value.self)
+                        continue
+                    }
                     deltas.append(delta)
                     values.append(ParticipantValue(delta, value: value))
                 }

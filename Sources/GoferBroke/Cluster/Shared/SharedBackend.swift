@@ -1,25 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What SharedValues needs from a real or a simulated node.
 
-/// A set or a deletion of a shared value.
-package struct SharedWrite: Sendable {
-    package var name: SharedName
-    /// Nil deletes the key.
-    package var value: (type: DeltaValueType, bytes: [UInt8])?
-    package var timeToLive: Duration?
-
-    package init(_ name: SharedName, value: (type: DeltaValueType, bytes: [UInt8])?, timeToLive: Duration? = nil) {
-        self.name = name
-        self.value = value
-        self.timeToLive = timeToLive
-    }
-
-    /// What the write attempts, for errors.
-    package var operation: String {
-        "\(self.value == nil ? "delete" : "set") shared \(self.name)"
-    }
-}
-
 /// A node that keeps shared values. Every function throws `closed` once the node has stopped.
 package protocol SharedBackend: ClusterNode {
     func writeShared(_ write: SharedWrite) async throws(GoferBrokeError)

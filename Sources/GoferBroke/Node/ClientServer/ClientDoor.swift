@@ -546,3 +546,16 @@ extension ClientRequestMessage {
         return (group.label, key.label)
     }
 }
+
+extension ClientDoor {
+    func answerBinary(_ request: ClientRequest) async throws(ClientFailure) -> [UInt8] {
+        guard !request.isReadOnly else {
+            throw ClientFailure(.forbidden, "this client is read-only and cannot transfer files; use a read-write token or certificate")
+        }
+        let message = try ClientBinaryMessage(payload: request.payload)
+        guard let server = self.binaryServer.withLock({ $0 }) else {
+            throw ClientFailure(.noHandler, "this node has no file store; run it as gofer node with --data-directory")
+        }
+        return try await server.handler(message)
+    }
+}

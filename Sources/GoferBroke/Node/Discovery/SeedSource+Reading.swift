@@ -3,15 +3,6 @@
 
 internal import GoferBrokeConfiguration
 
-/// Why a source gave no addresses.
-struct DiscoveryFailure: Error, Hashable {
-    let reason: String
-
-    init(_ reason: String) {
-        self.reason = reason
-    }
-}
-
 extension SeedSource {
     /// The source for logs. A command's arguments are left out, because they can contain credentials.
     var label: String {

@@ -3,13 +3,6 @@
 
 package import GoferBrokeConfiguration
 
-/// The winning entries of the cluster configuration, as the core has them.
-package struct ConfigurationSnapshot: Sendable {
-    package var entries: [String: StampedValue] = [:]
-    /// The core has the cluster's entries, or has found that there are none.
-    package var isSettled = false
-}
-
 /// Parses the core's entries into a ``ClusterConfiguration``, and finds what has changed.
 package struct ClusterState: Sendable {
     /// What the node's file says.
