@@ -437,6 +437,27 @@ class VerifyTests(CertCase):
         (self.folder / "wide").write_text((self.ca / "node.crt").read_text(), encoding="utf-16")
         self.refused(["show", "wide"], 1, "UTF-16")
 
+    def test_a_client_of_a_reissued_ca_is_accepted_in_either_order(self):
+        old = self.foreign("old", "/CN=issuing", "basicConstraints=critical,CA:TRUE")
+        new, root, key = self.folder / "new.crt", self.folder / "root.crt", self.ca / "ca.key"
+        self.openssl("req", "-x509", *NEW_KEY, "-keyout", key, "-out", root, "-subj", "/CN=root")
+        for serial, path in enumerate((old, new), 1):
+            signer = ("-CA", root, "-CAkey", key, "-set_serial", serial)
+            self.openssl("x509", "-req", "-in", "request", *signer, "-extfile", "extensions", "-out", path)
+        (self.folder / "index").touch()
+        (self.folder / "ca.cnf").write_text("[ca]\ndefault_ca=root\n[root]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=1\n")
+        for action in (("-revoke", old), ("-gencrl", "-out", "root.crl")):
+            self.openssl("ca", "-config", "ca.cnf", "-cert", root, "-keyfile", key, *action)
+        (self.ca / "ca.crt").write_text(new.read_text())
+        old.with_suffix(".key").replace(key)
+        client = self.foreign("client", "/OU=read-only/CN=a", "extendedKeyUsage=clientAuth")
+        command = ["verify", *self.files(client), "--tls-crl", "root.crl"]
+        for order in ((new, old), (old, new)):
+            (self.ca / "ca.crt").write_text("".join(path.read_text() for path in (root, *order)))
+            self.cert(*command)
+        (self.ca / "ca.crt").write_text(root.read_text() + old.read_text())
+        self.refused(command, 1, "revoked")
+
     def test_a_client_is_checked_up_to_the_highest_ca(self):
         self.openssl("req", "-x509", *NEW_KEY, "-keyout", self.ca / "ca.key", "-out", self.ca / "ca.crt", "-subj", "/CN=root",
                      "-addext", "nameConstraints=critical,permitted;DNS:inside.example")

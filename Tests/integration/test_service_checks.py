@@ -255,6 +255,11 @@ class CommandTests(Checks):
             "mode": (f"exec:{script}", f'the command exited with status 126 ("{script}" is not executable'),
         })
 
+    def test_the_exit_status_decides_if_the_parent_ignored_sigchld(self):
+        launcher = "import os, signal, sys; signal.signal(signal.SIGCHLD, signal.SIG_IGN); os.execvp(sys.argv[1], sys.argv[1:])"
+        cases = {"good": ("exec:true", PASSES), "bad": ("exec:exit 2", "the command exited with status 2")}
+        self.expect(cases, within=[sys.executable, "-c", launcher])
+
     def test_a_background_process_neither_delays_the_result_nor_survives_it(self):
         pids = self.place.folder / "pids"
         self.expect({"web": (f"exec:sleep 100 & echo $! >>{pids}", PASSES)}, "--check-timeout", "60s")
