@@ -20,8 +20,8 @@ package enum FilePayload {
     }
 }
 
-package struct FileRequest: Codable {
-    package enum Operation: String, Codable {
+package struct FileRequest: Codable, Sendable {
+    package enum Operation: String, Codable, Sendable {
         case begin, write, finish, abort, fetch, read, list, remove, wait, previous
     }
 
@@ -59,8 +59,8 @@ package struct FileRequest: Codable {
 }
 
 /// The JSON of a binary request.
-package struct FileTransfer: Encodable {
-    package enum Verb: String, Encodable {
+package struct FileTransfer: Encodable, Sendable {
+    package enum Verb: String, Encodable, Sendable {
         case write = "file_write"
         case read = "file_read"
 
@@ -113,7 +113,7 @@ extension FileTransfer: Decodable {
     }
 }
 
-package struct FileAnswer: Codable {
+package struct FileAnswer: Codable, Sendable {
     package var upload: Int?
     package var file: FileFacts?
     package var files: [FileFacts]?
@@ -139,7 +139,7 @@ package struct FileAnswer: Codable {
 }
 
 /// The members that hold a file, in the form of the receipt of `set`.
-package struct FileReceipt: Codable {
+package struct FileReceipt: Codable, Sendable {
     package var complete: Bool
     package var confirmed: [String]
     package var tooOld: [String]
@@ -157,8 +157,8 @@ package struct FileReceipt: Codable {
 }
 
 /// A published file, as `--json` prints it.
-package struct FileFacts: Codable {
-    package struct Pin: Codable {
+package struct FileFacts: Codable, Sendable {
+    package struct Pin: Codable, Sendable {
         package var tag: String
         package var value: String
 

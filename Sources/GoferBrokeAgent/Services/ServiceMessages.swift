@@ -3,8 +3,8 @@
 
 package import GoferBroke
 
-package struct ServiceRequest: Codable {
-    package enum Operation: String, Codable {
+package struct ServiceRequest: Codable, Sendable {
+    package enum Operation: String, Codable, Sendable {
         case add, remove, drain, resume
         /// Collects `output` from the members that have a failing instance.
         case outputs
@@ -27,8 +27,8 @@ package struct ServiceRequest: Codable {
 }
 
 /// Also the output of `gofer services --json`.
-package struct ServiceAnswer: Codable {
-    package struct Instance: Codable {
+package struct ServiceAnswer: Codable, Sendable {
+    package struct Instance: Codable, Sendable {
         package var service: String
         package var node: String
         package var address: String?
