@@ -3,10 +3,10 @@
 
 package import GoferBroke
 internal import GoferBrokeConfiguration
-package import ServiceLifecycle
+internal import ServiceLifecycle
 
 /// The DNS server as a member of the node's service group.
-package struct NodeDNS: Service {
+package struct NodeDNS: Sendable {
     package let server: DNSServer
 
     /// Starts the server if it is configured. Shuts the node down if that fails.

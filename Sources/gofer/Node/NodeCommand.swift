@@ -492,3 +492,5 @@ struct ReloadService: Service {
         }
     }
 }
+
+extension NodeDNS: Service {}
