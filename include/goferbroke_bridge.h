@@ -141,7 +141,8 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
 
 /* As gb_security_check, but the certificate and key are a client's, which a node with the other
  * options must admit. */
-gb_err gb_bridge_check_client(const gb_security_options *options, gb_err_info *info);
+gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
+                              gb_err_info *info);
 
 /* The server's side of one HTTPS connection, without I/O. One thread at a time. */
 struct gb_tls_session;

@@ -75,11 +75,12 @@ gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_
     return err;
 }
 
-gb_err gb_bridge_check_client(const gb_security_options *options, gb_err_info *info)
+gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
+                              gb_err_info *info)
 {
     gb_sources *sources = NULL;
     gb_security *security = NULL;
-    gb_err err = gb_sources_open_node(NULL, options, NULL, NULL, &sources, info);
+    gb_err err = gb_sources_open_node(NULL, options, cluster, NULL, &sources, info);
     if (err == GB_OK) {
         sources->settings.is_client_check = true;
         err = gb_security_load(sources, &security, info);

@@ -32,8 +32,8 @@ typedef struct gb_source_content {
 typedef struct gb_security_settings {
     gb_security_policy policy;
     bool is_client;
-    bool
-        is_client_check; /* a node's options with a client's certificate, loaded only to check it */
+    /* A node's options with a client's certificate, loaded only to check it. */
+    bool is_client_check;
     char identity[GB_IDENTITY_SIZE_MAX + 1];
     char cluster[GB_NAME_SIZE_MAX + 1];
     char name[GB_NAME_SIZE_MAX + 1];

@@ -44,14 +44,12 @@ static gb_access client_role(const X509 *leaf)
     return role;
 }
 
-static bool check_purpose(STACK_OF(X509) * chain, int purpose, gb_fault *fault)
+static bool check_purpose(STACK_OF(X509) * chain, int purpose, const char *advice, gb_fault *fault)
 {
     for (int i = 0; i < sk_X509_num(chain); i++) {
         if (X509_check_purpose(sk_X509_value(chain, i), purpose, i > 0) <= 0) {
-            return gb_fault_set(fault, X509_V_ERR_INVALID_PURPOSE,
-                                "issue it with serverAuth and clientAuth (cert-manager: `usages: "
-                                "[server auth, client auth]`)",
-                                "%slacks the %s", i == 0 ? "" : "depends on a CA that ",
+            return gb_fault_set(fault, X509_V_ERR_INVALID_PURPOSE, advice, "%slacks the %s",
+                                i == 0 ? "" : "depends on a CA that ",
                                 purpose == X509_PURPOSE_SSL_CLIENT ? "client purpose (clientAuth)"
                                                                    : "server purpose (serverAuth)");
         }
@@ -131,14 +129,17 @@ static bool check_node(const gb_security *security, STACK_OF(X509) * chain, bool
                             "is a client certificate (OU=%s), which a node cannot use",
                             role == GB_ACCESS_READ_ONLY ? "read-only" : "read-write");
     }
-    return check_purpose(chain, X509_PURPOSE_SSL_SERVER, fault) &&
-           (!is_member || check_purpose(chain, X509_PURPOSE_SSL_CLIENT, fault)) &&
+    const char *advice = "issue it with serverAuth and clientAuth (cert-manager: `usages: [server "
+                         "auth, client auth]`)";
+    return check_purpose(chain, X509_PURPOSE_SSL_SERVER, advice, fault) &&
+           (!is_member || check_purpose(chain, X509_PURPOSE_SSL_CLIENT, advice, fault)) &&
            gb_verify_name(security, leaf, NULL, fault);
 }
 
 static gb_access check_client(const gb_security *security, STACK_OF(X509) * chain, gb_fault *fault)
 {
-    if (!check_purpose(chain, X509_PURPOSE_SSL_CLIENT, fault) ||
+    if (!check_purpose(chain, X509_PURPOSE_SSL_CLIENT, "make one with `gofer cert client`",
+                       fault) ||
         !check_names(security, "", sk_X509_value(chain, 0), NULL, fault)) {
         return GB_ACCESS_NONE;
     }

@@ -13,7 +13,7 @@ enum CoreClock {
     /// Nanoseconds since the machine started. Unlike `DispatchTime`, this includes time in suspend.
     static var nanoseconds: UInt64 {
         var time = timespec()
-        // The same choice as GB_OS_CLOCK in csrc/transport/loop/os.h.
+        // The same choice as GB_OS_CLOCK in csrc/runtime/loop/os.h.
         #if os(Linux)
             clock_gettime(CLOCK_BOOTTIME, &time)
         #else

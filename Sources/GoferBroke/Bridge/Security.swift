@@ -69,11 +69,12 @@ extension SecurityOptions {
     }
 
     /// Throws unless a node with these CAs and revocation lists would admit a client that has this certificate and key.
-    package func checkAsClient() throws(GoferBrokeError) {
+    package func checkAsClient(cluster: String?) throws(GoferBrokeError) {
         let (operation, pool) = ("check the credentials", CStringPool())
         let options = try self.lend(from: pool, operation: operation)
         var info = gb_err_info()
-        let err = withExtendedLifetime(pool) { gb_bridge_check_client(options, &info) }
+        let cluster = try cluster.map { text throws(GoferBrokeError) in try pool.copy(text, of: operation) }
+        let err = withExtendedLifetime(pool) { gb_bridge_check_client(options, cluster, &info) }
         try GoferBrokeError.check(err, info, operation)
     }
 

@@ -167,8 +167,10 @@ private struct ValueAnswerWriter: ~Copyable {
         var writer = ValueAnswerWriter(event: nil)
         var text = text
         text.withUTF8 { writer.append(quoting: $0, escapes) }
-        return String(decoding: writer.buffer[..<writer.count], as: UTF8.self)
+        return writer.writtenText()
     }
+
+    private func writtenText() -> String { String(decoding: self.buffer[..<self.count], as: UTF8.self) }
 
     private mutating func append(quoting text: UnsafeBufferPointer<UInt8>, _ escapes: JSONEscapes = .short) {
         self.append("\"")

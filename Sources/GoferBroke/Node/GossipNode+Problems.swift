@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists and logs a node's problems. The core decides when they begin and end (csrc/transport/problems).
+// Lists and logs a node's problems. The core decides when they begin and end (csrc/monitor/problems).
 
 internal import Logging
 

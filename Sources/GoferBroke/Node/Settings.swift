@@ -103,7 +103,7 @@ package struct SizeLimits: Sendable {
             && !group.elementsEqual(SystemFacts.group.bytes)
     }
 
-    /// Checks what the core does not: the time to live, and the sizes that only Swift nodes limit.
+    /// Checks what the core does not: the time to live, and the default limits of sizes.
     package func check(_ write: SharedWrite) throws(GoferBrokeError) {
         // A key from before a limit was lowered can still be deleted. The core's error names its own bound on groups.
         guard write.value != nil, (1...SharedName.groupSizeMax).contains(write.name.group.bytes.count) else { return }

@@ -134,13 +134,14 @@ package struct ChildProcess: Sendable {
             }
             let closingFlag: Int32 = 0
         #endif
-        // The command must not inherit the signals that this process blocks or ignores.
+        // The command must not inherit the signals that this process blocks or ignores. But a child in this process's group
+        // gets the same hangup, so `nohup` must cover it.
         var signals = sigset_t()
         sigemptyset(&signals)
         try check(posix_spawnattr_setsigmask(&attributes, &signals))
         sigfillset(&signals)
         try check(posix_spawnattr_setsigdefault(&attributes, &signals))
-        let flags = (hasOwnGroup ? POSIX_SPAWN_SETPGROUP : 0) | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | closingFlag
+        let flags = (hasOwnGroup ? POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF : 0) | POSIX_SPAWN_SETSIGMASK | closingFlag
         try check(posix_spawnattr_setflags(&attributes, Int16(flags)))
 
         let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }

@@ -23,14 +23,16 @@ package enum DurableFile {
     }
 
     /// Gives a file that is already synced its final name, so that a power failure does not undo it.
-    package static func commit(_ temporary: String, to path: String) throws {
+    ///
+    /// With `isBestEffort`, only the rename can fail. A user's folder may be unreadable, or on a file system that cannot sync it.
+    package static func commit(_ temporary: String, to path: String, isBestEffort: Bool = false) throws {
         guard rename(temporary, path) == 0 else { throw Errno(rawValue: errno) }
         let directory = path.utf8.lastIndex(of: UInt8(ascii: "/")).map { String(decoding: path.utf8[...$0], as: UTF8.self) } ?? "."
         do {
             let folder = try FileDescriptor.open(directory, .readOnly, options: .closeOnExec)
             try folder.closeAfter { try self.sync(folder.rawValue) }
-        } catch let error as Errno where [.permissionDenied, .invalidArgument, .notSupported].contains(error) {
-            // A folder may be writable but not readable, and some file systems cannot sync one.
+        } catch {
+            if !isBestEffort { throw error }
         }
     }
 

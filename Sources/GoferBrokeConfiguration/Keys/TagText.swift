@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The syntax of a typed tag, for every flag, argument, variable and file. csrc/transport/api/lists.c reads the same lists.
+// The syntax of a typed tag, for every flag, argument, variable and file. csrc/api/lists.c reads the same lists.
 
 /// Reads and writes `KEY=VALUE`. docs/CONFIGURATION.md has the rules, and ``TagList`` checks the limits.
 package enum TagText {

@@ -112,7 +112,7 @@ struct CertVerifyCommand: ParsableCommand {
             identity: self.identity
         )
         do {
-            if isClient { return try options.checkAsClient() }
+            if isClient { return try options.checkAsClient(cluster: self.cluster) }
             _ = try options.check(cluster: self.cluster, name: self.name ?? self.issuedName)
         } catch {
             throw .failed(error.reason)

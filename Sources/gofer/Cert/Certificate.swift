@@ -82,7 +82,7 @@ final class Certificate {
         return self.statedRole ?? (self.hasServerPurpose ? nil : .readOnly)
     }
 
-    /// The role in the subject, by the rules of csrc/transport/tls/verify.c.
+    /// The role in the subject, by the rules of csrc/tls/verify.c.
     var statedRole: CertificateRole? {
         let units = self.organizationalUnits
         return [CertificateRole.readOnly, .readWrite].first { units.contains($0.rawValue) }

@@ -72,7 +72,7 @@ struct PEMFile {
         for file in files { try file.write(to: file.path + suffix) }
         for file in files {
             do {
-                try DurableFile.commit(file.path + suffix, to: file.path)
+                try DurableFile.commit(file.path + suffix, to: file.path, isBestEffort: true)
             } catch {
                 throw .failed("cannot replace \(file.path.quoted): \(error)")
             }

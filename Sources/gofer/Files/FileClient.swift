@@ -184,7 +184,7 @@ struct FileClient {
         }
         try Self.local("write", path) {
             try DurableFile.sync(file.rawValue)
-            try DurableFile.commit(temporary, to: path)
+            try DurableFile.commit(temporary, to: path, isBestEffort: true)
         }
     }
 

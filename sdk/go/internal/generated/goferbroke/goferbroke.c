@@ -3858,6 +3858,7 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 
 
 
+
 typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_count);
 
 
@@ -3977,6 +3978,11 @@ typedef struct gb_bridge_host_state {
 
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size);
+
+
+
+gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
+                              gb_err_info *info);
 
 
 struct gb_tls_session;
@@ -11137,6 +11143,8 @@ typedef struct gb_source_content {
 typedef struct gb_security_settings {
     gb_security_policy policy;
     bool is_client;
+
+    bool is_client_check;
     char identity[GB_IDENTITY_SIZE_MAX + 1];
     char cluster[GB_NAME_SIZE_MAX + 1];
     char name[GB_NAME_SIZE_MAX + 1];
@@ -12360,6 +12368,7 @@ static const struct {
     {"Cluster.MaxGossSynAck", NULL},
     {"Cluster.MaxSequenceIDPool", NULL},
     {"Cluster.EndpointsURLMap", NULL},
+    {"AwaitFormerMembers", NULL},
     {"NetworkType", NULL},
     {"ClientPort", NULL},
     {"ClientSocket", NULL},
@@ -36090,8 +36099,12 @@ void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)
 #pragma GCC diagnostic push
 #pragma push_macro("DROP_PAUSE")
 #pragma push_macro("REPUBLISHES_FLAG")
+#pragma push_macro("RETURNED_FLAG")
+#pragma push_macro("RETURNED_TTL_MS")
 #undef DROP_PAUSE
 #undef REPUBLISHES_FLAG
+#undef RETURNED_FLAG
+#undef RETURNED_TTL_MS
 #line 1 "csrc/engine/shared/departed.c"
 
 
@@ -36103,7 +36116,12 @@ void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)
 
 
 
+
 #define REPUBLISHES_FLAG "republishes"
+
+
+#define RETURNED_FLAG "returned"
+#define RETURNED_TTL_MS 30000u
 
 #define DROP_PAUSE ENGINE_S
 
@@ -36170,6 +36188,11 @@ static bool republish_dropped__departed(gb_engine *e)
 {
     uint64_t until = earlier(dropped_until__departed(e, e->self), gb_map_version(e->self, GB_LANE_SYSTEM));
     const gb_record *next = next_copy__departed(e, gb_map_first(e->self, GB_LANE_SYSTEM), until);
+    if (next != NULL && self_set(e, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                                 gb_slice_from_str(RETURNED_FLAG), GB_VALUE_BYTES,
+                                 gb_slice_make(NULL, 0), RETURNED_TTL_MS) != GB_OK) {
+        return false;
+    }
     while (next != NULL) {
         const gb_shared_entry *entry = entry_carried_by__departed(e, next);
         next = next_copy__departed(e, next->newer, until);
@@ -36188,6 +36211,11 @@ static bool drop_copies__departed(gb_engine *e, const gb_peer__peer *peer)
     if (may_return &&
         (version > UINT32_MAX || !gb_values_has_flag(p, GB_GROUP_SHARED, REPUBLISHES_FLAG))) {
         return true;
+    }
+    const gb_record *returned = gb_map_get(p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                                           gb_slice_from_str(RETURNED_FLAG));
+    if (may_return && returned != NULL && gb_record_is_visible(returned, e->now)) {
+        return false;
     }
     bool has_any = false;
     for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
@@ -36229,6 +36257,8 @@ gb_time_us gb_departed_work(gb_engine *e)
 }
 #pragma pop_macro("DROP_PAUSE")
 #pragma pop_macro("REPUBLISHES_FLAG")
+#pragma pop_macro("RETURNED_FLAG")
+#pragma pop_macro("RETURNED_TTL_MS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HOLDERS_WANTED")
@@ -64990,7 +65020,7 @@ static bool explain__chain(X509_STORE_CTX *context, gb_fault *fault)
     case X509_V_ERR_PERMITTED_VIOLATION:
     case X509_V_ERR_EXCLUDED_VIOLATION:
         return gb_fault_set(fault, error, "issue it with names that its CAs permit",
-                            "has a name that a CA's name constraints forbid");
+                            "has a name that a CA's name constraints forbid (%s)", reason);
     default:
         return gb_fault_set(fault, error == X509_V_OK ? X509_V_ERR_UNSPECIFIED : error,
                             "check it with `openssl verify`", "cannot be verified (%s)", reason);
@@ -66043,6 +66073,8 @@ static gb_err check_certificate__credentials(gb_security *security, const gb_sou
     if (security->settings.is_client) {
 
         is_good = gb_verify_dates(leaf, &fault);
+    } else if (security->settings.is_client_check) {
+        is_good = gb_verify_certificate(security, leaf, rest, GB_USE_CLIENT, &verified, &fault);
     } else {
         bool is_member = security->credentials->shared.count == 0;
         gb_slice name = gb_slice_from_str(security->settings.name);
@@ -66151,7 +66183,7 @@ void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credent
 }
 
 #endif
-#line 335 "csrc/tls/credentials.c"
+#line 337 "csrc/tls/credentials.c"
 #pragma pop_macro("KEY_ID_LABEL")
 #pragma pop_macro("RECORDS_PER_KEY")
 #pragma pop_macro("TRUSTED_IDS_MAX")
@@ -69319,7 +69351,9 @@ static gb_err check_origins__revocation(const gb_credentials *credentials, const
                                    issuer);
         }
     }
-    if (has_signed_list__revocation(credentials, NULL) || has_intermediate_ca__revocation(credentials)) {
+
+    if (has_signed_list__revocation(credentials, NULL) || has_intermediate_ca__revocation(credentials) ||
+        sources->settings.is_client_check) {
         return GB_OK;
     }
     return gb_sources_fail(sources, GB_SOURCE_CRL, info,
@@ -69538,7 +69572,7 @@ bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
 }
 
 #endif
-#line 318 "csrc/tls/revocation.c"
+#line 320 "csrc/tls/revocation.c"
 #pragma pop_macro("SERIAL_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -69852,6 +69886,8 @@ gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
 
 
 
+
+
 static gb_err load_tokens__security(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
     gb_slice text = gb_sources_text(sources, GB_SOURCE_TOKENS);
@@ -69914,6 +69950,21 @@ gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_
     if (err == GB_OK) {
         err = gb_security_load(sources, out, info);
     }
+    gb_sources_close(sources);
+    return err;
+}
+
+gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
+                              gb_err_info *info)
+{
+    gb_sources *sources = NULL;
+    gb_security *security = NULL;
+    gb_err err = gb_sources_open_node(NULL, options, cluster, NULL, &sources, info);
+    if (err == GB_OK) {
+        sources->settings.is_client_check = true;
+        err = gb_security_load(sources, &security, info);
+    }
+    gb_security_release(security);
     gb_sources_close(sources);
     return err;
 }
@@ -71581,14 +71632,12 @@ static gb_access client_role__verify(const X509 *leaf)
     return role;
 }
 
-static bool check_purpose__verify(STACK_OF(X509) * chain, int purpose, gb_fault *fault)
+static bool check_purpose__verify(STACK_OF(X509) * chain, int purpose, const char *advice, gb_fault *fault)
 {
     for (int i = 0; i < sk_X509_num(chain); i++) {
         if (X509_check_purpose(sk_X509_value(chain, i), purpose, i > 0) <= 0) {
-            return gb_fault_set(fault, X509_V_ERR_INVALID_PURPOSE,
-                                "issue it with serverAuth and clientAuth (cert-manager: `usages: "
-                                "[server auth, client auth]`)",
-                                "%slacks the %s", i == 0 ? "" : "depends on a CA that ",
+            return gb_fault_set(fault, X509_V_ERR_INVALID_PURPOSE, advice, "%slacks the %s",
+                                i == 0 ? "" : "depends on a CA that ",
                                 purpose == X509_PURPOSE_SSL_CLIENT ? "client purpose (clientAuth)"
                                                                    : "server purpose (serverAuth)");
         }
@@ -71668,14 +71717,17 @@ static bool check_node__verify(const gb_security *security, STACK_OF(X509) * cha
                             "is a client certificate (OU=%s), which a node cannot use",
                             role == GB_ACCESS_READ_ONLY ? "read-only" : "read-write");
     }
-    return check_purpose__verify(chain, X509_PURPOSE_SSL_SERVER, fault) &&
-           (!is_member || check_purpose__verify(chain, X509_PURPOSE_SSL_CLIENT, fault)) &&
+    const char *advice = "issue it with serverAuth and clientAuth (cert-manager: `usages: [server "
+                         "auth, client auth]`)";
+    return check_purpose__verify(chain, X509_PURPOSE_SSL_SERVER, advice, fault) &&
+           (!is_member || check_purpose__verify(chain, X509_PURPOSE_SSL_CLIENT, advice, fault)) &&
            gb_verify_name(security, leaf, NULL, fault);
 }
 
 static gb_access check_client__verify(const gb_security *security, STACK_OF(X509) * chain, gb_fault *fault)
 {
-    if (!check_purpose__verify(chain, X509_PURPOSE_SSL_CLIENT, fault) ||
+    if (!check_purpose__verify(chain, X509_PURPOSE_SSL_CLIENT, "make one with `gofer cert client`",
+                       fault) ||
         !check_names__verify(security, "", sk_X509_value(chain, 0), NULL, fault)) {
         return GB_ACCESS_NONE;
     }
@@ -71718,7 +71770,7 @@ bool gb_verify_certificate(const gb_security *security, X509 *leaf, STACK_OF(X50
 }
 
 #endif
-#line 184 "csrc/tls/verify.c"
+#line 185 "csrc/tls/verify.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/tls/without_tls.c"

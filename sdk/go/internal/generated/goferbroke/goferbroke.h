@@ -72,8 +72,8 @@ GB_EXTERN const gb_allocator *gb_allocator_default(void);
     X(GB_ECLOSED, -3, "the object is closed")                                                      \
     X(GB_EAGAIN, -4, "not ready yet; try again later or provide more input")                       \
     X(GB_ENAME, -5, "a name must be 1 to 255 bytes of UTF-8 without control characters")           \
-    X(GB_EGROUP, -6, "the key group is empty, too long or reserved")                               \
-    X(GB_EKEY_SIZE, -7, "the key exceeds its size limit")                                          \
+    X(GB_EGROUP, -6, "the key group is empty, too long or reserved (see MaxKeyGroupSize)")         \
+    X(GB_EKEY_SIZE, -7, "the key exceeds its size limit (MaxKeySize)")                             \
     X(GB_EVALUE_SIZE, -8, "the value exceeds its size limit")                                      \
     X(GB_EKEYS, -9,                                                                                \
       "key limit reached (MaxKeysPerParticipant); deleted keys count "                             \
