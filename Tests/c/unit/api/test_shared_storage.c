@@ -5,6 +5,7 @@
 #include <goferbroke/config.h>
 
 #include "platform/limits.h"
+#include "store/journal.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -143,6 +144,52 @@ GB_TEST(shared_storage, any_one_directory_restores_values_and_deletions)
 static bool has_passed(void *time_us)
 {
     return kit_now_us() > *(const uint64_t *)time_us;
+}
+
+/* Makes the file look as it does to a clock that is two hours ahead. */
+static void age_expiries(kit *k, const char *name)
+{
+    gb_test *t = k->t;
+    FILE *file = fopen(path_of(k, name).text, "r+b");
+    expect_not_null(file);
+    gb_journal_content content;
+    expect_ok(gb_journal_load(t->allocator, file, GB_JOURNAL_SHARED, 0, &content, NULL));
+    gb_buf out;
+    gb_buf_init(&out, t->allocator, GB_MIB);
+    for (size_t i = 0; i < content.count; i++) {
+        gb_journal_append_set(&out, content.deltas[i].record,
+                              content.deltas[i].expires_ms - 7200000);
+    }
+    expect_true(fseek(file, 0, SEEK_END) == 0 && fwrite(out.base, out.len, 1, file) == 1);
+    expect_int(fclose(file), 0);
+    gb_buf_deinit(&out);
+    gb_journal_content_deinit(t->allocator, &content);
+}
+
+static bool reports_clock(void *node)
+{
+    return shared_has_problem(node, "shared_clock_skew");
+}
+
+GB_TEST(shared_storage, a_restart_with_a_wrong_clock_expires_nothing_and_is_reported)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = join_stored(&k, "a", NULL);
+    gb_node *b = join_stored(&k, "b", a);
+    expect_ok(gb_node_set_shared_string(a, "test", "k", "v", 3600000));
+    shared_wait(&k, b, "k", "v");
+    expect_ok(gb_node_close(b));
+    age_expiries(&k, "b/shared");
+    b = open_stored(&k, "b", a);
+    expect_true(shared_has(b, "k", NULL));
+    expect_ok(gb_node_join(b));
+    shared_wait(&k, b, "k", "v");
+    kit_wait(&k, "the clock is reported", reports_clock, b);
+    expect_true(shared_has(a, "k", "v") && !reports_clock(a));
+    expect_ok(gb_node_close(b));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
 }
 
 GB_TEST(shared_storage, a_value_that_expired_during_a_stop_beats_an_older_one_after_a_rewrite)
