@@ -355,9 +355,11 @@ final class SharedChecker {
         let purged = process.knowledge.purged.map { (deletion: self.writes[$0.key - 1], seen: $0.value) }
         let later = purged.filter { $0.deletion.key == value.key && $0.deletion.rank > value.rank }
         guard later.contains(where: { $0.deletion.rank >= floor.rank }),
-            later.allSatisfy({ !$0.seen.contains(value.number) && !$0.deletion.predecessors.contains(value.number) })
+            later.allSatisfy({ !$0.seen.contains(value.number) })
         else { return false }
-        self.exempt(value, as: "concurrent_with_a_purged_deletion")
+        let isConcurrent = !later.contains { $0.deletion.predecessors.contains(value.number) }
+        guard isConcurrent || process.knowledge.wasIncomplete else { return false }
+        self.exempt(value, as: isConcurrent ? "concurrent_with_a_purged_deletion" : "shown_again_by_an_incomplete_node")
         return true
     }
 }

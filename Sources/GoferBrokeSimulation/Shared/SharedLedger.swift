@@ -61,6 +61,8 @@ struct SharedFloors {
 
 /// What a process knows, which a data directory passes on to the next one.
 struct SharedKnowledge {
+    /// Whether it began with a part of a table, which may have had a deletion without its marks.
+    var wasIncomplete = false
     /// No read may return less.
     var floors = SharedFloors()
     /// The writes that have been in its table.

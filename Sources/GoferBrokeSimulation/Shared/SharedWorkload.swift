@@ -87,7 +87,7 @@ final class SharedWorkload {
             self.simulation.tell { "\(place.name) gets an earlier state of its directory" }
         }
         if let damaged = self.damagedDirectory(of: place, from: backups.last?.directory ?? SharedDirectory()) {
-            backups.append((damaged, SharedKnowledge()))
+            backups.append((damaged, SharedKnowledge(wasIncomplete: true)))
             self.backups[place.name] = backups
         }
         place.shared.directory = backups.last?.directory ?? SharedDirectory()
