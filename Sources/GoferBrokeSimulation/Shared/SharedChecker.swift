@@ -265,7 +265,7 @@ final class SharedChecker {
             self.report(.undeletion, at: process, "shows \(got), which had expired")
         }
         // A get hides an expired value before the engine's timer reports it.
-        if got !== watched, got != nil || watched?.mayBeGone(at: self.simulation.now) != true {
+        if got !== watched, got != nil || watched.map({ $0.mayBeGone(at: self.simulation.now) || self.isHidden($0, at: process) }) != true {
             self.report(
                 .watch,
                 at: process,

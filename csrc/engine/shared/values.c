@@ -291,8 +291,7 @@ static gb_err mark_loser(gb_engine *e, const gb_write *loser, const gb_write *wi
     bool is_sure = (loser->id.process & GB_PROCESS_BELOW_PURGE) == 0 ||
                    (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
                    ((winner->id.process & GB_PROCESS_BELOW_PURGE) != 0 &&
-                    winner->stamp <= earlier(gb_values_of(e)->purged_until,
-                                             gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX));
+                    winner->stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX);
     return is_sure ? gb_marks_add(e, loser->id) : GB_OK;
 }
 
