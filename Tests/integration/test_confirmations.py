@@ -148,13 +148,13 @@ class LeaveTests(SharedCase):
 class DoctorTests(SharedCase):
     def test_it_mentions_values_that_no_member_stores(self):
         a, _ = self.place.cluster(2)
-        self.assertEqual(a.ask("doctor", "--json").json["notes"], [])
+        self.assertNotIn("notes", a.ask("doctor", "--json").json)
         self.shared(a, "set", "g", "k", "v", "--wait", "all")
         done = a.ask("doctor")
         self.assert_exit(done, 0)
         self.assertRegex(done.output, "(?s)NOTE shared_not_stored: n1, n2.*is healthy")
         self.expect_values(self.place.join("n3", a, arguments=self.directory("n3")), {"k": "v"})
-        self.assertEqual(a.ask("doctor", "--json").json["notes"], [])
+        self.assertNotIn("notes", a.ask("doctor", "--json").json)
 
 
 @unittest.skipUnless(SHARED_VALUES_GOFER, "SHARED_VALUES_GOFER does not name the gofer of release 0.3")
@@ -168,7 +168,7 @@ class ReleasedTests(SharedCase):
             self.assertEqual(count_of(new, *kind), 70)
         self.assert_exit(old.ask("shared", "delete", "g", "--all"), 1, "older release")
         for node in (old, new):
-            self.assertEqual(node.ask("doctor", "--json").json["notes"], [])
+            self.assertNotIn("notes", node.ask("doctor", "--json").json)
         self.shared(new, "delete", "g", "--all", "--wait", "1")
         self.assertEqual(self.values(old), {})
         self.assertEqual(old.ask("leave", "--json").json, {"node": "old", "leaving": True, "outcome": "unknown"})

@@ -46,7 +46,7 @@ struct DoctorCommand: ParsableCommand {
             checked: survey.reports.count,
             notChecked: survey.unsupported,
             findings: diagnosis.findings,
-            notes: diagnosis.notes
+            notes: diagnosis.notes.isEmpty ? nil : diagnosis.notes
         )
         try self.client.print(try ClientJSON.encode(result), result.text)
         let critical = result.findings.filter { $0.severity == .critical }.map(\.code)
@@ -63,7 +63,7 @@ struct DoctorResult: Encodable {
     var checked: Int
     var notChecked: [NoReplyAnswer]
     var findings: [Finding]
-    var notes: [Finding] = []
+    var notes: [Finding]?
 
     private enum CodingKeys: String, CodingKey {
         case cluster, checked, findings, notes
@@ -72,7 +72,7 @@ struct DoctorResult: Encodable {
 
     func text(for terminal: Terminal) -> String {
         var text = ""
-        for finding in self.findings + self.notes {
+        for finding in self.findings + (self.notes ?? []) {
             text += terminal.styled(finding.severity.rawValue.uppercased(), finding.severity == .critical ? .bad : .doubtful)
             text += " \(finding.code): \(SurveyText.names(finding.nodes))".shown() + "\n"
             var lines = [finding.summary] + finding.details.prefix(Self.detailCountMax).map { "- \($0)" }
