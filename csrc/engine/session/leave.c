@@ -254,10 +254,10 @@ static bool may_be_cut_off(const gb_engine *e)
 }
 
 /* The host cannot answer a client once the engine has stopped, so the BYE carries the outcome. */
-static void report_to_clients(gb_engine *e, const gb_event *left)
+static void report_to_clients(gb_engine *e, const gb_event *left, bool loses_data)
 {
     const char *text = left->count > 0 ? "left confirmed" : "left alone";
-    text = (left->flags & GB_LEFT_UNDELIVERED) != 0 ? "left unconfirmed" : text;
+    text = loses_data || (left->flags & GB_LEFT_UNDELIVERED) != 0 ? "left unconfirmed" : text;
     ENGINE_EACH_LINK(e, link)
     {
         if (link->role == GB_ROLE_CLIENT && link->state == LINK_OPEN) {
@@ -289,11 +289,13 @@ gb_time_us leave_check(gb_engine *e)
     }
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
-    is_undelivered = is_undelivered ||
-                     (acknowledged == 0 && (may_be_cut_off(e) || gb_last_holder_loses_data(e)));
+    /* A program that stops its whole cluster in order must get no error, unless it opts in. */
+    bool loses_data = acknowledged == 0 && gb_last_holder_loses_data(e);
+    is_undelivered = is_undelivered || (acknowledged == 0 && may_be_cut_off(e)) ||
+                     (loses_data && e->sync.awaits_former);
     event.flags = is_undelivered ? GB_LEFT_UNDELIVERED : 0;
     effect_notify(e, &event);
-    report_to_clients(e, &event);
+    report_to_clients(e, &event, loses_data);
     engine_stop(e);
     return GB_NO_TIME;
 }

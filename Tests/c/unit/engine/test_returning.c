@@ -143,10 +143,11 @@ GB_TEST(returning, the_last_holders_hand_over_to_a_restarted_seed)
 
 GB_TEST(returning, a_leave_is_undelivered_if_data_ends_with_it)
 {
-    enum { NO_DATA, ON_DISK, SEED_DOWN, SEED_SILENT, CONFIG, CASE_COUNT };
+    enum { NO_DATA, EMBEDDED, ON_DISK, SEED_DOWN, SEED_SILENT, CONFIG, CASE_COUNT };
     for (int kind = 0; kind < CASE_COUNT; kind++) {
         world *w = open_world(t, 2);
         form(w, 0, 1, kind == NO_DATA || kind == CONFIG ? NULL : "lost");
+        w->nodes[1].join_flags = kind == EMBEDDED ? 0 : GB_JOIN_AWAITS_FORMER_MEMBERS;
         start(w, 1, 0, kind == ON_DISK ? &(directory){0} : NULL);
         world_run(w, WORLD_S);
         if (kind == CONFIG) {
