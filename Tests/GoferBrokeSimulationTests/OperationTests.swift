@@ -120,8 +120,8 @@ import Testing
         )
         let outcome = scenario.run()
         #expect(outcome.violations == [])
-        // SharedSwarmTests runs the other two.
-        let kinds = Set(ClusterOperation.Kind.allCases).subtracting([.forget, .coldStart])
+        // SharedSwarmTests and the regressions of shared values run the others.
+        let kinds = Set(ClusterOperation.Kind.allCases).subtracting([.forget, .coldStart, .sick])
         #expect(outcome.operations.keys.count { $0.hasPrefix("operation_") } == kinds.count)
         for premise in ["leaves", "returns", "expiries", "restored_values", "synced_members", "synced_configurations"] {
             #expect(outcome.operations["checked_\(premise)"] != nil, "\(premise)")
