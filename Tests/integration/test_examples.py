@@ -274,6 +274,7 @@ class KitTests(Case):
 
         def start(port):
             node = self.place.run([os.path.join(SWIFT_EXAMPLES, "Counter"), self.place.folder, port, *nodes], stdin=subprocess.PIPE)
+            node.expect("node listens")  # the next node would warn of a seed that refuses
             nodes[port] = node
             if len(nodes) > 1:
                 moved = time.monotonic() + 1.5
