@@ -53,13 +53,18 @@ make_corpora() {
         is_in { print > (folder "/" number) }' docs/CONFIGURATION.md
 }
 
-# All programs, two at a time.
-stage_fuzz() {
-    local status=0 name names good=0 bad=0
+# Builds ahead for the fuzz stage, whose time limits do not allow an idle lane.
+stage_fuzz-build() {
     # The measured stack depth varies with the stack's random address, so it would make runs with the same seed differ.
     configure fuzz -DGB_FUZZ=ON -DGB_SANITIZE=address,undefined -DBUILD_TESTING=OFF \
         -DCMAKE_C_FLAGS=-fno-sanitize-coverage=stack-depth && cmake --build "$c_scratch/fuzz" || return 1
-    build_fuzz_configuration || return 1
+    build_fuzz_configuration
+}
+
+# All programs, two at a time.
+stage_fuzz() {
+    local status=0 name names good=0 bad=0
+    has_passed fuzz-build || stage_fuzz-build || return 1
     names="configuration $(cd Tests/c/fuzz && printf '%s\n' fuzz_*.c | sed 's/^fuzz_//; s/\.c$//')"
     corpora=$(mktemp -d)
     make_corpora "$names" || return 1
