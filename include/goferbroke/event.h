@@ -122,8 +122,9 @@ enum {
 /* gb_event.flags of GB_EVENT_LEFT. No member that stays confirmed within leave_timeout_us that it
  * has the leave and all of this node's changes, and one may be running: it is alive or suspect, or
  * the last member to go fell silent. One confirmation is enough, because that member passes them
- * on. It is also set if this node was the last holder of shared values that are not on disk, or of
- * a changed cluster configuration that it could not hand to a seed. */
+ * on. With GB_JOIN_AWAITS_FORMER_MEMBERS, it is also set if this node was the last holder of shared
+ * values that are not on disk, or of a changed cluster configuration that it could not hand to a
+ * seed. */
 #define GB_LEFT_UNDELIVERED 0x01u
 
 /* gb_event.flags of GB_EVENT_REFUSED */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who sent a call.
+// The sender of a call.
 
 /// The origin of a request, query or user event.
 public struct CallSender: Sendable, Hashable {

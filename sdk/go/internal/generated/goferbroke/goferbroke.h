@@ -888,6 +888,7 @@ enum {
 
 
 
+
 #define GB_LEFT_UNDELIVERED 0x01u
 
 
