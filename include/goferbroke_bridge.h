@@ -7,6 +7,7 @@
 #include <goferbroke/message.h>
 #include <goferbroke/monitoring.h>
 #include <goferbroke/security.h>
+#include <goferbroke_catalog.h>
 
 /* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns
  * true if it did; the event is then not queued. It must not wait or run application code.
@@ -40,6 +41,10 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
  * gb_node_set_tag and gb_node_delete_tag. */
 gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
                              const gb_tag *deletes, size_t delete_count);
+
+/* As gb_catalog_change and gb_catalog_visit_drains. They wait for the loop, where `visit` runs. */
+gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
+gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
 
 #define GB_BRIDGE_CLUSTER_ID_SIZE 17
 /* Writes the id of an unnamed cluster as 16 hexadecimal digits. It is as recent as the statistics.

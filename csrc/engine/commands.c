@@ -241,6 +241,7 @@ void gb_engine_drain(gb_engine *e, gb_time_us now)
         e->drain.is_draining = true;
         e->drain.deadline = e->now + e->settings.leave_timeout_us;
         gb_last_holder_dial_seeds(e);
+        (void)gb_catalog_change(e, now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
     }
 }
 
@@ -272,6 +273,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
         gb_cluster_config_hand_over(e);
     }
     gb_values_hand_over(e);
+    gb_catalog_hand_over(e);
     e->is_leaving = true;
     e->join.is_joining = false;
     /* After a drain that took all the time, the others must still hear of the leave. */

@@ -4,9 +4,9 @@
 #define GB_ENGINE_DRIVER_H
 
 #include "codec/cluster_ids.h"
+#include "engine/catalog/catalog.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/reserved.h"
-#include "engine/membership/tags.h"
 #include "engine/traversal/tunnel.h"
 
 /* Without an authorizer, every peer is accepted. */

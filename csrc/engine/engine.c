@@ -5,6 +5,7 @@
 
 #include <goferbroke/traversal.h>
 
+#include "engine/catalog/catalog.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -75,7 +76,8 @@ static bool is_unsettled(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || (e->config != NULL && e->config->is_dirty) ||
+    return e->table.has_doomed || e->catalog.is_dirty ||
+           (e->config != NULL && e->config->is_dirty) ||
            (e->shared.is_used && gb_values_are_dirty(e));
 }
 
@@ -226,6 +228,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS |
                   (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
+    e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
     e->settings = options->settings;
@@ -292,6 +295,7 @@ void gb_engine_close(gb_engine *e)
     }
     gb_cluster_config_close(e);
     gb_values_close(e);
+    gb_catalog_close(e);
     probe_deinit(e);
     join_deinit(e);
     effects_deinit(e);
@@ -497,6 +501,7 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     at = earlier(at, e->leave_deadline);
     at = earlier(at, e->next_due);
     at = earlier(at, e->calls.due_at);
+    at = earlier(at, e->catalog.due_at);
     return at;
 }
 
@@ -522,6 +527,9 @@ static void flush_work(gb_engine *e)
     }
     if (e->rings.has_seen_zone) {
         zones_work(e);
+    }
+    if (e->catalog.is_dirty || e->now >= e->catalog.due_at) {
+        gb_catalog_work(e);
     }
     gossip_round(e); /* tau may change with it, and with the next */
     gb_time_us at = flow_judge(e);

@@ -253,6 +253,7 @@ struct gb_node {
     _Atomic uint32_t given_value_size_max;
     _Atomic uint64_t leave_timeout_us; /* for gb_node_stop */
     bool owns_loop;                    /* set by gb_node_start: closing the node closes its loop */
+    _Atomic uint64_t pick_count;
     gb_epoch epoch;
     _Atomic(gb_members *) members;
     _Atomic(struct gb_config_snapshot *) config; /* NULL until the first GB_EVENT_CONFIG */

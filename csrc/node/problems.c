@@ -238,6 +238,14 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (gb_engine_take_foreign_peer(node->engine, peer)) {
         gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, peer, peer);
     }
+    char mistakes[400];
+    if (gb_catalog_take_mistakes(node->engine, mistakes, sizeof mistakes)) {
+        if (mistakes[0] != '\0') {
+            gb_problems_observe(&node->problems, GB_PROBLEM_SERVICE_TAG_INVALID, "", mistakes);
+        } else {
+            gb_problems_resolve(&node->problems, GB_PROBLEM_SERVICE_TAG_INVALID, "");
+        }
+    }
     if (checks->are_addresses_due) {
         check_own_addresses(node);
     }

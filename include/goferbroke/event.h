@@ -100,6 +100,8 @@ enum {
                              is NULL if the key was not set. `record` is NULL if the key was deleted
                              so long ago that the deletion is purged. After GB_EVENT_LAGGED, list
                              the values again */
+    /* --- the service catalog (services.h) --- */
+    GB_EVENT_SERVICE = 67, /* text (the service): its instances have changed; list them again */
     /* --- problems (monitoring.h) --- */
     GB_EVENT_PROBLEM = 70, /* name (its code), text (message), payload (detail), context (advice),
                               reason (GB_SEVERITY_…), flags (GB_PROBLEM_…): a problem has begun or

@@ -37,6 +37,7 @@
 #include "goferbroke/messaging.h"
 #include "goferbroke/cluster_config.h"
 #include "goferbroke/shared.h"
+#include "goferbroke/services.h"
 
 /* Layer 4, detector. */
 #include "goferbroke/detector.h"

@@ -26,6 +26,7 @@
 #include <goferbroke/messaging.h>
 #include <goferbroke/network.h>
 #include <goferbroke/security.h>
+#include <goferbroke/services.h>
 #include <goferbroke/shared.h>
 
 #ifdef __cplusplus

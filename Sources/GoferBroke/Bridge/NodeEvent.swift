@@ -29,6 +29,8 @@ package enum NodeEvent: Sendable {
     case delta(DeltaNews)
     /// A shared value was set, was deleted or has expired.
     case shared(SharedName)
+    /// The instances of this service have changed.
+    case service(String)
     case lagged(Int)
     case load(GossipLoad)
     case limit(GoferBrokeError, participant: String?)
@@ -123,6 +125,7 @@ extension NodeEvent {
         case GB_EVENT_SHARED:
             guard let changed = SharedName(event) else { return nil }
             self = .shared(changed)
+        case GB_EVENT_SERVICE: self = .service(event.text.text)
         case GB_EVENT_LAGGED:
             self = .lagged(Int(clamping: event.count))
         case GB_EVENT_PACING:

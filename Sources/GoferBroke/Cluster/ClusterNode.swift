@@ -18,6 +18,8 @@ public protocol ClusterNode: Sendable {
     var runtime: (any NodeRuntime)? { get }
     /// The values that belong to the cluster. The default throws `notSupported`. A type that wraps a node returns that node's.
     var shared: SharedValues { get }
+    /// The cluster's service instances. The default throws `notSupported`. A type that wraps a node returns that node's.
+    var catalog: ServiceCatalog { get }
     /// Sets an own value given as bytes of a wire type. As ``GossipNode/set(group:key:type:bytes:expiresAfter:)``.
     func set(
         group: DeltaLabel,
@@ -83,6 +85,11 @@ extension ClusterNode {
 extension ClusterNode {
     /// The members that the filter selects, in the order of ``members``. This node is included if it matches.
     public func members(matching filter: MemberFilter) -> [Member] {
-        self.members.filter(filter.matches)
+        var filter = filter
+        if let service = filter.service.take() {
+            let names = Set(self.services(named: service).filter(\.health.isOffered).map(\.node))
+            filter.names = filter.names?.intersection(names) ?? names
+        }
+        return self.members.filter(filter.matches)
     }
 }

@@ -40,7 +40,8 @@ public struct MemberFilter: Sendable, Hashable {
         return filter
     }
 
-    /// Whether the filter selects this member.
+    /// Whether the filter selects this member. It knows only the instances in ``Member/services``;
+    /// ``ClusterNode/members(matching:)`` asks the catalog.
     public func matches(_ member: Member) -> Bool {
         (self.statuses?.contains(member.status) ?? (member.status <= .suspect))
             && (self.names?.contains(member.name) ?? true)

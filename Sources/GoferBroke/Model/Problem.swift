@@ -74,6 +74,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let sharedClockSkew = Self(rawValue: "shared_clock_skew")
         /// The shared values have reached 90% of `Cluster.MaxSharedKeys` or `Cluster.MaxSharedSize`.
         public static let sharedNearLimit = Self(rawValue: "shared_near_limit")
+        /// A tag of this node looks like a service, but describes no instance.
+        public static let serviceTagInvalid = Self(rawValue: "service_tag_invalid")
         /// The node keeps shared values that were deleted or replaced, because an unreachable member may have their replacements.
         public static let sharedValuesOutdated = Self(rawValue: "shared_values_outdated")
     }

@@ -46,6 +46,7 @@ public final class GossipNode: Service {
     let handle: NodeHandle
     let callBackend: NodeCallBackend
     let hub = Hub()
+    package let serviceWatches = ServiceWatches()
     let spawned = SpawnedTasks()
     let leaveHooks = LeaveHooks()
     let detector: DetectorBox
@@ -252,6 +253,8 @@ public final class GossipNode: Service {
 
     func beginLeave() {
         self.lifetime.beginLeave()
+        // Callers must turn away while the hooks finish their work. In a task, because the leave must not wait for a loop that hangs.
+        if self.revision(ofService: nil) > 0 { Task { [handle = self.handle] in try? handle.apply(.leave) } }
         self.leaveHooks.run(on: self.processRuntime, timeout: self.lifetime.leaveTimeout) { [weak self] in self?.leaveNow() }
     }
 
@@ -290,6 +293,7 @@ public final class GossipNode: Service {
                 )
             }
             self.hub.finish()
+            self.serviceWatches.finish()
             self.logTap.finish()
             self.metrics.stop()
             let error = end.error(operation: "use the node")

@@ -68,6 +68,7 @@ final class ClusterHost {
         /// That of the present process, made on first use.
         var messenger: Messenger?
         var leaveHooks = LeaveHooks()
+        var serviceWatches = ServiceWatches()
         /// What waits until the process can run, apart from the calls of its handlers.
         var work: [ClusterWork] = []
         var makeHandlers: @Sendable () -> [any GossipHandler]
@@ -230,8 +231,11 @@ final class ClusterHost {
         self.nodes[Int(place.slot)].problems = ReportedProblems()
         let hooks = self.nodes[Int(place.slot)].leaveHooks
         self.nodes[Int(place.slot)].leaveHooks = LeaveHooks()
+        let watches = self.nodes[Int(place.slot)].serviceWatches
+        self.nodes[Int(place.slot)].serviceWatches = ServiceWatches()
         self.endings.append { [process = place.process, messenger = self.nodes[Int(place.slot)].messenger.take()] core in
             hooks.clear()
+            watches.finish()
             // In this order, so that open calls end with `closed` and not with `cancelled`.
             messenger?.stop()
             core.scheduler.abandon(process)
@@ -353,6 +357,7 @@ final class ClusterHost {
                 }
             }
         case .sharedChanged(let name): place.shared.note(name)
+        case .serviceChanged(let name): self.nodes[Int(place.slot)].serviceWatches.note(name)
         case .offerValues(let owner):
             self.offer(at: place) { handler in
                 for delta in self.list(handler.group, of: [owner], at: place) {
@@ -362,6 +367,7 @@ final class ClusterHost {
         case .forgetValues(let owner): self.offer(at: place) { $0.inbox.forget(owner, lane: .user) }
         case .lagged(let count):
             self.offer(at: place) { $0.inbox.lag() }
+            self.nodes[Int(place.slot)].serviceWatches.note(nil)
             self.note(.lagged(count), at: place)
         case .configurationDiffers, .configurationSettled: break  // A simulated node has no log, and no caller waits for it to settle.
         case .detect, .resynchroniseDetector, .applySettings, .housekeeping: break

@@ -58,7 +58,7 @@ extension SimulatedNode: SharedBackend {
     }
 
     /// Runs `body` with the engine and the clock of the process `life`, or of the present one.
-    private func read<Result: Sendable>(
+    func read<Result: Sendable>(
         _ operation: String,
         life: UInt32?,
         _ body: @Sendable (EngineHandle, UInt64) throws(GoferBrokeError) -> Result

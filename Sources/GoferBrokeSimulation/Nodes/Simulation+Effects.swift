@@ -96,7 +96,7 @@ extension Simulation {
             self.saveShared(at: place)
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
-        case .shared, .problem, .call, .configuration: break
+        case .shared, .service, .problem, .call, .configuration: break
         }
     }
 
@@ -119,7 +119,8 @@ extension Simulation {
                 self.checkStamps([event], at: place)
                 self.onCommand?(place, command)
             case .housekeeping: self.carryOut(place.logic.handle(localHealth: place.detector.localHealth), at: place, engine)
-            case .emit, .memberChanged, .deltaChanged, .sharedChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
+            case .emit, .memberChanged, .deltaChanged, .sharedChanged, .serviceChanged, .offerValues, .forgetValues, .lagged,
+                .configurationDiffers,
                 .configurationSettled:
                 self.onCommand?(place, command)
             }

@@ -355,6 +355,17 @@ struct gb_engine {
         gb_shared_limits own_limits;
     } shared;
 
+    /* catalog/ */
+    struct {
+        _Atomic(struct gb_catalog *) state; /* NULL until the first service */
+        struct gb_catalog_marks *marks;     /* likewise */
+        gb_time_us due_at;
+        gb_time_us former_until; /* instances of a former generation may be listed until then */
+        bool is_dirty;
+        bool has_records; /* an instance was announced, so system lanes are pushed */
+        bool are_tags_unchecked;
+    } catalog;
+
     /* session/stalls.c */
     gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];
 

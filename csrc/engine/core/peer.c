@@ -4,6 +4,7 @@
 
 #include "engine/core/addresses.h"
 #include "engine/core/base.h"
+#include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
@@ -92,6 +93,7 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
     gb_member member;
     peer_fill_member(e, peer, &member);
     engine_look_at_calls(e);
+    gb_catalog_mark(e, peer->slot, change == GB_CHANGE_FORGOTTEN);
     if (change == GB_CHANGE_FORGOTTEN) {
         member.flags &=
             ~GB_MEMBER_AWAITS_RECORD; /* none will come, and the application must hear */

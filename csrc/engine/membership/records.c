@@ -2,11 +2,12 @@
 /* records.c: reacting to changed records of the cluster map. */
 #include "engine/membership/records.h"
 
-#include <goferbroke/messaging.h>
+#include <goferbroke/services.h>
 
 #include "codec/hello.h"
 #include "engine/core/addresses.h"
 #include "engine/core/base.h"
+#include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
@@ -154,6 +155,17 @@ static void on_cluster_ids(gb_engine *e, const gb_record *record)
     }
 }
 
+static void on_service_record(gb_engine *e, const gb_participant *p, gb_lane lane,
+                              const gb_record *named, bool is_gone)
+{
+    const gb_record *left =
+        is_gone ? gb_map_get(p, lane, gb_record_group(named), gb_record_key(named)) : NULL;
+    e->catalog.is_dirty = true;
+    e->catalog.has_records |= lane == GB_LANE_SYSTEM;
+    e->catalog.are_tags_unchecked |= lane == GB_LANE_MEMBERSHIP && p->is_self;
+    gb_catalog_mark(e, p->slot, is_gone && (left == NULL || !gb_record_is_tombstone(left)));
+}
+
 void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
                     const gb_record *before, const gb_record *after)
 {
@@ -166,6 +178,12 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
         if (lane == GB_LANE_SYSTEM && e->shared.is_kept &&
             gb_is_shared_group(gb_record_group(after != NULL ? after : before))) {
             gb_values_note(e, participant, before, after);
+            return;
+        }
+        if (lane == GB_LANE_SYSTEM &&
+            gb_slice_equal(gb_record_group(after != NULL ? after : before),
+                           gb_slice_from_str(GB_GROUP_INSTANCES))) {
+            on_service_record(e, participant, lane, after != NULL ? after : before, after == NULL);
             return;
         }
         if (!is_watched(e, lane, after != NULL ? after : before)) {
@@ -191,6 +209,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     }
     const gb_record *named = after != NULL ? after : before;
     gb_slice group = gb_record_group(named);
+    gb_catalog_mark(e, peer->slot, false);
     if (gb_slice_equal(group, gb_slice_from_str("node"))) {
         if (!gb_slice_equal(gb_record_key(named), gb_slice_from_str("self"))) {
             return;
@@ -210,5 +229,8 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     } else if (gb_slice_equal(group, gb_slice_from_str(GB_GROUP_TAGS))) {
         zones_note_tag(e, peer, gb_record_key(named));
         on_tag(e, peer);
+        if (gb_has_service_prefix(gb_record_key(named))) {
+            on_service_record(e, participant, lane, named, after == NULL);
+        }
     }
 }

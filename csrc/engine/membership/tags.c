@@ -67,7 +67,7 @@ static gb_err begin_change(gb_engine *e, gb_time_us now)
     return e->is_stopped || e->is_leaving ? GB_ECLOSED : self_publish_kept(e);
 }
 
-gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
+gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
 {
     gb_err err = GB_OK;
     for (size_t i = 0; err == GB_OK && i < changes->set_count; i++) {
@@ -88,16 +88,4 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
         }
     }
     return err;
-}
-
-gb_err gb_engine_set_tag(gb_engine *e, gb_time_us now, gb_slice key, gb_slice value)
-{
-    const gb_tag tag = {.key = key, .value = value};
-    return gb_engine_change_tags(e, now, &(gb_tag_changes){.sets = &tag, .set_count = 1});
-}
-
-gb_err gb_engine_delete_tag(gb_engine *e, gb_time_us now, gb_slice key)
-{
-    const gb_tag tag = {.key = key};
-    return gb_engine_change_tags(e, now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
 }

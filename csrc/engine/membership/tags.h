@@ -15,6 +15,6 @@ typedef struct gb_tag_changes {
 
 /* Errors: as gb_engine_set_tag and gb_engine_delete_tag. Only GB_ENOMEM can leave some of the
  * changes made. */
-gb_err gb_engine_change_tags(gb_engine *engine, gb_time_us now, const gb_tag_changes *changes);
+gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/inbound.h"
 
+#include "engine/catalog/catalog.h"
 #include "engine/core/effects.h"
 #include "engine/core/reserved.h"
 #include "engine/messaging/channel.h"
@@ -270,6 +271,11 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
     /* A running handler may still call its own node. */
     if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
         return GB_ENO_HANDLER;
+    }
+    if (in->kind == GB_CALL_REQUEST &&
+        gb_slice_equal(message->topic, gb_slice_from_str(GB_TOPIC_DRAIN)) &&
+        find_topic(m, message->topic) == NULL) {
+        return gb_catalog_answer_drain(e, message->tail);
     }
     if (in->kind != GB_CALL_RECEIPT && find_topic(m, message->topic) == NULL &&
         find_topic(m, gb_slice_from_str(GB_TOPIC_ANY)) == NULL) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/sync.h"
 
+#include "engine/catalog/catalog.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/handover.h"
 #include "engine/shared/completeness.h"
@@ -220,6 +221,9 @@ bool sync_check(gb_engine *e)
 {
     if (e->sync.is_synced) {
         return true;
+    }
+    if (e->catalog.is_dirty) {
+        gb_catalog_work(e); /* a synced node must list what it has received */
     }
     bool is_caught_up = has_caught_up(e);
     atomic_store_explicit(&e->shared.is_synced, is_caught_up, memory_order_release);

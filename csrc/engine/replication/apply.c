@@ -3,6 +3,7 @@
 #include "engine/replication/apply.h"
 
 #include "engine/core/base.h"
+#include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
@@ -121,6 +122,9 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         link->is_parent = true;
     }
     push_changed(e, p, lane, result->version_before, link);
+    if (lane == GB_LANE_SYSTEM && e->now < e->catalog.former_until) {
+        gb_catalog_mark(e, p->slot, false); /* the map reports no deletion of an unknown key */
+    }
     if (lane == GB_LANE_MEMBERSHIP && result->version_before > 0) {
         /* A mark that comes with a member's first record is an old one. */
         trace_note(e, p, result->version_before, link, (deltas->flags & GB_DELTAS_PULLED) != 0);

@@ -12,10 +12,11 @@
 
 /* A lane of our own has changed. */
 void push_own(gb_engine *e, gb_lane lane);
-/* System facts are not worth a message each, so their lane is pushed only for shared values. */
+/* System facts are not worth a message each, so their lane is pushed only for shared values and
+ * service instances. */
 static inline bool lane_uses_trees(const gb_engine *e, gb_lane lane)
 {
-    return lane != GB_LANE_SYSTEM || e->shared.is_used;
+    return lane != GB_LANE_SYSTEM || e->shared.is_used || e->catalog.has_records;
 }
 static inline bool lane_is_pushed(const gb_engine *e, gb_lane lane)
 {

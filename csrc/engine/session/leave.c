@@ -16,6 +16,7 @@
 #include "engine/membership/own_accusations.h"
 #include "engine/overlay/dial.h"
 #include "engine/replication/digest_out.h"
+#include "engine/replication/push.h"
 #include "engine/replication/send_queue.h"
 #include "engine/session/last_holder.h"
 #include "engine/session/lifecycle.h"
@@ -112,7 +113,8 @@ static bool queue_participant(gb_engine *e, gb_link *link, const gb_participant 
 {
     bool is_any = queue_lane(e, link, p, GB_LANE_MEMBERSHIP);
     is_any = queue_lane(e, link, p, GB_LANE_CONFIG) || is_any;
-    is_any = (e->shared.is_used && queue_lane(e, link, p, GB_LANE_SYSTEM)) || is_any;
+    is_any =
+        (lane_uses_trees(e, GB_LANE_SYSTEM) && queue_lane(e, link, p, GB_LANE_SYSTEM)) || is_any;
     return queue_lane(e, link, p, GB_LANE_USER) || is_any;
 }
 

@@ -4,6 +4,7 @@
 
 #include "codec/frame.h"
 #include "engine/core/base.h"
+#include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
@@ -268,6 +269,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     if (!e->own.is_introduced && self_introduce(e) != GB_OK) {
         link_doom(link, GB_CLOSE_BY_US);
     }
+    gb_catalog_mark(e, peer->slot, false); /* the link may show that it runs on this host */
     gb_link *old = peer->link;
     link->state = LINK_OPEN;
     gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);

@@ -99,6 +99,14 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "the file \"shared\"",
             .quiet_us = SECONDS(3600),
         },
+    [GB_PROBLEM_SERVICE_TAG_INVALID] =
+        {
+            .code = "service_tag_invalid",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a tag looks like a service, but describes no instance",
+            .advice = "write it as service.NAME=PORT, or delete it and announce an instance, which "
+                      "may have its own address",
+        },
     [GB_PROBLEM_SHARED_CLOCK_SKEW] =
         {
             .code = "shared_clock_skew",

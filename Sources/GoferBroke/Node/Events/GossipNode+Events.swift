@@ -66,7 +66,7 @@ extension GossipNode: NodeEventSink {
         case .refused(let refused): self.log(refused)
         case .securityReloaded(let error): self.onSecurityReload(error)
         case .problem(let change): change.log(to: self.logger)
-        case .member, .delta, .shared, .fact, .call, .configuration: break
+        case .member, .delta, .shared, .service, .fact, .call, .configuration: break
         }
     }
 }

@@ -63,7 +63,8 @@ final class LogicRunner: Sendable {
         case .configurationEvent(let event):
             // Sent under the lock, so that consumers see changes from different threads in the order in which they took effect.
             self.hub.tell(GossipEvent(event))
-        case .emit, .memberChanged, .deltaChanged, .sharedChanged, .offerValues, .forgetValues, .lagged, .configurationDiffers,
+        case .emit, .memberChanged, .deltaChanged, .sharedChanged, .serviceChanged, .offerValues, .forgetValues, .lagged,
+            .configurationDiffers,
             .configurationSettled, .housekeeping:
             break
         }

@@ -25,6 +25,8 @@ package enum NodeCommand: Sendable {
     case deltaChanged(DeltaNews)
     /// Report a change of a shared value to the consumers that watch it.
     case sharedChanged(SharedName)
+    /// Wake the readers of this service.
+    case serviceChanged(String)
     /// Offer a member's current values to the consumers that watch them.
     case offerValues(owner: String)
     /// Remove a member's values from the consumers' state.

@@ -47,6 +47,7 @@ package struct NodeLogic: Sendable {
             }
         case .delta(let news): self.commands.append(.deltaChanged(news))
         case .shared(let name): self.commands.append(.sharedChanged(name))
+        case .service(let name): self.commands.append(.serviceChanged(name))
         case .member(let member, let news, let time): self.onMember(member, news, time: time)
         case .joined(let memberCount, _):
             // A node that starts a cluster is settled at once, and its application may rely on that when it hears of the join.

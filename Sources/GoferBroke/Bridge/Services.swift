@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: Apache-2.0
+// The service catalog (services.h) as Swift values, for a node and for a bare engine.
+
+internal import CGoferBroke
+
+private typealias InstanceVisitor = @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_instance>?) -> Bool
+
+extension gb_slice {
+    fileprivate var textIfAny: String? { self.len > 0 ? self.text : nil }
+}
+
+extension CStringPool {
+    fileprivate func slice(_ text: String?) -> gb_slice {
+        gb_slice(base: self.copy(text?.slice ?? []), len: text?.utf8.count ?? 0)
+    }
+}
+
+extension ServiceInstance.Health {
+    fileprivate init(core: UInt8) {
+        self.init(rawValue: String(cString: gb_health_name(core)))
+    }
+
+    /// The core refuses the number of an unknown word.
+    fileprivate var core: UInt8 { (0...UInt8(GB_HEALTH_UNREACHABLE)).first { Self(core: $0) == self } ?? .max }
+}
+
+extension ServiceInstance {
+    package static let countMax = Int(GB_INSTANCES_MAX)
+    /// The topic on which the core of any member takes drains.
+    package static let drainTopic = GB_TOPIC_DRAIN
+
+    private init(_ core: gb_instance) {
+        let health = Health(core: core.health)
+        self.init(service: core.service.text, node: core.node.text, host: core.host.textIfAny, port: core.port, health: health)
+        (self.id, self.output, self.revision) = (core.id.text, core.output.text, core.revision)
+        (self.address, self.otherHost, self.zone) = (core.address.textIfAny, core.other_host.textIfAny, core.zone.textIfAny)
+        (self.weight, self.warningWeight, self.flags) = (core.weight, core.warning_weight, Flags(rawValue: core.flags))
+        self.tags = UnsafeBufferPointer(start: core.tags, count: Int(core.tag_count)).map { $0.text }
+        for pair in UnsafeBufferPointer(start: core.metadata, count: Int(core.metadata_count)) {
+            self.metadata[pair.key.text] = pair.value.text
+        }
+        self.checks = UnsafeBufferPointer(start: core.checks, count: Int(core.check_count)).map { core in
+            var check = Check(id: core.id.text, health: Health(core: core.health), grace: .milliseconds(core.grace_ms))
+            (check.name, check.kind, check.output) = (core.name.text, core.kind.text, core.output.text)
+            check.timeToLive = core.ttl_ms == 0 ? nil : .milliseconds(core.ttl_ms)
+            return check
+        }
+    }
+
+    private static func collect(
+        _ service: String,
+        _ list: (gb_slice, InstanceVisitor, UnsafeMutableRawPointer) -> gb_err
+    ) -> (instances: [ServiceInstance], err: gb_err) {
+        var (instances, service) = ([ServiceInstance](), service)
+        let visit: InstanceVisitor = { user, core in
+            if let core { user?.assumingMemoryBound(to: [ServiceInstance].self).pointee.append(ServiceInstance(core.pointee)) }
+            return true
+        }
+        let err = service.withUTF8 { service in withUnsafeMutablePointer(to: &instances) { list(gb_slice(service), visit, $0) } }
+        return (instances, err)
+    }
+
+    fileprivate static func listing(
+        _ service: String?,
+        _ list: (gb_slice, InstanceVisitor, UnsafeMutableRawPointer) -> gb_err
+    ) throws(GoferBrokeError) -> [ServiceInstance] {
+        // The core reads an empty name as all services.
+        guard service != "" else { return [] }
+        let (instances, err) = self.collect(service ?? "", list)
+        try GoferBrokeError.check(err, "list service instances")
+        return instances
+    }
+
+    fileprivate static func picking(
+        _ service: String,
+        _ pick: (gb_slice, InstanceVisitor, UnsafeMutableRawPointer) -> gb_err
+    ) throws(GoferBrokeError) -> ServiceInstance {
+        let (instances, err) = self.collect(service, pick)
+        if let instance = instances.first { return instance }
+        let operation = "pick an instance of \(String(service.prefix(64)).debugDescription)"
+        guard err != GB_EAGAIN else {
+            throw GoferBrokeError(code: .notSynced, operation: operation, reason: "this node has not caught up with the cluster")
+        }
+        throw GoferBrokeError(err, operation: operation, reason: err == GB_ENOTFOUND ? "the service has no healthy instance" : "")
+    }
+
+    /// The instances in a member's tags, by name. Tags of another form are ordinary tags.
+    package static func list(node: String, host: String?, status: Member.Status, tags: [String: String]) -> [ServiceInstance] {
+        guard status != .left, !tags.isEmpty else { return [] }
+        let pool = CStringPool()
+        defer { withExtendedLifetime(pool) {} }
+        let found = self.collect("") { _, visit, user in
+            gb_service_tags_visit(pool.tags(tags), tags.count, visit, user)
+            return GB_OK
+        }
+        return found.instances.sorted { $0.service < $1.service }.map { instance in
+            var instance = instance
+            (instance.node, instance.host) = (node, host)
+            if status == .dead { (instance.health, instance.output) = (.dead, "") }
+            return instance
+        }
+    }
+
+    /// Why a tag that seems meant as a service describes no instance.
+    package static func mistake(inTag key: String, value: String) -> String? {
+        let pool = CStringPool()
+        defer { withExtendedLifetime(pool) {} }
+        return gb_service_tag_mistake(gb_tag(key: pool.slice(key), value: pool.slice(value))).map { String(cString: $0) }
+    }
+}
+
+extension ServiceDefinition {
+    /// Throws what announcing it would.
+    package func validate() throws(GoferBrokeError) {
+        try ServiceChange.announce(self).apply { gb_instance_validate($0.pointee.instance, $1) }
+    }
+
+    fileprivate func core(in pool: CStringPool) throws(GoferBrokeError) -> gb_instance {
+        // The core reads 0 as the default, which is not what these values ask for.
+        let times = ([self.timeToLive] + self.checks.map(\.timeToLive)).compactMap { $0 }
+        guard self.weight > 0, self.warningWeight != 0, times.allSatisfy({ $0 > .zero && $0.clampedMilliseconds <= UInt32.max }) else {
+            let reason = "a weight must be from 1 to 65535, and a time to live from 1 ms to 49 days"
+            throw GoferBrokeError(code: .invalidArgument, operation: ServiceChange.announce(self).operation, reason: reason)
+        }
+        func milliseconds(_ time: Duration?) -> UInt32 { UInt32(clamping: time?.clampedMilliseconds ?? 0) }
+        let checks = self.checks.map { check in
+            gb_instance_check(
+                id: pool.slice(check.id),
+                name: pool.slice(check.name),
+                kind: pool.slice(check.kind),
+                output: pool.slice(check.output),
+                ttl_ms: milliseconds(check.timeToLive),
+                grace_ms: milliseconds(check.grace),
+                health: check.health.core
+            )
+        }
+        var core = gb_instance()
+        core.size = MemoryLayout<gb_instance>.stride
+        (core.service, core.id, core.address) = (pool.slice(self.service), pool.slice(self.id), pool.slice(self.address))
+        (core.port, core.weight, core.warning_weight) = (self.port, self.weight, self.warningWeight ?? 0)
+        (core.flags, core.ttl_ms) = (self.hasNoPort ? GB_INSTANCE_HAS_NO_PORT : 0, milliseconds(self.timeToLive))
+        (core.tags, core.tag_count) = (pool.copy(self.tags.map(pool.slice)), UInt32(clamping: self.tags.count))
+        (core.metadata, core.metadata_count) = (pool.tags(self.metadata), UInt32(clamping: self.metadata.count))
+        (core.checks, core.check_count) = (pool.copy(checks), UInt32(clamping: checks.count))
+        return core
+    }
+}
+
+extension ServiceChange {
+    private var kind: Int {
+        switch self {
+        case .announce: GB_SERVICE_ANNOUNCE
+        case .withdraw: GB_SERVICE_WITHDRAW
+        case .report: GB_SERVICE_REPORT
+        case .drain(let rule): rule.isDrained ? GB_SERVICE_DRAIN : GB_SERVICE_RESUME
+        case .drainOnly(let rule): rule.isDrained ? GB_SERVICE_ADD_DRAIN : GB_SERVICE_REMOVE_DRAIN
+        case .restart: GB_SERVICE_RESTART
+        case .cancelRestart: GB_SERVICE_CANCEL_RESTART
+        case .leave: GB_SERVICE_LEAVE
+        }
+    }
+
+    fileprivate func apply(
+        _ body: (UnsafePointer<gb_service_change>, UnsafeMutablePointer<gb_err_info>) -> gb_err
+    ) throws(GoferBrokeError) {
+        let pool = CStringPool()
+        defer { withExtendedLifetime(pool) {} }
+        var (core, info) = (gb_service_change(), gb_err_info())
+        core.kind = UInt8(self.kind)
+        switch self {
+        case .announce(let definition): core.instance = pool.copy([try definition.core(in: pool)])
+        case .withdraw(let id): core.name = pool.slice(id)
+        case .report(let id, let check, let health, let output):
+            (core.name, core.check, core.health, core.output) = (pool.slice(id), pool.slice(check), health.core, pool.slice(output))
+        case .drain(let rule), .drainOnly(let rule):
+            (core.scope, core.name, core.output) = (rule.scope.rawValue, pool.slice(rule.name), pool.slice(rule.reason))
+        case .restart(let grace): core.grace_ms = UInt32(clamping: grace.clampedMilliseconds)
+        case .cancelRestart, .leave: break
+        }
+        let err = body(&core, &info)
+        try GoferBrokeError.check(err, info, self.operation)
+    }
+}
+
+extension NodeHandle {
+    /// Waits for the loop.
+    func apply(_ change: ServiceChange) throws(GoferBrokeError) {
+        try change.apply { change, info in self.withCore { gb_bridge_change_services($0, change, info) } ?? GB_ECLOSED }
+    }
+
+    func instances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {
+        try ServiceInstance.listing(service) { name, visit, user in
+            self.withCore { gb_node_list_instances($0, name, visit, user) } ?? GB_ECLOSED
+        }
+    }
+
+    func pickInstance(of service: String) throws(GoferBrokeError) -> ServiceInstance {
+        try ServiceInstance.picking(service) { name, visit, user in
+            self.withCore { gb_node_pick_instance($0, name, visit, user) } ?? GB_ECLOSED
+        }
+    }
+
+    func revision(ofService service: String?) -> UInt64 {
+        var name = service ?? ""
+        return name.withUTF8 { name in self.withCore { gb_node_service_revision($0, gb_slice(name)) } ?? 0 }
+    }
+
+    /// Waits for the loop.
+    func serviceDrains() throws(GoferBrokeError) -> [ServiceDrain] {
+        var rules: [ServiceDrain] = []
+        let visit: @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_service_change>?) -> Void = { user, core in
+            guard let core = core?.pointee, let scope = ServiceDrain.Scope(rawValue: core.scope) else { return }
+            let rule = ServiceDrain(scope, name: core.name.text, isDrained: core.kind == GB_SERVICE_DRAIN, reason: core.output.text)
+            user?.assumingMemoryBound(to: [ServiceDrain].self).pointee.append(rule)
+        }
+        let err = withUnsafeMutablePointer(to: &rules) { rules in self.withCore { gb_bridge_visit_drains($0, visit, rules) } }
+        try GoferBrokeError.check(err ?? GB_ECLOSED, "read the drains")
+        return rules
+    }
+}
+
+extension EngineHandle {
+    package func apply(_ change: ServiceChange, now: UInt64) throws(GoferBrokeError) {
+        try change.apply { gb_catalog_change(self.engine, now, $0, $1) }
+    }
+
+    package func instances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {
+        try ServiceInstance.listing(service) { gb_catalog_list(self.engine, $0, $1, $2) }
+    }
+
+    package func pickInstance(of service: String, random: UInt64) throws(GoferBrokeError) -> ServiceInstance {
+        try ServiceInstance.picking(service) { gb_catalog_pick(self.engine, $0, random, $1, $2) }
+    }
+}

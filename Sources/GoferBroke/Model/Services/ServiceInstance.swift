@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+// One entry of the service catalog.
+
+internal import GoferBrokeConfiguration
+
+/// A program that listens on a port, such as a web server, as the ``ServiceCatalog`` lists it.
+///
+/// A member announces it, or describes it with the tag `service.NAME=PORT`. Equality ignores ``checks``, ``zone`` and ``otherHost``.
+public struct ServiceInstance: Sendable, Hashable {
+    /// Whether an instance should get requests, and if not, why. Later releases may add values.
+    public struct Health: RawRepresentable, Sendable, Hashable, CustomStringConvertible {
+        /// The word in commands, JSON and metrics.
+        public let rawValue: String
+
+        /// Makes the value for a word.
+        public init(rawValue: String) {
+            self.rawValue = rawValue
+        }
+
+        /// The raw value.
+        public var description: String { self.rawValue }
+
+        /// It is offered, and its member is alive or suspect.
+        public static let healthy = Health(rawValue: "healthy")
+        /// A check warns, but the instance is still offered.
+        public static let warning = Health(rawValue: "warning")
+        /// Its checks have not yet passed or failed often enough.
+        public static let starting = Health(rawValue: "starting")
+        /// One of its checks fails.
+        public static let failing = Health(rawValue: "failing")
+        /// An operator took it out, or its member is leaving.
+        public static let draining = Health(rawValue: "draining")
+        /// Its member is dead.
+        public static let dead = Health(rawValue: "dead")
+        /// Its address is another host's loopback address.
+        public static let unreachable = Health(rawValue: "unreachable")
+
+        /// Whether it should get requests: it is ``healthy`` or ``warning``.
+        public var isOffered: Bool { self == .healthy || self == .warning }
+    }
+
+    /// One opinion on an instance's health.
+    public struct Check: Sendable, Hashable {
+        /// Unique within the instance.
+        public var id: String
+        /// For people; may be empty.
+        public var name = ""
+        /// For people, such as `http`; may be empty.
+        public var kind = ""
+        /// `healthy`, `warning`, `starting` or `failing`. In a definition, its first state.
+        public var health: Health
+        /// From the report that last changed ``health``.
+        public var output = ""
+        /// If set, it fails when it has had no report for this long.
+        public var timeToLive: Duration?
+        /// For this long after it became `starting`, only a pass or a warning changes that.
+        public var grace: Duration
+
+        /// Makes a check.
+        public init(id: String, health: Health = .starting, timeToLive: Duration? = nil, grace: Duration = .zero) {
+            (self.id, self.health, self.timeToLive, self.grace) = (id, health, timeToLive, grace)
+        }
+    }
+
+    /// The `GB_INSTANCE_…` flags.
+    package struct Flags: OptionSet, Sendable, Hashable {
+        package let rawValue: UInt32
+
+        package init(rawValue: UInt32) {
+            self.rawValue = rawValue
+        }
+
+        package static let drained = Flags(rawValue: 0x02)
+        package static let nodeDrained = Flags(rawValue: 0x04)
+        package static let tag = Flags(rawValue: 0x08)
+        package static let inOwnZone = Flags(rawValue: 0x10)
+        package static let restarting = Flags(rawValue: 0x20)
+    }
+
+    /// The service's name: a DNS label of at most 63 bytes, in lower case.
+    public var service: String
+    /// The name of its member.
+    public var node: String
+    /// Where to connect: its own ``address``, or the IP address or host name of its member; nil if that has none.
+    public var host: String?
+    /// 0 only for an instance that was registered without a port.
+    public var port: UInt16
+    /// Whether it should get requests.
+    public var health: Health
+    /// The start of the check's output from the time when it began to fail or warn, or the reason for its drain.
+    public var output: String
+    /// Unique on its member. By default it is the service's name.
+    public var id: String
+    /// Its own IP address or host name; nil if it uses its member's.
+    public var address: String?
+    /// Its member's address of the other IP family, unless it has its own ``address``.
+    public var otherHost: String?
+    /// Its member's tag `zone`.
+    public var zone: String?
+    /// Its own labels.
+    public var tags: [String] = []
+    /// Its own key-value pairs.
+    public var metadata: [String: String] = [:]
+    /// Its share of requests.
+    public var weight: UInt16 = 1
+    /// Its share while its health is `warning`.
+    public var warningWeight: UInt16 = 1
+    /// Empty if nothing checks it, or if only a tag describes it.
+    public var checks: [Check] = []
+    package var flags: Flags = []
+    /// Grows with each change of any field. It is valid only on the node that listed the instance.
+    package var revision: UInt64 = 0
+
+    /// Makes an instance.
+    public init(service: String, node: String, host: String?, port: UInt16, health: Health = .healthy, output: String = "") {
+        (self.service, self.node, self.host, self.port, self.health, self.output) = (service, node, host, port, health, output)
+        self.id = service
+    }
+
+    /// `HOST:PORT` for a URL, with an IPv6 address in brackets.
+    public var authority: String { Endpoint(host: self.host ?? "", port: self.port).description }
+
+    /// Its share of requests in its present state, if it is offered.
+    package var currentWeight: UInt16 { self.health == .warning ? self.warningWeight : self.weight }
+
+    /// Compares what a caller of the instance depends on.
+    public static func == (a: Self, b: Self) -> Bool {
+        (a.service, a.node, a.id, a.port, a.health, a.output) == (b.service, b.node, b.id, b.port, b.health, b.output)
+            && (a.host, a.tags, a.metadata, a.currentWeight) == (b.host, b.tags, b.metadata, b.currentWeight)
+    }
+
+    /// Hashes its member and id.
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(self.node)
+        hasher.combine(self.id)
+    }
+
+    package static let offeredPrefix = "service."
+    package static let offlinePrefix = "offline."
+
+    /// The service that a tag key names, in lower case.
+    package static func service(ofTag key: String) -> String? {
+        guard key.utf8.starts(with: self.offeredPrefix.utf8) || key.utf8.starts(with: self.offlinePrefix.utf8) else { return nil }
+        let name = String(decoding: key.utf8.dropFirst(self.offeredPrefix.utf8.count), as: UTF8.self)
+        return ServiceName.reasonToRefuse(name) == nil ? name.lowercased() : nil
+    }
+
+    /// Nil unless the tag describes an instance.
+    package init?(node: String, host: String?, key: String, value: String) {
+        let words = value.unicodeScalars.split(separator: " ", maxSplits: 2).map { String($0) }
+        guard let service = Self.service(ofTag: key), let port = words.first.flatMap(ServiceName.port) else { return nil }
+        self.init(service: service, node: node, host: host, port: port)
+        if key.utf8.starts(with: Self.offeredPrefix.utf8) {
+            guard words.count == 1 else { return nil }
+        } else {
+            guard words.count > 1, [.starting, .failing, .draining].contains(Health(rawValue: words[1])) else { return nil }
+            (self.health, self.output) = (Health(rawValue: words[1]), words.count > 2 ? words[2] : "")
+        }
+    }
+}

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// The service catalog on a real node.
+
+extension GossipNode {
+    /// The service instances of the cluster.
+    public var catalog: ServiceCatalog { ServiceCatalog(self) }
+
+    /// Blocks until the loop has made the change.
+    package func apply(_ change: ServiceChange) throws(GoferBrokeError) {
+        try self.handle.apply(change)
+    }
+
+    /// The rules that give a new process the same drains, in the order in which to apply them. Waits for the loop.
+    package func serviceDrains() throws(GoferBrokeError) -> [ServiceDrain] {
+        try self.handle.serviceDrains()
+    }
+
+    /// Differs after each change of a service, or of any. It takes one lookup, so a cache can check it on each read.
+    package func revision(ofService service: String?) -> UInt64 {
+        self.handle.revision(ofService: service)
+    }
+}
+
+extension GossipNode: CatalogBackend {
+    package func changeServices(_ change: ServiceChange) async throws(GoferBrokeError) {
+        try await self.whenNotFull(change.operation) { () throws(GoferBrokeError) in try self.handle.apply(change) }
+    }
+
+    package func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {
+        try self.handle.instances(of: service)
+    }
+
+    package func pickInstance(of service: String) throws(GoferBrokeError) -> ServiceInstance {
+        try self.handle.pickInstance(of: service)
+    }
+}

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* mirror.h: keeps one tag for each service of this node, as far as there is room.
+ *
+ * Members of release 0.3 and programs that read tags see nothing else. This file also applies
+ * drains to the service tags that the host sets. */
+#ifndef GB_ENGINE_CATALOG_MIRROR_H
+#define GB_ENGINE_CATALOG_MIRROR_H
+
+#include "engine/catalog/own.h"
+
+/* The instance has changed, or is about to go. */
+void gb_mirror_note(gb_engine *e, const gb_own_instance *own);
+/* Errors: GB_ENOMEM; call it again. */
+gb_err gb_mirror_work(gb_engine *e);
+/* Gives up a tag for the host, unless release 0.3 would have needed it too. */
+bool gb_mirror_make_room(gb_engine *e);
+
+#endif

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reading.c: lists and picks instances, on any thread. */
+#include "engine/catalog/index.h"
+
+#include "platform/alloc.h"
+#include "platform/forms.h"
+
+#include <stdlib.h>
+
+/* A walk can miss both a new instance and the one that it replaces, so it is repeated after a
+ * change. It never misses an instance that stays. */
+#define WALKS_MAX 4
+
+typedef struct found {
+    const gb_allocator *allocator;
+    const gb_listed **items;
+    size_t count;
+    size_t capacity;
+} found;
+
+static bool add_found(found *f, const gb_listed *listed)
+{
+    if (f->count == f->capacity) {
+        f->capacity = 2 * f->capacity + 16;
+        void *items = gb_realloc_array(f->allocator, (void *)f->items, f->capacity, sizeof(void *));
+        if (items == NULL) {
+            return false;
+        }
+        f->items = (const gb_listed **)items;
+    }
+    f->items[f->count++] = listed;
+    return true;
+}
+
+/* These two return false if there is no memory. */
+static bool collect_service(found *f, const gb_service *service)
+{
+    size_t start = f->count;
+    uint64_t revision = UINT64_MAX;
+    for (int i = 0; service != NULL && i < WALKS_MAX && revision != service->revision; i++) {
+        revision = service->revision;
+        f->count = start;
+        gb_table_walk walk = gb_table_walk_start(&service->instances);
+        for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+            if (!add_found(f, listed)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static bool collect_all(found *f, const gb_catalog *c)
+{
+    gb_table_walk walk = c == NULL ? (gb_table_walk){0} : gb_table_walk_start(&c->services);
+    for (const gb_service *service; (service = gb_table_walk_next(&walk)) != NULL;) {
+        if (!collect_service(f, service)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int compare_listed(const void *left, const void *right)
+{
+    const gb_listed *a = *(const gb_listed *const *)left;
+    const gb_listed *b = *(const gb_listed *const *)right;
+    int order = gb_slice_compare(gb_service_name_text(&a->service->name),
+                                 gb_service_name_text(&b->service->name));
+    if (order == 0) {
+        order = gb_slice_compare(gb_record_group(a->origin), gb_record_group(b->origin));
+    }
+    return order != 0 ? order
+                      : gb_slice_compare(gb_record_key(a->record), gb_record_key(b->record));
+}
+
+static bool show_listed(const gb_listed *listed, gb_instance_visitor *visit, void *user)
+{
+    gb_instance_form form;
+    (void)gb_instance_decode(listed->record, &form);
+    gb_instance *in = &form.instance;
+    gb_slice hosts = gb_record_value(listed->origin);
+    size_t space = gb_form_find(hosts, ' ');
+    in->host = in->address;
+    if (in->address.len == 0) {
+        in->host = gb_form_part(hosts, 0, space);
+        in->other_host = gb_form_part(hosts, space + 1, hosts.len);
+    }
+    in->service = gb_service_name_text(&listed->service->name);
+    in->node = gb_record_group(listed->origin);
+    in->zone = gb_record_key(listed->origin);
+    in->output.len = in->health == listed->health ? in->output.len : 0;
+    in->health = listed->health;
+    in->flags |= listed->flags;
+    in->revision = listed->revision;
+    return visit(user, in);
+}
+
+gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
+{
+    found f = {.allocator = e->allocator};
+    bool is_whole = service.len == 0 ? collect_all(&f, gb_catalog_of(e))
+                                     : collect_service(&f, gb_index_service(e, service));
+    if (is_whole && f.count > 1) {
+        qsort((void *)f.items, f.count, sizeof(void *), compare_listed);
+    }
+    for (size_t i = 0; is_whole && i < f.count; i++) {
+        /* The walk can meet an instance twice if it is withdrawn and announced meanwhile. */
+        bool is_repeated =
+            i > 0 && compare_listed((const void *)&f.items[i - 1], (const void *)&f.items[i]) == 0;
+        if (!is_repeated && !show_listed(f.items[i], visit, user)) {
+            break;
+        }
+    }
+    gb_free(e->allocator, (void *)f.items);
+    return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+static uint32_t share_of(const gb_listed *listed, uint8_t flags)
+{
+    return gb_health_is_offered(listed->health) && (listed->flags & flags) == flags ? listed->weight
+                                                                                    : 0;
+}
+
+/* Among the offered instances with these flags. */
+static const gb_listed *choose_listed(const found *f, uint8_t flags, uint64_t random)
+{
+    uint64_t total = 0;
+    for (size_t i = 0; i < f->count; i++) {
+        total += share_of(f->items[i], flags);
+    }
+    uint64_t sum = 0;
+    for (size_t i = 0; total > 0 && i < f->count; i++) {
+        sum += share_of(f->items[i], flags);
+        if (sum > random % total) {
+            return f->items[i];
+        }
+    }
+    return NULL;
+}
+
+gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
+                       gb_instance_visitor *visit, void *user)
+{
+    gb_err err = atomic_load(&e->shared.is_synced) ? GB_ENOTFOUND : GB_EAGAIN;
+    found f = {.allocator = e->allocator};
+    const gb_listed *chosen = NULL;
+    if (collect_service(&f, gb_index_service(e, service))) {
+        chosen = choose_listed(&f, GB_INSTANCE_IS_IN_OWN_ZONE, random);
+        chosen = chosen != NULL ? chosen : choose_listed(&f, 0, random);
+    } else {
+        err = GB_ENOMEM;
+    }
+    gb_free(e->allocator, (void *)f.items);
+    if (chosen == NULL) {
+        return err;
+    }
+    (void)show_listed(chosen, visit, user);
+    return GB_OK;
+}
+
+uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    if (service.len == 0) {
+        return c == NULL ? 0 : c->revision;
+    }
+    const gb_service *named = gb_index_service(e, service);
+    return named == NULL ? 0 : named->revision;
+}

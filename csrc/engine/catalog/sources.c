@@ -1,0 +1,359 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sources.c: see sources.h. docs/ALGORITHM.md gives the rules and their reasons. */
+#include "engine/catalog/sources.h"
+
+#include "engine/catalog/index.h"
+#include "engine/catalog/origin.h"
+#include "engine/catalog/service_tags.h"
+#include "platform/alloc.h"
+#include "platform/forms.h"
+#include "state/lane.h"
+
+/* How long a former generation's instances wait for records that are known to be on their way. */
+#define ARRIVAL_PATIENCE (10 * ENGINE_S)
+/* An expired value is relayed with 1 ms left, which must not count as a grace. */
+#define GRACE_MARGIN (2 * ENGINE_MS)
+
+/* What applies to all instances of a member. */
+typedef struct standing {
+    uint8_t status; /* GB_STATUS_ALIVE also for a suspect member, and during its restart */
+    uint8_t flags;  /* GB_INSTANCE_… */
+    bool has_record;
+    bool keeps_former;
+    bool is_elsewhere; /* its loopback addresses are useless here */
+} standing;
+
+typedef struct gb_source {
+    gb_table by_id;
+    gb_record *origin;
+    uint64_t generation;
+    uint64_t membership_version; /* the index has the records up to these two */
+    uint64_t system_version;
+    gb_time_us grace_until;        /* of this generation's restart */
+    gb_time_us former_grace_until; /* of the former generation's */
+    gb_time_us arrival_until;
+    gb_time_us due_at;
+    standing standing;
+    bool is_here;
+} gb_source;
+
+/* One look at a member. */
+typedef struct source_pass {
+    gb_engine *e;
+    gb_source *source;
+    const gb_participant *p;
+    gb_service_tags tags;
+    gb_err err;
+} source_pass;
+
+static bool is_instance(const gb_record *record)
+{
+    return gb_slice_equal(gb_record_group(record), gb_slice_from_str(GB_GROUP_INSTANCES));
+}
+
+/* ---- One instance ---------------------------------------------------------------------------- */
+
+static const gb_service_tag *tag_for(const source_pass *pass, gb_slice id)
+{
+    const gb_service_tag *tag = gb_service_tags_find(&pass->tags, id);
+    const gb_record *fact = tag != NULL ? gb_catalog_fact(pass->p, GB_CATALOG_SUMMARIES) : NULL;
+    gb_slice names = fact != NULL ? gb_record_value(fact) : gb_slice_from_str("");
+    for (size_t end; (end = gb_form_find(names, ' ')) < names.len;) {
+        if (gb_slice_equal(gb_form_part(names, 0, end), id)) {
+            return NULL;
+        }
+        names = gb_form_part(names, end + 1, names.len);
+    }
+    return tag;
+}
+
+static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *in,
+                          gb_record *record)
+{
+    gb_source *source = pass->source;
+    gb_listed wanted = {.record = record,
+                        .origin = source->origin,
+                        .generation = source->generation,
+                        .weight = in->health == GB_HEALTH_WARNING ? in->warning_weight : in->weight,
+                        .health = in->health,
+                        .flags = source->standing.flags};
+    gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
+    if (source->standing.status == GB_STATUS_DEAD) {
+        wanted.health = GB_HEALTH_DEAD;
+    } else if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
+               gb_host_is_loopback(host)) {
+        wanted.health = GB_HEALTH_UNREACHABLE;
+    }
+    if (record == NULL ||
+        gb_index_put(pass->e, &source->by_id, old, in->service, wanted) != GB_OK) {
+        pass->err = GB_ENOMEM;
+    }
+}
+
+/* `id` may point into the listed instance, which this can free. */
+static void derive(source_pass *pass, gb_slice id)
+{
+    gb_source *source = pass->source;
+    gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
+    gb_record *record = NULL;
+    const gb_service_tag *tag = NULL;
+    if (source->standing.status != GB_STATUS_LEFT && source->standing.has_record) {
+        record = gb_map_get(pass->p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_INSTANCES), id);
+        tag = tag_for(pass, id);
+    }
+    gb_instance_form form;
+    gb_instance *in = &form.instance;
+    bool is_announced =
+        record != NULL && gb_instance_decode(record, &form) && gb_instance_is_acceptable(in);
+    /* A simple instance follows its tag, so the catalog is never behind the member's events. */
+    if (is_announced && (tag == NULL || !gb_instance_is_simple(in) ||
+                         (tag->port == in->port && tag->health == in->health))) {
+        list_instance(pass, old, in, record);
+    } else if (tag != NULL) {
+        if (!is_announced) {
+            *in = gb_service_tag_instance(tag);
+        }
+        in->port = tag->port;
+        in->health = tag->health;
+        in->output = tag->output;
+        record = gb_instance_encode(pass->e->allocator, in);
+        list_instance(pass, old, in, record);
+        gb_record_release(pass->e->allocator, record);
+    } else if (old != NULL && (record != NULL || old->generation == source->generation ||
+                               !source->standing.keeps_former)) {
+        gb_index_remove(pass->e, &source->by_id, old);
+    }
+}
+
+/* ---- One member ------------------------------------------------------------------------------ */
+
+/* The oldest record after `version`. In this order, a replacement precedes the withdrawal. */
+static const gb_record *first_after(const gb_participant *p, gb_lane lane, uint64_t version)
+{
+    const gb_record *first = NULL;
+    for (const gb_record *r = gb_map_lane(p, lane)->newest; r != NULL && r->version > version;
+         r = r->older) {
+        first = r;
+    }
+    return first;
+}
+
+static gb_err derive_changes(gb_engine *e, gb_source *source, const gb_participant *p, bool is_all)
+{
+    source_pass pass = {.e = e, .source = source, .p = p};
+    gb_service_tags_read(p, &pass.tags);
+    const gb_record *summaries = gb_catalog_fact(p, GB_CATALOG_SUMMARIES);
+    if (is_all || (summaries != NULL && summaries->version > source->membership_version)) {
+        source->membership_version = 0;
+    }
+    const gb_record *r = first_after(p, GB_LANE_SYSTEM, is_all ? 0 : source->system_version);
+    for (; r != NULL; r = r->newer) {
+        if (is_instance(r)) {
+            derive(&pass, gb_record_key(r));
+        }
+    }
+    r = first_after(p, GB_LANE_MEMBERSHIP, source->membership_version);
+    for (gb_service_name name; r != NULL; r = r->newer) {
+        if (gb_service_of_tag(r, &name)) {
+            derive(&pass, gb_service_name_text(&name));
+        }
+    }
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; is_all && (listed = gb_table_walk_next(&walk)) != NULL;) {
+        derive(&pass, gb_record_key(listed->record));
+    }
+    source->membership_version = gb_map_version(p, GB_LANE_MEMBERSHIP);
+    source->system_version = gb_map_version(p, GB_LANE_SYSTEM);
+    return pass.err;
+}
+
+static bool have_records_arrived(const gb_participant *p)
+{
+    const gb_record *fact = gb_catalog_fact(p, GB_CATALOG_COUNT);
+    uint64_t missing = 0;
+    if (fact != NULL) {
+        (void)gb_form_integer(gb_record_value(fact), &missing);
+    }
+    const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM);
+    for (; r != NULL && missing > 0; r = r->newer) {
+        missing -= is_instance(r) ? 1 : 0;
+    }
+    return missing == 0;
+}
+
+static gb_time_us later_of(gb_time_us a, gb_time_us b)
+{
+    return a > b ? a : b;
+}
+
+static gb_time_us if_ahead(const gb_engine *e, gb_time_us at)
+{
+    return at > e->now ? at : GB_NO_TIME;
+}
+
+static standing judge_member(gb_engine *e, gb_source *source, const gb_peer *peer)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    standing s = {.has_record = p->is_self || peer->has_record,
+                  .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
+    const gb_record *restart = gb_catalog_fact(p, GB_CATALOG_RESTART);
+    bool is_restarting =
+        restart != NULL && restart->has_ttl && gb_record_is_visible(restart, e->now + GRACE_MARGIN);
+    source->grace_until = is_restarting ? gb_record_expires_us(restart) - GRACE_MARGIN : 0;
+    if (e->now < source->arrival_until && s.has_record && have_records_arrived(p)) {
+        source->arrival_until = 0;
+    }
+    gb_time_us former_until = later_of(source->former_grace_until, source->arrival_until);
+    e->catalog.former_until = later_of(e->catalog.former_until, former_until);
+    source->due_at = earlier(if_ahead(e, source->grace_until), if_ahead(e, former_until));
+
+    s.status = is_restarting || peer_is_live(peer) ? GB_STATUS_ALIVE : peer->status;
+    s.keeps_former = s.status == GB_STATUS_ALIVE && e->now < former_until;
+    gb_slice zone = gb_record_key(source->origin);
+    bool is_near = zone.len > 0 && gb_slice_equal(zone, gb_origin_zone(e->self));
+    s.flags = (uint8_t)((is_near ? GB_INSTANCE_IS_IN_OWN_ZONE : 0) |
+                        (is_restarting ? GB_INSTANCE_IS_RESTARTING : 0));
+    return s;
+}
+
+static gb_err locate_member(gb_engine *e, gb_source *source, const gb_peer *peer, bool *has_moved)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    bool is_self = peer_is_self(e, peer);
+    if ((source->origin == NULL || is_self || peer->has_record) &&
+        gb_origin_update(e, peer, &source->origin, has_moved) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_slice host = gb_origin_host(source->origin);
+    /* The evidence may be a link, so it is kept while the member has none. */
+    bool was_here =
+        source->is_here && peer->link == NULL && (!*has_moved || gb_host_is_loopback(host));
+    source->is_here = was_here || gb_origin_is_here(e, peer, host);
+    bool is_first_remote = !c->spans_hosts && host.len > 0 && !gb_host_is_loopback(host);
+    c->spans_hosts = c->spans_hosts || is_first_remote;
+    if (is_first_remote || (is_self && *has_moved)) {
+        gb_sources_mark_all(e);
+    }
+    return GB_OK;
+}
+
+static void free_source(gb_engine *e, gb_source *source)
+{
+    if (source != NULL) {
+        gb_table_deinit(&source->by_id, e->allocator);
+        gb_record_release(e->allocator, source->origin);
+        gb_free(e->allocator, source);
+    }
+}
+
+static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
+{
+    gb_source **place = &gb_catalog_of(e)->sources[slot];
+    gb_source *source = *place;
+    const gb_peer *peer = peer_at(e, slot);
+    bool is_member = peer != NULL && peer->is_announced;
+    if (source != NULL && (!is_member || source->origin == NULL ||
+                           !gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)))) {
+        gb_table_walk walk = gb_table_walk_start(&source->by_id);
+        for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+            gb_index_remove(e, &source->by_id, listed);
+        }
+        free_source(e, source);
+        source = *place = NULL;
+    }
+    if (!is_member) {
+        return GB_OK;
+    }
+    if (source == NULL) {
+        source = *place = gb_alloc_zeroed(e->allocator, sizeof *source);
+    }
+    bool has_moved = false;
+    if (source == NULL || locate_member(e, source, peer, &has_moved) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    if (source->generation != peer->generation) {
+        source->generation = peer->generation;
+        source->former_grace_until = later_of(source->former_grace_until, source->grace_until);
+        source->arrival_until = source->by_id.count > 0 ? e->now + ARRIVAL_PATIENCE : 0;
+        is_all = true;
+    }
+    const standing before = source->standing;
+    source->standing = judge_member(e, source, peer);
+    is_all = is_all || has_moved || memcmp(&before, &source->standing, sizeof before) != 0;
+    return derive_changes(e, source, peer_participant(e, peer), is_all);
+}
+
+/* ---- All members ----------------------------------------------------------------------------- */
+
+void gb_sources_mark_all(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_catalog_mark(e, slot, false);
+    }
+}
+
+static bool reserve_sources(gb_engine *e, gb_catalog *c)
+{
+    if (c->source_count < e->members.peer_count) {
+        void *sources = gb_realloc_array(e->allocator, (void *)c->sources, e->members.peer_count,
+                                         sizeof(void *));
+        if (sources == NULL) {
+            return false;
+        }
+        c->sources = (gb_source **)sources;
+    }
+    while (c->source_count < e->members.peer_count) {
+        c->sources[c->source_count++] = NULL;
+    }
+    return true;
+}
+
+static bool update_marked(gb_engine *e, gb_catalog *c)
+{
+    for (uint32_t word = 0; word * 64 < c->source_count; word++) {
+        while (c->marks.changed[word] != 0) {
+            uint32_t slot = word * 64 + (uint32_t)__builtin_ctzll(c->marks.changed[word]);
+            uint64_t bit = UINT64_C(1) << slot % 64;
+            if (update_slot(e, slot, (c->marks.replaced[word] & bit) != 0) != GB_OK) {
+                c->marks.replaced[word] |= bit;
+                return false;
+            }
+            c->marks.changed[word] &= ~bit;
+            c->marks.replaced[word] &= ~bit;
+            if (c->sources[slot] != NULL) {
+                c->sources_at = earlier(c->sources_at, c->sources[slot]->due_at);
+            }
+        }
+    }
+    return true;
+}
+
+void gb_sources_work(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (e->now >= c->sources_at) {
+        c->sources_at = GB_NO_TIME;
+        e->catalog.is_dirty = true;
+        for (uint32_t slot = 0; slot < c->source_count; slot++) {
+            if (c->sources[slot] != NULL && c->sources[slot]->due_at != GB_NO_TIME) {
+                gb_catalog_mark(e, slot, false);
+            }
+        }
+    }
+    /* One member's change can mark the others. */
+    while (e->catalog.is_dirty) {
+        e->catalog.is_dirty = false;
+        if (!reserve_sources(e, c) || !update_marked(e, c)) {
+            c->sources_at = earlier(c->sources_at, e->now + ENGINE_RETRY);
+        }
+    }
+}
+
+void gb_sources_close(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    for (uint32_t slot = 0; slot < c->source_count; slot++) {
+        free_source(e, c->sources[slot]);
+    }
+    gb_free(e->allocator, (void *)c->sources);
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* services.c: the service catalog for the threads of the host. */
+#include "node/commands.h"
+
+#include "engine/driver.h"
+#include "platform/err_info.h"
+#include "platform/hash.h"
+
+typedef struct service_call {
+    const gb_service_change *change;
+    gb_err_info *info;
+    bool has_run;
+} service_call;
+
+static gb_err run_service_change(gb_node *node, void *argument, gb_time_us now)
+{
+    service_call *call = argument;
+    call->has_run = true;
+    return gb_catalog_change(node->engine, now, call->change, call->info);
+}
+
+gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info)
+{
+    service_call call = {.change = change, .info = info};
+    gb_err err = gb_command_run(node, run_service_change, &call);
+    return call.has_run ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));
+}
+
+gb_err gb_node_announce(gb_node *node, const gb_instance *instance, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = GB_SERVICE_ANNOUNCE, .instance = instance};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_withdraw(gb_node *node, gb_slice id, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = GB_SERVICE_WITHDRAW, .name = id};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_report_health(gb_node *node, gb_slice id, gb_slice check, uint8_t health,
+                             gb_slice output, gb_err_info *info)
+{
+    const gb_service_change change = {
+        .kind = GB_SERVICE_REPORT, .name = id, .check = check, .health = health, .output = output};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_drain_services(gb_node *node, gb_slice name, bool is_drained, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = is_drained ? GB_SERVICE_DRAIN : GB_SERVICE_RESUME,
+                                      .scope = GB_DRAIN_NAMED,
+                                      .name = name};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_announce_restart(gb_node *node, uint32_t grace_ms, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = GB_SERVICE_RESTART, .grace_ms = grace_ms};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+typedef struct drain_visit {
+    gb_drain_visitor *visit;
+    void *user;
+} drain_visit;
+
+static gb_err run_drain_visit(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const drain_visit *call = argument;
+    gb_catalog_visit_drains(node->engine, call->visit, call->user);
+    return GB_OK;
+}
+
+gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user)
+{
+    return gb_command_run(node, run_drain_visit, &(drain_visit){visit, user});
+}
+
+gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,
+                              void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_catalog_list(node->engine, service, visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
+gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visitor *visit,
+                             void *user)
+{
+    uint64_t random =
+        gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_catalog_pick(node->engine, service, random, visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
+uint64_t gb_node_service_revision(gb_node *node, gb_slice service)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    uint64_t revision = gb_catalog_revision(node->engine, service);
+    gb_epoch_exit(section);
+    return revision;
+}

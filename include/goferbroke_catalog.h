@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* goferbroke_catalog.h: the service catalog of a bare engine, for the node and the Swift library.
+ * Like goferbroke_bridge.h, it is not installed and may change in any release. */
+#ifndef GB_CATALOG_H
+#define GB_CATALOG_H
+
+#include <goferbroke/services.h>
+
+/* What a drain applies to. Of the rules that match an instance, the narrowest decides. */
+enum {
+    GB_DRAIN_NODE = 0,
+    GB_DRAIN_SERVICE = 1,
+    GB_DRAIN_INSTANCE = 2,
+    GB_DRAIN_NAMED = 3, /* one of the three, chosen as by gb_node_drain_services */
+};
+
+/* gb_service_change.kind, and the fields that each uses */
+enum {
+    GB_SERVICE_ANNOUNCE = 1, /* instance */
+    GB_SERVICE_WITHDRAW = 2, /* name */
+    GB_SERVICE_REPORT = 3,   /* name, check, health, output */
+    /* scope, name, output (the reason). These two also remove the narrower rules that they cover.
+     */
+    GB_SERVICE_DRAIN = 4,
+    GB_SERVICE_RESUME = 5,
+    /* The same fields. These two change only that one rule. */
+    GB_SERVICE_ADD_DRAIN = 6,
+    GB_SERVICE_REMOVE_DRAIN = 7,
+    GB_SERVICE_RESTART = 8, /* grace_ms */
+    /* Drains the announced instances for good, unless a restart was announced. */
+    GB_SERVICE_LEAVE = 9,
+    GB_SERVICE_CANCEL_RESTART = 10,
+};
+
+typedef struct gb_service_change {
+    uint8_t kind;
+    uint8_t scope;
+    uint8_t health;
+    uint32_t grace_ms;
+    const gb_instance *instance;
+    gb_slice name;
+    gb_slice check;
+    gb_slice output;
+} gb_service_change;
+
+/* The change is lent for the call. */
+typedef void gb_drain_visitor(void *user, const gb_service_change *change);
+
+/* Errors: as the functions of services.h. */
+gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *change,
+                         gb_err_info *info);
+/* Visits the changes that give a new process the same drains, in the order to apply them. */
+void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *user);
+
+/* As the reading functions of services.h. Any thread, inside a read section. */
+gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,
+                       void *user);
+gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
+                       gb_instance_visitor *visit, void *user);
+uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
+
+/* Checks an instance as gb_node_announce does. */
+gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info);
+/* Visits the instances that the tags of a live member describe, without its name and address. */
+void gb_service_tags_visit(const gb_tag *tags, size_t count, gb_instance_visitor *visit,
+                           void *user);
+/* If a tag seems meant to describe an instance but does not, a static text that says why. */
+const char *gb_service_tag_mistake(gb_tag tag);
+
+#endif
