@@ -51,6 +51,7 @@ FROZEN(gb_own_address, 324);
 FROZEN(gb_tag, 32);
 FROZEN(gb_member_filter, 32);
 FROZEN(gb_placement_member, 40);
+FROZEN(gb_instance_check, 80);
 
 /* These structs may grow, but only after the last field of their first release. */
 #define GROWS_AFTER(type, field, size)                                                             \
@@ -61,6 +62,7 @@ GROWS_AFTER(gb_node_options, settings, 304);
 GROWS_AFTER(gb_engine_options, reclaim_user, 288);
 GROWS_AFTER(gb_event, before, 224);
 GROWS_AFTER(gb_known, is_self, 97);
+GROWS_AFTER(gb_instance, reserved, 208);
 
 /* Old programs leave padding uninitialized, so a later option must never land in it. When you
  * append an option, name it here, and add a reserved field if the assertion fails. */
@@ -79,5 +81,6 @@ ENDS_WITH(gb_revocation_status, revoked_id);
 ENDS_WITH(gb_engine_options, join_flags);
 ENDS_WITH(gb_call, reserved);
 ENDS_WITH(gb_call_stats, running_count);
+ENDS_WITH(gb_instance, reserved);
 
 #endif

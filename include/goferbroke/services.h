@@ -108,6 +108,7 @@ typedef struct gb_instance {
     gb_slice output;     /* of its worst check, or the reason for its drain */
     uint64_t revision;   /* grows with each change of the instance; valid only on this node */
     uint8_t health;
+    uint8_t reserved[7]; /* zero */
 } gb_instance;
 
 /* Adds an instance to this node, or atomically replaces the one with the same id. If the address
