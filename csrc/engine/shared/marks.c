@@ -106,10 +106,20 @@ static gb_err put_union(gb_engine *e, uint8_t bytes[GB_MARK_SIZE_MAX], size_t si
     return put_mark(e, id_of_bits(value), value, entry);
 }
 
-gb_err gb_marks_add(gb_engine *e, gb_write_id replaced)
+gb_err gb_marks_add(gb_engine *e, const gb_write *loser, const gb_write *winner)
 {
+    const gb_write_id replaced = loser->id;
     if (gb_purge_names(e, replaced)) {
         return GB_OK;
+    }
+    /* The purge of a winner that is at least as deep sets a bound that covers the loser too. */
+    uint32_t depth = gb_process_depth(replaced.process);
+    const gb_write_id bound = gb_depth_bound(depth, loser->stamp);
+    if (depth > gb_process_depth(winner->id.process) && !gb_purge_names(e, bound)) {
+        gb_err err = gb_marks_put_single(e, bound);
+        if (err != GB_OK) {
+            return err;
+        }
     }
     uint32_t bit = replaced.number % BLOCK_IDS;
     uint8_t bytes[GB_MARK_SIZE_MAX] = {0};

@@ -21,7 +21,7 @@ gb_shared_entry *gb_marks_find(const gb_engine *e, uint64_t process);
 gb_shared_entry *gb_marks_naming(const gb_engine *e, gb_write_id id);
 
 /* Errors of these three: GB_ENOMEM, GB_EKEYS. */
-gb_err gb_marks_add(gb_engine *e, gb_write_id replaced);
+gb_err gb_marks_add(gb_engine *e, const gb_write *loser, const gb_write *winner);
 /* Makes a mark without a value the winner of its key. */
 gb_err gb_marks_put_single(gb_engine *e, gb_write_id id);
 /* Merges a valid mark into `entry`, which has its key. */

@@ -42,6 +42,18 @@ bool gb_purge_names(const gb_engine *e, gb_write_id id)
     return false;
 }
 
+uint32_t gb_purge_depth_at(const gb_engine *e, uint64_t stamp)
+{
+    if (stamp > gb_values_of(e)->purged_until) {
+        return 0;
+    }
+    uint32_t purged = GB_PROCESS_DEPTH_MAX;
+    while (purged > 0 && !gb_purge_names(e, gb_depth_bound(purged, stamp))) {
+        purged--;
+    }
+    return purged < GB_PROCESS_DEPTH_MAX ? purged + 1 : purged;
+}
+
 bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write)
 {
     /* No purged deletion can have beaten a later write, so that one waits for its replacement. */
@@ -57,6 +69,11 @@ bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write)
     return true;
 }
 
+static void add_bound(gb_buf *set, gb_write_id bound)
+{
+    gb_id_set_add_range(set, (gb_id_range){bound.process, 0, bound.number});
+}
+
 /* Adds the ids that marks and purge records name. Marked ids in `except` are left out. */
 static void collect_evidence(const gb_engine *e, const gb_buf *except, gb_buf *set)
 {
@@ -65,7 +82,9 @@ static void collect_evidence(const gb_engine *e, const gb_buf *except, gb_buf *s
         const gb_write write = gb_write_view(gb_shared_record(entry));
         gb_write_id id;
         for (uint32_t at = 0; write.type == GB_WRITE_MARK && gb_mark_next(&write, &at, &id);) {
-            if (except == NULL || gb_id_set_find(except, id) == NULL) {
+            if (gb_is_depth_bound(id)) {
+                add_bound(set, id);
+            } else if (except == NULL || gb_id_set_find(except, id) == NULL) {
                 gb_id_set_add(set, id);
             }
         }
@@ -83,6 +102,10 @@ static void collect_entries(const gb_engine *e, gb_buf *chosen, gb_buf *kept)
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (write.type != GB_WRITE_MARK) {
             gb_id_set_add(entry->is_marked ? chosen : kept, write.id);
+        }
+        uint32_t depth = gb_process_depth(write.id.process);
+        if (entry->is_marked && write.type == GB_VALUE_TOMBSTONE && depth > 0) {
+            add_bound(chosen, gb_depth_bound(depth, write.stamp));
         }
     }
     gb_id_set_normalize(kept);

@@ -41,7 +41,9 @@ void gb_purge_record_encode(gb_buf *out, const gb_buf *obsolete, const gb_buf *k
 
 /* Whether a purge record in the table names the id. */
 bool gb_purge_names(const gb_engine *e, gb_write_id id);
-/* Whether those records take the place of this entry. */
+/* The depth (value_form.h) of a new write with this stamp. */
+uint32_t gb_purge_depth_at(const gb_engine *e, uint64_t stamp);
+/* Whether the purge records take the place of this entry. */
 bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write);
 /* Fills a normalized set with the ids that this node has, or knows to be obsolete. */
 void gb_purge_collect_known(const gb_engine *e, gb_buf *set);

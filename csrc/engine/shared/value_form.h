@@ -23,6 +23,9 @@
 #define GB_PROCESS_MARKS_ALL (UINT64_C(1) << 63)
 /* Likewise: a purged deletion from a wrong clock may have a greater stamp than these writes. */
 #define GB_PROCESS_BELOW_PURGE (UINT64_C(1) << 62)
+/* With both flags, the next four bits are the depth minus 1. */
+#define GB_PROCESS_DEPTH_SHIFT 58
+#define GB_PROCESS_DEPTH_MAX 16u
 
 /* Beside GB_VALUE_… in gb_write.type. */
 enum {
@@ -32,7 +35,7 @@ enum {
 
 /* Identifies a write. */
 typedef struct gb_write_id {
-    uint64_t process; /* its high half has the two flags, and the time of the first write */
+    uint64_t process; /* its high half has the flags, the depth and the time of the first write */
     uint32_t number;  /* counts the writes of the process, from 1 */
 } gb_write_id;
 
@@ -48,6 +51,24 @@ typedef struct gb_write {
 static inline bool gb_write_id_equal(gb_write_id a, gb_write_id b)
 {
     return a.process == b.process && a.number == b.number;
+}
+/* A write is deeper than each purged write with a greater stamp that its writer knew of, unless it
+ * has the greatest depth. Release 0.3 uses bit 62 for the time, and never writes below a purge. */
+static inline uint32_t gb_process_depth(uint64_t process)
+{
+    bool is_below =
+        (process & GB_PROCESS_MARKS_ALL) != 0 && (process & GB_PROCESS_BELOW_PURGE) != 0;
+    return is_below ? (uint32_t)(process >> GB_PROCESS_DEPTH_SHIFT) % GB_PROCESS_DEPTH_MAX + 1 : 0;
+}
+/* A purge record names this id if an obsolete write of that depth may have reached the stamp. */
+static inline gb_write_id gb_depth_bound(uint32_t depth, uint64_t stamp)
+{
+    uint64_t second = stamp / 1000000 + 1;
+    return (gb_write_id){UINT64_MAX - depth, second < UINT32_MAX ? (uint32_t)second : UINT32_MAX};
+}
+static inline bool gb_is_depth_bound(gb_write_id id)
+{
+    return id.process >= UINT64_MAX - GB_PROCESS_DEPTH_MAX;
 }
 /* Stands for a process in the id of a mark. It sorts before the real ones. */
 static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)

@@ -284,15 +284,16 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
 }
 
 /* A node that lacks a purge record lets a write from a wrong clock win that the loser's writer knew
- * to be purged. So such a loser is marked only by its own writer, or if neither the winner's
- * writer nor this node takes the winner's time for that of the wrong clock. */
+ * to be purged. So such a loser is marked only by its own writer, or if the depths rule that out.
+ * The clock is checked too, because a purge by release 0.3 sets no bounds. */
 static gb_err mark_loser(gb_engine *e, const gb_write *loser, const gb_write *winner)
 {
-    bool is_sure = (loser->id.process & GB_PROCESS_BELOW_PURGE) == 0 ||
+    uint32_t depth = gb_process_depth(loser->id.process);
+    bool is_sure = depth == 0 ||
                    (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
-                   ((winner->id.process & GB_PROCESS_BELOW_PURGE) != 0 &&
+                   (depth < GB_PROCESS_DEPTH_MAX && depth <= gb_process_depth(winner->id.process) &&
                     winner->stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX);
-    return is_sure ? gb_marks_add(e, loser->id) : GB_OK;
+    return is_sure ? gb_marks_add(e, loser, winner) : GB_OK;
 }
 
 static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write *write,

@@ -66,8 +66,8 @@ typedef struct gb_shared_values {
     bool has_refused_marked; /* a write in the map was replaced, but its key has no entry */
 
     uint64_t clock; /* the greatest credible stamp */
-    /* Of this process, without and with GB_PROCESS_BELOW_PURGE; number 0: there is none yet. */
-    gb_write_id last_ids[2];
+    /* Of this process, by depth; number 0: there is none yet. */
+    gb_write_id last_ids[GB_PROCESS_DEPTH_MAX + 1];
     uint64_t writes;
     uint64_t refused;
 

@@ -30,13 +30,17 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-static gb_write_id next_id(const gb_engine *e, bool is_below_purge)
+static gb_write_id next_id(const gb_engine *e, uint32_t depth)
 {
-    gb_write_id last = gb_values_of(e)->last_ids[is_below_purge];
+    gb_write_id last = gb_values_of(e)->last_ids[depth];
     if (last.number == 0) {
         uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        uint64_t flags = GB_PROCESS_MARKS_ALL | (is_below_purge ? GB_PROCESS_BELOW_PURGE : 0);
-        return (gb_write_id){flags | second / 4 << 32 | gb_values_process_tag(e->instance), 1};
+        uint64_t high = second / 4 << 32;
+        if (depth > 0) {
+            high = GB_PROCESS_BELOW_PURGE | (uint64_t)(depth - 1) << GB_PROCESS_DEPTH_SHIFT |
+                   second / 64 << 32;
+        }
+        return (gb_write_id){GB_PROCESS_MARKS_ALL | high | gb_values_process_tag(e->instance), 1};
     }
     return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
                                     : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
@@ -59,7 +63,7 @@ static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write
                        gb_write_encode(write, large != NULL ? large : small), ttl_ms);
     }
     if (err == GB_OK) {
-        gb_values_of(e)->last_ids[(write->id.process & GB_PROCESS_BELOW_PURGE) != 0] = write->id;
+        gb_values_of(e)->last_ids[gb_process_depth(write->id.process)] = write->id;
     }
     gb_free(e->allocator, large);
     return err;
@@ -70,7 +74,7 @@ gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
     const gb_write write = {.stamp = until,
                             .writer = engine_name(e),
                             .type = GB_WRITE_PURGE,
-                            .id = next_id(e, false),
+                            .id = next_id(e, 0),
                             .value = record};
     char key[GB_WRITE_OWN_KEY_SIZE];
     return publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
@@ -159,16 +163,24 @@ static uint64_t next_stamp(const gb_engine *e, const gb_write *held)
     return stamp > to_beat ? stamp : to_beat + 1;
 }
 
+static void publish_entry(gb_engine *e, const gb_shared_entry *entry)
+{
+    if (entry != NULL) {
+        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, entry);
+    }
+}
+
 /* Other members may never see the replaced write. The mark follows the new one in the lane, so it
  * does not arrive without that. A missing mark loses no value, so the write stands if this fails.
  */
-static void publish_mark(gb_engine *e, gb_write_id replaced)
+static void publish_mark(gb_engine *e, const gb_write *replaced, const gb_write *write)
 {
-    (void)gb_marks_add(e, replaced);
-    const gb_shared_entry *mark = gb_marks_naming(e, replaced);
-    if (mark != NULL) {
-        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, mark);
+    (void)gb_marks_add(e, replaced, write);
+    uint32_t depth = gb_process_depth(replaced->id.process);
+    if (depth > gb_process_depth(write->id.process)) {
+        publish_entry(e, gb_marks_find(e, gb_depth_bound(depth, replaced->stamp).process));
     }
+    publish_entry(e, gb_marks_naming(e, replaced->id));
 }
 
 static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -196,14 +208,14 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     }
     write->stamp = next_stamp(e, held);
     write->writer = engine_name(e);
-    write->id = next_id(e, write->stamp <= v->purged_until);
+    write->id = next_id(e, gb_purge_depth_at(e, write->stamp));
     write->written_ms = gb_values_wall_us(e) / 1000;
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish(e, full_group, key, write, ttl_ms);
     if (err == GB_OK && held != NULL) {
-        publish_mark(e, held->id);
+        publish_mark(e, held, write);
     }
     if (err == GB_EKEYS) {
         v->refused++;

@@ -58,6 +58,15 @@ GB_TEST(shared_sick, a_hidden_value_ends_although_its_node_restarts_often)
     world_close(w);
 }
 
+static void add_key(directory *to, const directory *from, const char *key)
+{
+    for (uint32_t i = 0; i < from->count; i++) {
+        if (gb_slice_equal(gb_record_key(from->records[i]), TEXT(key))) {
+            to->records[to->count++] = gb_record_ref(from->records[i]);
+        }
+    }
+}
+
 GB_TEST(shared_sick, a_purge_does_not_spread_a_wrong_clock)
 {
     world *w = open_cluster(t, 1, 3);
@@ -72,11 +81,7 @@ GB_TEST(shared_sick, a_purge_does_not_spread_a_wrong_clock)
 
     /* This node sees the write lose against the purged deletion. */
     directory recent = save(w, 0);
-    for (uint32_t i = 0; i < recent.count; i++) {
-        if (gb_slice_equal(gb_record_key(recent.records[i]), TEXT("k"))) {
-            old.records[old.count++] = gb_record_ref(recent.records[i]);
-        }
-    }
+    add_key(&old, &recent, "k");
     start(w, 2, 2, (start_options){.stored = &old, .clock_us = YEAR});
     force_purge(w, 2);
     meet(w, 2, 0);
@@ -86,10 +91,10 @@ GB_TEST(shared_sick, a_purge_does_not_spread_a_wrong_clock)
     world_close(w);
 }
 
-static void purge_again(world *w)
+static void purge_again(world *w, uint32_t index)
 {
     for (uint32_t i = 0; i < 8; i++) {
-        set(w, 0, numbered(i), NULL);
+        set(w, index, numbered(i), NULL);
     }
     world_run(w, 30 * WORLD_S);
 }
@@ -105,12 +110,53 @@ GB_TEST(shared_sick, a_backup_with_a_purged_deletion_from_minutes_ahead_removes_
     leave(w, 2);
     set(w, 0, "k", "v");
     world_run(w, 5 * WORLD_S);
-    purge_again(w);
+    purge_again(w, 0);
     join(w, 3, 0, (start_options){.stored = &old});
     world_run(w, 90 * WORLD_S);
     expect_everywhere(w, "k", "v");
     discard(&old);
     world_close(w);
+}
+
+/* Node 3 gets the write of "k" without the purge record, and sees it lose against the backup. */
+static void expect_write_to_survive(world *w, directory *old)
+{
+    set(w, 0, "k", "v");
+    world_run(w, 400 * WORLD_S);
+    directory recent = save(w, 0);
+    add_key(old, &recent, "k");
+    start(w, 3, 3, (start_options){.stored = old});
+    discard(old);
+    discard(&recent);
+    configure(w, 3, "Cluster.MaxSharedTombstones", "4");
+    purge_again(w, 3);
+    meet(w, 3, 0);
+    expect_everywhere(w, "k", "v");
+}
+
+GB_TEST(shared_sick, a_purged_write_from_a_second_wrong_clock_removes_nothing)
+{
+    for (int is_value = 0; is_value < 2; is_value++) {
+        world *w = open_cluster(t, 1, 4);
+        join(w, 1, 0, (start_options){.clock_us = YEAR});
+        force_purge(w, 1);
+        join(w, 2, 0, (start_options){.clock_us = 600 * WORLD_S});
+        set(w, 2, "k", is_value ? "old" : NULL);
+        directory old = save(w, 0);
+        leave(w, 2);
+        if (is_value) {
+            set(w, 1, "k", NULL);
+        }
+        purge_again(w, 1);
+        leave(w, 1);
+        expect_write_to_survive(w, &old);
+        world_close(w);
+    }
+}
+
+GB_TEST(shared_sick, the_time_in_a_process_of_release_0_3_is_no_depth)
+{
+    expect_uint(gb_process_depth(EPOCH / WORLD_S << 32), 0);
 }
 
 GB_TEST(shared_sick, deletes_stay_deleted_after_a_purge_from_a_year_ahead)
@@ -129,7 +175,7 @@ GB_TEST(shared_sick, deletes_stay_deleted_after_a_purge_from_a_year_ahead)
     w->nodes[2].part = 0;
     join(w, 2, 0, (start_options){.stored = &old});
     world_run(w, 20 * WORLD_S);
-    purge_again(w);
+    purge_again(w, 0);
     join(w, 4, 0, (start_options){.stored = &old});
     world_run(w, 40 * WORLD_S);
     expect_everywhere(w, "k", "not set");
