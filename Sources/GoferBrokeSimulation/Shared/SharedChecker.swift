@@ -284,9 +284,7 @@ final class SharedChecker {
             process.watched?[change.key] = new
             self.count("checked_events")
             guard let new else {
-                guard let old, !self.mayBeDeleted(old), !self.isHidden(process.knowledge.floors[old.key] ?? old, at: process),
-                    !self.isReplaced(old, at: process)
-                else {
+                guard let old, !self.mayBeDeleted(old), !self.isHidden(process.knowledge.floors[old.key] ?? old, at: process) else {
                     continue
                 }
                 return self.report(.order, at: process, "a watcher is told that \(old) is deleted, but no node deleted it")
@@ -334,11 +332,10 @@ final class SharedChecker {
 
     /// Whether a purge has told the process that the write is obsolete, because the purging member had a later one.
     ///
-    /// If that one is a value, the process finds the key not set until the value arrives, which is an exemption.
+    /// That excuses a missing value only if a deletion or an expiry can have followed the write.
     private func isReplaced(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
         guard let later = process.knowledge.floorsOfPurgers[write.key], later.rank > write.rank else { return false }
-        if !self.mayBeDeleted(write) { self.exempt(write, as: "purged_before_its_replacement_arrived") }
-        return true
+        return self.mayBeDeleted(write)
     }
 
     /// Whether the write came later although its stamp is lower, because its node did not follow a purge that was dated far ahead.

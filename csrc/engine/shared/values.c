@@ -283,15 +283,21 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
     return gb_shared_wins(entry, &stamped);
 }
 
+/* Whether the writer of `write` may have known `other`, which beats it, to be purged. */
+static bool may_follow_purge_of(const gb_write *write, const gb_write *other)
+{
+    uint32_t depth = gb_process_depth(write->id.process);
+    return depth == GB_PROCESS_DEPTH_MAX || depth > gb_process_depth(other->id.process);
+}
+
 /* A node that lacks a purge record lets a write from a wrong clock win that the loser's writer knew
  * to be purged. So such a loser is marked only by its own writer, or if the depths rule that out.
  * The clock is checked too, because a purge by release 0.3 sets no bounds. */
 static gb_err mark_loser(gb_engine *e, const gb_write *loser, const gb_write *winner)
 {
-    uint32_t depth = gb_process_depth(loser->id.process);
-    bool is_sure = depth == 0 ||
+    bool is_sure = gb_process_depth(loser->id.process) == 0 ||
                    (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
-                   (depth < GB_PROCESS_DEPTH_MAX && depth <= gb_process_depth(winner->id.process) &&
+                   (!may_follow_purge_of(loser, winner) &&
                     winner->stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX);
     return is_sure ? gb_marks_add(e, loser, winner) : GB_OK;
 }
@@ -306,6 +312,15 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
         gb_marks_naming(e, write->id) != NULL) {
         v->has_refused_marked = true;
         return GB_OK;
+    }
+    /* An obsolete value waits for its replacement, which an earlier write cannot be. The rescan
+     * after the value has gone merges that write again. */
+    if (*entry != NULL && !has_rival && !beats(record, write, *entry)) {
+        const gb_write obsolete = gb_write_view(gb_shared_record(*entry));
+        if (!gb_write_is_value(write) || !may_follow_purge_of(write, &obsolete)) {
+            return GB_OK;
+        }
+        v->needs_rescan = true;
     }
     const gb_write rival = has_rival ? gb_write_view(gb_shared_record(*entry)) : *write;
     bool wins = !has_rival || beats(record, write, *entry);

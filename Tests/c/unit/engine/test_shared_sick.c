@@ -266,6 +266,37 @@ GB_TEST(shared_sick, a_replaced_value_stays_until_its_replacement_arrives)
     world_close(w);
 }
 
+GB_TEST(shared_sick, an_earlier_write_does_not_stand_in_for_a_missing_replacement)
+{
+    for (int is_value = 0; is_value < 2; is_value++) {
+        world *w = open_cluster(t, 2, 3);
+        start(w, 2, 2, (start_options){0});
+        set(w, 2, "k", is_value ? "earlier" : NULL);
+        directory stored = save(w, 2);
+        world_kill(w, 2);
+        set(w, 0, "k", "old");
+        w->nodes[1].part = w->nodes[2].part = 1;
+        separate_parts(w);
+        set(w, 0, "k", "new");
+        force_purge(w, 0);
+        directory whole = save(w, 0);
+        directory part = without(&whole, "k");
+        start(w, 2, 1, (start_options){.stored = &part});
+        discard(&whole);
+        world_run(w, 10 * WORLD_S);
+        leave(w, 2);
+        start(w, 2, 1, (start_options){.stored = &stored});
+        discard(&stored);
+        world_run(w, 10 * WORLD_S);
+        expect_slice(get(w, 1, "k"), TEXT("old"));
+        w->nodes[1].part = w->nodes[2].part = 0;
+        meet(w, 1, 0);
+        expect_everywhere(w, "k", "new");
+        expect_uint(w->nodes[1].events[GB_EVENT_SHARED], 2);
+        world_close(w);
+    }
+}
+
 GB_TEST(shared_sick, a_purge_record_names_exactly_the_obsolete_writes)
 {
     enum { OBSOLETE, IN_USE, UNKNOWN, IDS = 36, NUMBERS = 12 };
