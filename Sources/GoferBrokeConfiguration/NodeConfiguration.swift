@@ -184,7 +184,7 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Every key of the document with the property it fills.
     public static let settings: [Setting<NodeConfiguration>] =
-        general + scriptSettings + fileSettings + httpSettings + serviceSettings + securitySettings + internals
+        general + scriptSettings + fileSettings + httpSettings + serviceSettings + dnsSettings + securitySettings + internals
         + fallbackSecuritySettings + withoutMeaning
 
     private static let general: [Setting<NodeConfiguration>] = [

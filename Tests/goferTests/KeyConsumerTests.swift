@@ -178,6 +178,9 @@ struct KeyConsumerTests {
         "node CheckVerifyTLS": services,
         "node DNSPort": dns,
         "node DNSHost": dns,
+        "node DNSAddresses": dns,
+        "node DNSNegativeTimeToLive": dns,
+        "node DNSMaxAddresses": dns,
         "node DNSDomain": dns,
         "node DNSTimeToLive": dns,
         "node FileQuota": files,
@@ -213,6 +216,7 @@ struct KeyConsumerTests {
 
     /// A value that is not the default.
     private static func otherValue(of key: ConfigurationKey) -> String {
+        if ["DNSAddresses", "DNSNegativeTimeToLive"].contains(key.path) { return "9" }
         switch key.type {
         case .boolean, .booleanFixedOff: return key.defaultText == "true" ? "false" : "true"
         case .integer(let range), .size(let range): return "\(range.lowerBound + (key.defaultText == "\(range.lowerBound + 1)" ? 2 : 1))"

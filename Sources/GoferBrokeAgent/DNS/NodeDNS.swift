@@ -2,12 +2,14 @@
 // gofer node --dns
 
 package import GoferBroke
-internal import GoferBrokeConfiguration
+package import GoferBrokeConfiguration
 internal import ServiceLifecycle
 
 /// The DNS server as a member of the node's service group.
 package struct NodeDNS: Sendable {
-    package let server: DNSServer
+    let server: DNSServer
+
+    package var addresses: [Endpoint] { [self.server.address] }
 
     /// Starts the server if it is configured. Shuts the node down if that fails.
     package static func start(on node: GossipNode) async throws(GoferBrokeError) -> NodeDNS? {

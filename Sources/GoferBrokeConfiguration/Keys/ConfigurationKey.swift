@@ -78,7 +78,8 @@ public struct ConfigurationKey: Sendable, Hashable {
         "TLS": "tls", "CAFile": "caFile", "CRLFile": "crlFile", "NATTraversal": "natTraversal",
         "HTTPPort": "httpPort", "HTTPHost": "httpHost", "HTTPAllowedHosts": "httpAllowedHosts", "HTTPUseTLS": "httpUseTLS",
         "CheckCAFile": "checkCaFile", "DNSPort": "dnsPort", "DNSHost": "dnsHost", "DNSDomain": "dnsDomain",
-        "DNSTimeToLive": "dnsTimeToLive",
+        "DNSTimeToLive": "dnsTimeToLive", "DNSNegativeTimeToLive": "dnsNegativeTimeToLive", "DNSAddresses": "dnsAddresses",
+        "DNSMaxAddresses": "dnsMaxAddresses",
     ]
 
     /// A path with the first letter of each part in lower case and nothing else changed.
@@ -116,6 +117,8 @@ public enum ConfigurationKeys {
     public static func nearest(to path: String, in document: ConfigurationDocumentKind) -> String? {
         guard path.utf8.count <= ConfigurationLimits.standard.keySize else { return nil }
         let (wantedBlock, wantedName) = self.parts(of: path)
+        // People write the flags --dns and --http as keys.
+        if let port = keys(of: document).first(where: { $0.foldedPath == path.foldedName + "port" }) { return port.path }
         var best: (path: String, distance: (name: Int, block: Int))?
         for path in keys(of: document).map(\.path) + self.blocks(of: document) {
             let (block, name) = self.parts(of: path)

@@ -129,6 +129,7 @@ extension ConfigurationKey {
     func value(of text: String) throws(ValueProblem) -> SettingValue {
         if takesHandlers { return try handlers(in: text) }
         if let value = try serviceValue(of: text) { return value }
+        if let value = try dnsValue(of: text) { return value }
         if isTags { return .tags(try TagList(parsing: text).tags) }
         guard takesSeedSources else { return try type.value(of: text, defaultPort: defaultPort) }
         let (addresses, sources) = try seeds(in: text)

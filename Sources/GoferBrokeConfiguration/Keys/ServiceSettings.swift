@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys for the services, health checks and DNS server of `gofer node`.
+// The keys for the services and health checks of `gofer node`.
 
 extension NodeConfiguration {
     /// A node in an application ignores these. It publishes a service by setting its tag.
@@ -32,23 +32,6 @@ extension NodeConfiguration {
         }
     }
 
-    package struct DNS: Sendable, Hashable {
-        /// Nil turns the server off.
-        package var port: UInt16?
-        package var host = "127.0.0.1"
-        /// In lower case, without a final dot.
-        package var domain = "gofer"
-        var lifetime = Duration.zero
-
-        package init() {}
-
-        /// In seconds.
-        package var timeToLive: Int {
-            get { Int(lifetime.components.seconds) }
-            set { lifetime = .seconds(newValue) }
-        }
-    }
-
     static let serviceSettings: [Setting<NodeConfiguration>] = [
         .name(
             "Services",
@@ -76,16 +59,6 @@ extension NodeConfiguration {
             "A PEM file with the authorities that HTTPS checks trust, instead of the system's"
         ),
         .boolean("CheckVerifyTLS", \.services.verifiesTLS, .live, "Whether HTTPS checks verify the server's certificate"),
-        .optionalPort("DNSPort", \.dns.port, .restart, "The UDP and TCP port of the DNS server"),
-        .host("DNSHost", \.dns.host, .restart, "The address that the DNS server listens on"),
-        .name("DNSDomain", \.dns.domain, .restart, "The domain that the DNS server answers for"),
-        .duration(
-            "DNSTimeToLive",
-            \.dns.lifetime,
-            .zero ... .seconds(86_400),
-            .restart,
-            "How long resolvers may cache an answer, in whole seconds"
-        ),
     ]
 
     private static let checkTimes = Duration.milliseconds(50) ... .seconds(3_600)
@@ -106,11 +79,6 @@ extension ConfigurationKey {
         case "Checks":
             services.checks = try ServiceCheck.list(text)
             return try type.value(of: services.checksText)
-        case "DNSDomain": return try type.value(of: try ServiceName.domain(text))
-        case "DNSTimeToLive":
-            let value = try type.value(of: text)
-            guard case .duration(let time) = value, time.components.attoseconds != 0 else { return value }
-            throw ValueProblem(code: .outOfRange, expected: "whole seconds", found: text.quotedForError)
         default: return nil
         }
     }

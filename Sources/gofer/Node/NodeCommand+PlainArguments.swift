@@ -21,7 +21,6 @@ extension NodeCommand {
         (services.checkInterval, services.checkTimeout) = (last("check-interval"), last("check-timeout"))
         (services.checkFailures, services.checkSuccesses) = (last("check-failures"), last("check-successes"))
         (services.checkCAFile, services.skipsVerification) = (last("check-tls-ca"), has("no-check-tls-verify"))
-        (services.dns, services.dnsDomain, services.dnsTimeToLive) = (last("dns"), last("dns-domain"), last("dns-ttl"))
 
         var security = NodeSecurityOptions()
         (security.tlsMode, security.clusterKeyFile) = (last("tls-mode"), last("cluster-key-file"))
@@ -31,6 +30,7 @@ extension NodeCommand {
         security.lateCredentials = has("late-credentials")
 
         self.init()
+        self.dns = NodeDNSOptions(plain: given)
         (self.go, self.services, self.security) = (go, services, security)
         (self.name, self.id, self.tag) = (last("name"), last("id"), all("tag"))
         (self.cluster, self.clusterNetwork) = (last("cluster"), last("cluster-network"))

@@ -150,6 +150,7 @@ struct NodeCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
     @OptionGroup var go: GoOptions
     @OptionGroup(title: "Services") var services: NodeServiceOptions
+    @OptionGroup(title: "DNS") var dns: NodeDNSOptions
     @OptionGroup(title: "Security") var security: NodeSecurityOptions
 
     /// The flags that were given.
@@ -177,7 +178,7 @@ struct NodeCommand: AsyncParsableCommand {
             flags.minimumMembers = self.minimumMembers
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
-            flags.services = try self.services.settings()
+            flags.services = try self.services.settings() + self.dns.settings()
             flags.security = self.security.given
             try self.go.apply(to: &flags)
             return flags
@@ -222,7 +223,7 @@ struct NodeCommand: AsyncParsableCommand {
         }
         let dns = try await NodeDNS.start(on: node)
         let http = try await NodeHTTP.start(on: node)
-        NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.server.address)
+        NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.addresses)
         let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager, services: services) {
             () throws(CommandFailure) in
@@ -322,13 +323,13 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     /// Says where clients find the node, unless its configuration wants no such line.
-    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil, dns: Endpoint? = nil) {
+    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil, dns: [Endpoint]? = nil) {
         guard !node.nodeConfiguration.isStartupMessageOff else { return }
         var metadata: Logger.Metadata = ["node": "\(node.name)", "cluster": "\(node.cluster)"]
         if let port = node.clientPort { metadata["clients"] = "\(Endpoint(host: node.nodeConfiguration.host, port: port))" }
         if let path = node.clientSocketPath { metadata["client-socket"] = "\(path)" }
         if let http { metadata["http"] = "\(node.nodeConfiguration.http.usesTLS ? "https://" : "")\(http)" }
-        if let dns { metadata["dns"] = "\(dns)" }
+        if let dns { metadata["dns"] = .string(dns.map(\.description).joined(separator: ",")) }
         logger.info("node started", metadata: metadata.merging(node.security.logMetadata) { first, _ in first })
     }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The flags of `gofer node` for services, checks and DNS.
+// The flags of `gofer node` for services and checks.
 
 internal import ArgumentParser
 internal import GoferBrokeConfiguration
@@ -32,15 +32,8 @@ struct NodeServiceOptions: ParsableArguments {
     )
     var checkCAFile: String?
     @Flag(name: .customLong("no-check-tls-verify"), help: "Let HTTPS checks accept any certificate.") var skipsVerification = false
-    @Option(help: ArgumentHelp("Answers DNS queries for services and nodes. A port alone means 127.0.0.1.", valueName: "host:port"))
-    var dns: String?
-    @Option(help: ArgumentHelp("The domain of those names (default: gofer).", valueName: "domain")) var dnsDomain: String?
-    @Option(name: .customLong("dns-ttl"), help: ArgumentHelp("How long resolvers may cache an answer (default: 0s).", valueName: "time"))
-    var dnsTimeToLive: String?
 
     func settings() throws(CommandFailure) -> [Setting] {
-        // DNS counts in seconds, so a bare number is not ambiguous here.
-        let timeToLive = self.dnsTimeToLive.map { UInt32($0) == nil ? $0 : $0 + "s" }
         let given: [(flag: String, key: String, value: String?)] = [
             ("--service", "Services", self.service.isEmpty ? nil : ScriptHandler.joined(self.service)),
             ("--check", "Checks", self.check.isEmpty ? nil : ScriptHandler.joined(self.check)),
@@ -50,10 +43,7 @@ struct NodeServiceOptions: ParsableArguments {
             ("--check-successes", "CheckSuccesses", self.checkSuccesses),
             ("--check-tls-ca", "CheckCAFile", self.checkCAFile),
             ("--no-check-tls-verify", "CheckVerifyTLS", self.skipsVerification ? "false" : nil),
-            ("--dns-domain", "DNSDomain", self.dnsDomain),
-            ("--dns-ttl", "DNSTimeToLive", timeToLive),
         ]
-        let address = try NodeHTTP.settings(of: self.dns, flag: "--dns", keyPrefix: "DNS", loopback: "127.0.0.1")
-        return (given + address).compactMap { flag, key, value in value.map { Setting(flag: flag, key: key, value: $0) } }
+        return given.compactMap { flag, key, value in value.map { Setting(flag: flag, key: key, value: $0) } }
     }
 }
