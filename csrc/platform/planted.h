@@ -42,6 +42,10 @@ enum {
     GB_PLANTED_PURGE_WITHOUT_PROOF = 16,
     /* A departed member's copies of shared values stay until it is reaped. */
     GB_PLANTED_DEPARTED_COPIES_KEPT = 17,
+    /* The grace of an announced restart ends when the new process appears. */
+    GB_PLANTED_GRACE_CUT_SHORT = 18,
+    /* The instances of a dead member stay offered. */
+    GB_PLANTED_DEAD_INSTANCES_OFFERED = 19,
 };
 
 #ifdef GB_PLANTED_BUGS

@@ -55,6 +55,8 @@ extension FaultScenario {
         defer { host?.close() }
         let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
         let shared = self.shared.map { SharedWorkload(simulation, scenario: self, profile: $0) }
+        let services =
+            self.serviceInterval > .zero ? clusterOperator.map { ServiceWorkload($0.application, interval: self.serviceInterval) } : nil
         for place in simulation.places where clusterOperator == nil {
             let pause = simulation.roll { $0.time(in: .zero ... .seconds(1)) }
             simulation.schedule(after: place.slot == 0 ? .zero : pause) { $0.start(place, self.start(of: place, in: $0)) }
@@ -88,6 +90,7 @@ extension FaultScenario {
         if let clusterOperator { clusterOperator.run() } else { simulation.run(for: self.calmAt) }
         workload?.isCalm = true
         shared?.isWriting = false
+        services?.isChanging = false
         var calm: Duration?
         if simulation.violations.isEmpty {
             // Simulated directories keep no cluster ids, so only a seed merges what was started apart without a name.
@@ -97,9 +100,10 @@ extension FaultScenario {
             if isAgreed, let host {
                 calm = .microseconds(Int64(simulation.now - begin))
                 host.checkCalm()
-            } else if isAgreed, let shared {
+            } else if isAgreed, shared != nil || services != nil {
                 calm = .microseconds(Int64(simulation.now - begin))
-                shared.checker.checkCalm()
+                services?.checker.checkCalm()
+                shared?.checker.checkCalm()
             } else if isAgreed {
                 calm = .microseconds(Int64(simulation.now - begin))
                 // Who was frozen until now has its turn first.
@@ -134,6 +138,7 @@ extension FaultScenario {
             }
         }
         let counts = clusterOperator?.application.counts ?? [:]
+        let totals = host?.counts(adding: counts) ?? shared?.counts(adding: counts) ?? counts
         return FaultOutcome(
             violations: simulation.violations,
             calm: calm,
@@ -142,7 +147,7 @@ extension FaultScenario {
             fingerprint: simulation.fingerprint,
             traversal: self.nat.usesTraversal ? simulation.traversalCounts : nil,
             calls: workload?.counts,
-            operations: host?.counts(adding: counts) ?? shared?.counts(adding: counts) ?? counts
+            operations: totals.merging(services?.checker.counts ?? [:], uniquingKeysWith: +)
         )
     }
 

@@ -29,7 +29,8 @@ extension FaultScenario {
         guard let violation = outcome.violations.first else { return nil }
         let check = String(violation.text.prefix { $0 != ":" })
         let isNamed =
-            ApplicationCheck(rawValue: check) != nil || [SwarmHost.checkPrefix, SharedCheck.prefix].contains(where: check.hasPrefix)
+            ApplicationCheck(rawValue: check) != nil
+            || [SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix].contains(where: check.hasPrefix)
         return "\(violation.kind) \(isNamed ? check : "")"
     }
 

@@ -61,6 +61,8 @@ public struct FaultScenario: Sendable, Hashable {
     /// The settings of the shards that every node runs, if `gofer simulate` runs the scenario.
     package var shards: ShardProfile?
     var shared: SharedProfile?
+    /// The mean time between changes of service instances. Zero means that there are no instances.
+    var serviceInterval = Duration.zero
 
     /// Whether the settings can delay any message for seconds, or make nodes forget members.
     var isHarsh: Bool {
@@ -97,6 +99,7 @@ extension FaultScenario: CustomStringConvertible {
         lines += self.zones.settingLines
         if let shards = self.shards { lines.append(shards.settingLine) }
         if let shared = self.shared { lines.append(shared.settingLine) }
+        if self.serviceInterval > .zero { lines.append("services-every \(self.serviceInterval.text)") }
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -137,6 +140,12 @@ extension FaultScenario: CustomStringConvertible {
         }
         guard self.shared == nil || (!self.operations.isEmpty && self.shards == nil) else {
             throw FaultScenarioError(line: 0, text: "a scenario with shared values needs `founders`, and cannot have `shards`")
+        }
+        guard self.serviceInterval == .zero || (self.operations.checks.isEmpty && self.shards == nil) else {
+            throw FaultScenarioError(
+                line: 0,
+                text: "a scenario with services needs `founders` and an empty `checks`, and cannot have `shards`"
+            )
         }
         guard self.zones == ZoneLayout() || self.operations.isEmpty else {
             throw FaultScenarioError(line: 0, text: "a scenario cannot have both operations and zones")
@@ -187,6 +196,7 @@ extension FaultScenario: CustomStringConvertible {
         case "tombstone-grace": return assign(words.duration(), to: &self.tombstoneGrace)
         case "retention": return assign(words.duration(), to: &self.retention)
         case "forget-every": return assign(words.duration().flatMap { $0 >= .milliseconds(10) ? $0 : nil }, to: &self.forgetInterval)
+        case "services-every": return assign(words.duration().flatMap { $0 >= .milliseconds(10) ? $0 : nil }, to: &self.serviceInterval)
         case "addresses": return assign(words.choice("kept", "lost"), to: &self.areAddressesKept)
         case "push": return assign(words.choice("on", "off"), to: &self.isPushOn)
         case "mode": return assign(words.choice("paper", "push"), to: &self.isPaperMode)

@@ -184,6 +184,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --operations --seeds 1..300
               gofer simulate swarm --shards --seeds 1..300
               gofer simulate swarm --shared --seeds 1..300
+              gofer simulate swarm --services --sick --seeds 1..300
               gofer simulate swarm --zones --seeds 1..300
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
@@ -206,7 +207,8 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Also restart, replace and scale the cluster, and check what applications observe.") var operations = false
     @Flag(name: .long, help: "Run the Kit's shards in small clusters with operations, and check their owners.") var shards = false
     @Flag(name: .long, help: "Write and check shared values in clusters with operations, wrong clocks and purges.") var shared = false
-    @Flag(name: .long, help: "With --shared: also start nodes apart, with a wrong clock, directory or seed.") var sick = false
+    @Flag(name: .long, help: "Change service instances in clusters with operations, and check all catalogs.") var services = false
+    @Flag(name: .long, help: "With --shared or --services: also start nodes apart, with a wrong clock, directory or seed.") var sick = false
     @Flag(name: .long, help: "Put the nodes into zones, fail whole zones, and count crossings between zones.") var zones = false
 
     func run() throws {
@@ -220,7 +222,10 @@ struct SimulateSwarm: ParsableCommand {
         guard !(self.shared && (self.shards || self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shared cannot be combined with --shards, --nat, --calls or --detectors")
         }
-        guard self.shared || !self.sick else { throw CommandFailure.usage("--sick needs --shared") }
+        guard self.shared || self.services || !self.sick else { throw CommandFailure.usage("--sick needs --shared or --services") }
+        guard !(self.services && (self.shards || self.zones || self.nat || self.calls || detectors != nil)) else {
+            throw CommandFailure.usage("--services cannot be combined with --shards, --zones, --nat, --calls or --detectors")
+        }
         guard !(self.zones && (self.shared || self.shards || self.operations || self.nat || self.calls)) else {
             throw CommandFailure.usage("--zones cannot be combined with --shared, --shards, --operations, --nat or --calls")
         }
@@ -236,7 +241,7 @@ struct SimulateSwarm: ParsableCommand {
         let clock = ContinuousClock()
         let begin = clock.now
         for seed in range {
-            let faults = self.scenario(seed: seed)
+            let faults = self.services ? self.scenario(seed: seed).withServices() : self.scenario(seed: seed)
             let scenario = detectors.map(faults.using) ?? faults
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
@@ -246,7 +251,7 @@ struct SimulateSwarm: ParsableCommand {
                 ("zones", self.zones),
             ]
             let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
-            LastWords.prepare("seed \(seed) of the swarm\(kind)\(mix)")
+            LastWords.prepare("seed \(seed) of the swarm\(kind)\(self.services ? " (--services)" : "")\(mix)")
             let hasFailed = swarm.add(seed, scenario, scenario.runWithShards(trace: trace))
             if hasFailed, !self.json {
                 // At once: the others may take hours.
@@ -267,7 +272,7 @@ struct SimulateSwarm: ParsableCommand {
         if self.shards { return .randomWithShards(seed: seed) }
         if self.sick { return .randomWithSickNodes(seed: seed) }
         if self.shared { return .randomWithSharedValues(seed: seed) }
-        if self.operations { return .randomWithOperations(seed: seed) }
+        if self.operations || self.services { return .randomWithOperations(seed: seed) }
         return self.calls ? .randomWithCalls(seed: seed) : self.nat ? .randomWithNAT(seed: seed) : .random(seed: seed)
     }
 

@@ -204,7 +204,8 @@ struct SwarmReport {
                 lines.append("\(title): " + list.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
             }
         }
-        for (title, prefix) in [("seeds with", "seeds_with_"), ("shared values", "shared_"), ("exempt writes", "exempt_")] {
+        let groups = [("seeds with", "seeds_with_"), ("shared values", "shared_"), ("exempt writes", "exempt_"), ("services", "services_")]
+        for (title, prefix) in groups {
             let counts = self.operations.filter { $0.key.hasPrefix(prefix) }
             guard !counts.isEmpty else { continue }
             lines.append("\(title): " + counts.map { "\($0.key.dropFirst(prefix.count)) \($0.value)" }.sorted().joined(separator: ", "))

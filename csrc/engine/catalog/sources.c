@@ -7,6 +7,7 @@
 #include "engine/catalog/service_tags.h"
 #include "platform/alloc.h"
 #include "platform/forms.h"
+#include "platform/planted.h"
 #include "state/lane.h"
 
 /* How long a former generation's instances wait for records that are known to be on their way. */
@@ -78,7 +79,8 @@ static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *
                         .health = in->health,
                         .flags = source->standing.flags};
     gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
-    if (source->standing.status == GB_STATUS_DEAD) {
+    if (source->standing.status == GB_STATUS_DEAD &&
+        !GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED)) {
         wanted.health = GB_HEALTH_DEAD;
     } else if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
                gb_host_is_loopback(host)) {
@@ -273,7 +275,9 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
     }
     if (source->generation != peer->generation) {
         source->generation = peer->generation;
-        source->former_grace_until = later_of(source->former_grace_until, source->grace_until);
+        if (!GB_PLANTED(GB_PLANTED_GRACE_CUT_SHORT)) {
+            source->former_grace_until = later_of(source->former_grace_until, source->grace_until);
+        }
         source->arrival_until = source->by_id.count > 0 ? e->now + ARRIVAL_PATIENCE : 0;
         is_all = true;
     }
