@@ -126,6 +126,23 @@ class PolicyTests(ClientChecks, TLSCase):
     def start(self, *flags):
         self.node = self.place.found("n1", "--client-port", "0", *flags)
 
+    def test_a_comment_that_contradicts_a_role_is_reported_by_its_line(self):
+        def problems():
+            return {problem["code"]: str(problem) for problem in self.node.ask("info", "--json").json["problems"]}
+
+        reader, first, second = (secrets.token_hex(16) for _ in range(3))
+        text = f"{reader} read-only # read-only\n\n{first} read-write # read-only\n{second} READ-WRITE # grafana-ro\n"
+        self.start("--client-token-file", self.place.file("tokens", text))
+        self.node.expect("problem=client_token_role_unclear")
+        self.assertIn("(line 3 and 1 more)", problems()["client_token_role_unclear"])
+        self.assertNotIn(first, self.node.text + str(problems()))
+        self.assert_read_write(self.token_flags(first))
+        text = text.replace("read-write", "read-only")
+        replace(self.place.folder / "tokens", text)
+        wait_until(lambda: "(line 4)" in str(problems()), "the next line is reported")
+        replace(self.place.folder / "tokens", text.replace("grafana-ro", "deployments"))
+        wait_until(lambda: not problems(), "the problem has ended")
+
     def test_the_shared_key_gives_read_write_access(self):
         flags = SharedKey().flags(self.folder)
         self.start(*flags)

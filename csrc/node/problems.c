@@ -57,6 +57,8 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload)
     gb_check_exposure(&node->problems, &node->net.security->status,
                       exposed_address(node, node->bound_host, node->port, gossip),
                       exposed_address(node, node->client_host, node->client_port, client));
+    const gb_tokens *tokens = &node->net.security->tokens;
+    gb_check_token_roles(&node->problems, tokens->unclear_count, tokens->first_unclear_line);
     gb_problems_set(&node->problems, GB_PROBLEM_TLS_RELOAD_FAILED, "",
                     reload != NULL && reload->code != GB_OK ? reload->text : NULL);
     check_dates(node, true);

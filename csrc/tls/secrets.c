@@ -195,10 +195,16 @@ static gb_err check_comments(gb_slice rest, unsigned roles_above, unsigned numbe
                            number, roles == 0 ? " above it" : "");
 }
 
-static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *items,
-                           gb_err_info *info)
+/* Whether the comment on a line contradicts its role read-write. `rest` follows the token. */
+static bool is_role_unclear(gb_slice rest)
 {
-    gb_tokens earlier = {.items = items};
+    return gb_text_equal_folded(gb_text_take_word(&rest), "read-write") &&
+           (gb_token_comment_roles(rest) & GB_COMMENT_READ_ONLY) != 0;
+}
+
+static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_tokens *out, gb_err_info *info)
+{
+    gb_tokens earlier = {.items = out->items};
     unsigned roles_above = 0; /* of the heading of this run of tokens */
     bool follows_token = false;
     gb_lines lines = gb_lines_make(text);
@@ -211,7 +217,7 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *item
             follows_token = false;
             continue;
         }
-        gb_token *token = &items[earlier.count];
+        gb_token *token = &out->items[earlier.count];
         gb_err err = parse_token(word, rest, lines.number, origin, token, info);
         if (err == GB_OK && origin != GB_TOKENS_OF_CLIENT) {
             err = check_comments(rest, roles_above, lines.number, info);
@@ -225,6 +231,11 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_token *item
             return gb_err_info_set(info, GB_ETLS, 0,
                                    "line %u repeats a token with another role; remove one of them",
                                    lines.number);
+        }
+        if (is_role_unclear(rest)) {
+            out->first_unclear_line =
+                out->unclear_count == 0 ? lines.number : out->first_unclear_line;
+            out->unclear_count++;
         }
         earlier.count++;
     }
@@ -257,7 +268,7 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
         return gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
     }
     out->count = count;
-    gb_err err = parse_tokens(text, origin, out->items, info);
+    gb_err err = parse_tokens(text, origin, out, info);
     if (err != GB_OK) {
         gb_tokens_deinit(allocator, out);
     }

@@ -24,6 +24,9 @@ typedef struct gb_token {
 typedef struct gb_tokens {
     size_t count;
     gb_token *items;
+    /* The lines with the role read-write and a comment that says read-only. */
+    unsigned unclear_count;
+    unsigned first_unclear_line;
 } gb_tokens;
 
 /* Decides which words count as a token without a role. */

@@ -40,6 +40,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let clientPortOpen = Self(rawValue: "client_port_open")
         /// The client port is on an address other than loopback and accepts tokens without TLS.
         public static let clientTokenNotEncrypted = Self(rawValue: "client_token_not_encrypted")
+        /// A line of the token file has the role read-write, and a comment that says read-only.
+        public static let clientTokenRoleUnclear = Self(rawValue: "client_token_role_unclear")
         /// New credentials or security settings were refused, and the previous ones are still in force.
         public static let tlsReloadFailed = Self(rawValue: "tls_reload_failed")
         /// The node's certificate or its CA has less than a fifth of its lifetime left.

@@ -52,6 +52,8 @@ bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
 /* Each address is NULL unless other machines can reach that port. */
 void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                        const char *gossip_address, const char *client_address);
+/* `count` lines of the token file have a comment that contradicts their role. */
+void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line);
 /* Checks certificates and revocation lists at the wall clock's `second`. Returns the next second at
  * which the result changes; INT64_MAX: never. */
 int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,

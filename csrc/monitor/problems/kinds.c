@@ -189,6 +189,14 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "give this node a certificate (TLS.CertFile, from gofer cert) and move to "
                       "the TLS mode require",
         },
+    [GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR] =
+        {
+            .code = "client_token_role_unclear",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a client token can write, although its comment says read-only",
+            .advice = "correct the role or the comment in ClientTokenFile (--client-token-file); "
+                      "the node reloads it without a restart",
+        },
     [GB_PROBLEM_TLS_RELOAD_FAILED] =
         {
             .code = "tls_reload_failed",
