@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes that come back: a restarted only seed, and the data directory of another cluster."""
 
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 from dns_support import dig, dns_port
@@ -79,3 +80,32 @@ class ForeignDirectory(Case):
         self.place.join("staging", production, arguments=stored, cluster="default")
         wait_until(lambda: value(production) == "staging", "the values are merged")
         wait_until(lambda: "foreign_data_directory" not in str(production.ask("info", "--json").json), "the problem has ended")
+
+    def move_without_values(self, is_staging_paused):
+        folder = self.place.folder / "data"
+        stored = ("--data-directory", str(folder))
+        production = self.place.found("production", cluster="default")
+        staging = self.place.found("staging", cluster="default")
+        moved = self.place.join("moved", staging, arguments=stored, cluster="default")
+        self.assert_exit(production.ask("shared", "set", "app", "database", "production"), 0)
+        self.assert_exit(moved.ask("shared", "set", "app", "database", "staging", "--sync", "--wait", "all"), 0)
+        wait_until((folder / "addresses").exists, "the addresses are stored")
+        stop(moved)
+        for name in ("shared", "has-shared"):
+            (folder / name).unlink()
+        if is_staging_paused:
+            staging.send(signal.SIGSTOP)
+        return production, staging, self.place.join("moved", production, arguments=stored, cluster="default")
+
+    def test_without_its_values_it_stays_in_a_cluster_that_answers(self):
+        production, staging, moved = self.move_without_values(is_staging_paused=False)
+        production.expect("foreign_data_directory")
+        self.assertEqual([value(node) for node in (production, staging, moved)], ["production", "staging", "staging"])
+
+    def test_without_its_values_it_leaves_a_silent_cluster_behind(self):
+        production, staging, moved = self.move_without_values(is_staging_paused=True)
+        wait_until(lambda: value(moved) == "production", "the node has moved")
+        staging.send(signal.SIGCONT)
+        self.place.stream(staging, "join", moved.address)
+        staging.expect("foreign_data_directory")
+        self.assertEqual([value(node) for node in (production, staging, moved)], ["production", "staging", "production"])

@@ -18,12 +18,14 @@ typedef struct gb_identity {
     bool is_present; /* set by decoding: the frame has these fields */
     bool is_to_seed; /* HELLO: the sender dialled a configured seed, not a remembered address */
     bool is_to_known_seed; /* that seed has led the sender to its cluster before */
-    /* The sender, or a member that it has met, restored shared values together with ids. */
+    /* The sender, or a member that it has met, restored ids and has shared values. */
     bool is_guarded;
+    /* The sender's ids come from a data directory, and it has seen no values of their cluster. */
+    bool is_tentative;
     bool is_new; /* the sender's cluster is just forming, or has no shared values */
     gb_cluster_ids ids;
     gb_slice expected; /* HELLO: the name of the member that the sender looks for; may be empty */
-    gb_slice former;   /* if guarded and to a seed: be32 hashes that identify its former members */
+    gb_slice former;   /* if guarded or tentative, and to a seed: be32 hashes of former members */
 } gb_identity;
 
 /* Appends the fields to the HELLO or WELCOME that starts at offset `start` of `out` and ends it.

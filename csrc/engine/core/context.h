@@ -58,6 +58,7 @@ typedef struct gb_seed {
     bool is_listed;  /* only a seed file names it, so it goes when the file drops it */
     bool is_refused; /* it said last that its cluster or its protocol is another */
     bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
+    bool is_foreign;   /* it has refused this node's tentative ids */
     gb_time_us dial_at;
     gb_time_us reported_at; /* of the latest GB_EVENT_SEED_FAILED */
     uint32_t failures;
@@ -181,10 +182,13 @@ struct gb_engine {
     /* session/identity.c, directory_guard.c */
     struct {
         gb_cluster_ids ids;
-        bool was_restored; /* the data directory had ids */
+        gb_cluster_ids abandoned; /* the restored ids, after a move to another cluster */
+        gb_time_us stays_until;   /* until then the node waits for its former cluster's values */
+        bool was_restored;        /* the data directory had ids */
+        bool has_old_ids;         /* it had, or the first ids came from a tentative member */
         bool has_directory;
         bool has_stored_values; /* it had shared values, with or without ids */
-        bool is_guarded;        /* see gb_identity */
+        bool is_guarded;        /* by stored values or by a member; see gb_guard_is_on */
         bool has_met_values; /* a member's cluster had shared values, which may still be coming */
         bool has_joined_values; /* so had the cluster that gave this node its first ids */
         uint32_t former_count;

@@ -145,12 +145,23 @@ static void on_tag(gb_engine *e, gb_peer *peer)
     }
 }
 
+void gb_records_abandon_ids(gb_engine *e, const gb_cluster_ids *theirs)
+{
+    if (e->identity.has_old_ids && !e->identity.is_guarded && e->identity.abandoned.count == 0 &&
+        theirs->count > 0 && !gb_cluster_ids_intersect(&e->identity.ids, theirs)) {
+        e->identity.abandoned = e->identity.ids;
+        e->identity.ids = (gb_cluster_ids){0};
+        e->identity.former_count = 0;
+    }
+}
+
 static void on_cluster_ids(gb_engine *e, const gb_record *record)
 {
     gb_cluster_ids ids;
     if ((e->features & GB_FEATURE_CLUSTER_ID) != 0 &&
         gb_slice_equal(gb_record_key(record), gb_slice_from_str(ENGINE_IDS_KEY)) &&
         gb_cluster_ids_decode(gb_record_value(record), &ids)) {
+        gb_records_abandon_ids(e, &ids);
         (void)gb_cluster_ids_merge(&e->identity.ids, &ids);
     }
 }

@@ -7,9 +7,14 @@
 
 #include "engine/core/addresses.h"
 #include "engine/core/peer.h"
+#include "engine/membership/records.h"
 #include "engine/shared/values.h"
 #include "platform/bytes.h"
 #include "platform/hash.h"
+
+/* How long a tentative node waits for its stored addresses, and for the values of a member. */
+#define FORMER_CLUSTER_WAIT ENGINE_S
+#define FORMER_VALUES_WAIT (3 * ENGINE_S)
 
 static bool has_values(const gb_engine *e)
 {
@@ -29,8 +34,10 @@ static uint32_t hash_of(gb_slice text, uint16_t port)
 
 void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 {
+    e->identity.has_old_ids = e->identity.was_restored;
     e->identity.has_stored_values = has_values(e);
     e->identity.is_guarded = has_values(e) && e->identity.was_restored;
+    e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {
         e->identity.former[i] = hash_of(addresses[i].host, addresses[i].port);
@@ -47,6 +54,48 @@ bool gb_guard_is_cluster_of_one(const gb_engine *e)
 bool gb_guard_is_new(const gb_engine *e)
 {
     return !e->identity.has_met_values && !(is_formed(e) && has_values(e));
+}
+
+bool gb_guard_is_on(const gb_engine *e)
+{
+    return e->identity.is_guarded ||
+           (e->identity.has_old_ids && e->join.has_met_member && has_values(e));
+}
+
+bool gb_guard_is_tentative(const gb_engine *e)
+{
+    return e->identity.has_old_ids && !gb_guard_is_on(e);
+}
+
+/* Members of earlier releases always seem to have values, so only their arrival guards a node. */
+static bool awaits_values(const gb_engine *e)
+{
+    return gb_guard_is_tentative(e) && e->identity.has_met_values &&
+           (!e->sync.is_synced || e->now < e->identity.stays_until);
+}
+
+bool gb_guard_may_move(const gb_engine *e)
+{
+    return gb_guard_is_tentative(e) && e->now >= e->identity.stays_until && !awaits_values(e);
+}
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs)
+{
+    /* A group without values that dials this node joins this node's cluster instead. */
+    if (gb_guard_is_tentative(e) &&
+        (!theirs->is_to_seed || theirs->is_guarded || !theirs->is_new)) {
+        gb_records_abandon_ids(e, &theirs->ids);
+    }
+    if (e->identity.ids.count == 0 && theirs->is_tentative) {
+        e->identity.has_old_ids = true;
+        e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;
+    }
+    if (!theirs->is_new) {
+        e->identity.has_met_values = true;
+        e->identity.stays_until = e->now + FORMER_VALUES_WAIT;
+    }
+    /* Otherwise a new member would carry the values to the cluster of its next seed. */
+    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
 }
 
 gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX])
@@ -97,9 +146,17 @@ static bool has_address(gb_slice former, const gb_address *addresses, uint8_t co
 
 bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    if (e->identity.is_guarded) {
+    bool has_directory = theirs->is_guarded || theirs->is_tentative;
+    if ((has_directory || !theirs->is_new) &&
+        gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids)) {
+        return true;
+    }
+    if (theirs->is_tentative && gb_guard_is_tentative(e)) {
+        return true;
+    }
+    if (gb_guard_is_on(e) || awaits_values(e)) {
         uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX];
-        return theirs->is_guarded ||
+        return has_directory ||
                !(theirs->is_new || has_address(gb_guard_former_members(e, memory), hello->addresses,
                                                hello->address_count));
     }
@@ -107,7 +164,7 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
     if (theirs->is_to_known_seed && !theirs->is_new && e->identity.has_joined_values) {
         return true;
     }
-    if (!theirs->is_guarded || has_address(theirs->former, e->addresses, e->address_count)) {
+    if (!has_directory || has_address(theirs->former, e->addresses, e->address_count)) {
         return false;
     }
     if (e->identity.ids.count > 0) {

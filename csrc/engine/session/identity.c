@@ -35,10 +35,10 @@ void identity_init(gb_engine *e)
 
 /* The seed that the link dialled; NULL unless the operator named that address. A dial of a member
  * counts too, because a seed is not dialled separately while a member is known at its address. */
-static const gb_seed *dialled_seed(const gb_engine *e, const gb_link *link)
+static gb_seed *dialled_seed(const gb_engine *e, const gb_link *link)
 {
     for (uint32_t i = 0; link->dial.dial_host != NULL && i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
+        gb_seed *seed = &e->join.seeds[i];
         if (seed->port != link->dial.dial_port || strcmp(seed->host, link->dial.dial_host) != 0) {
             continue;
         }
@@ -65,8 +65,10 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
     if (err != GB_OK || (hello->features & GB_FEATURE_CLUSTER_ID) == 0) {
         return err;
     }
-    gb_identity ours = {
-        .ids = e->identity.ids, .is_guarded = e->identity.is_guarded, .is_new = gb_guard_is_new(e)};
+    gb_identity ours = {.ids = e->identity.ids,
+                        .is_guarded = gb_guard_is_on(e),
+                        .is_tentative = gb_guard_is_tentative(e),
+                        .is_new = gb_guard_is_new(e)};
     uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
         const gb_seed *seed = dialled_seed(e, link);
@@ -74,7 +76,13 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
         ours.is_to_known_seed = seed != NULL && seed->met_generation != 0;
         /* Such a seed shows that this node's directory was not moved. */
         ours.is_guarded = ours.is_guarded && !ours.is_to_known_seed;
-        if (ours.is_to_seed && ours.is_guarded) {
+        ours.is_tentative = ours.is_tentative && !ours.is_to_known_seed;
+        if (ours.is_tentative && seed != NULL && seed->is_foreign && gb_guard_may_move(e)) {
+            /* A node moves without its ids, so that the two clusters never share one. */
+            ours.is_tentative = false;
+            ours.ids.count = 0;
+        }
+        if (ours.is_to_seed && (ours.is_guarded || ours.is_tentative)) {
             ours.former = gb_guard_former_members(e, former);
         }
         const gb_peer *expected = link->dial.expected_slot == UINT64_MAX
@@ -154,7 +162,7 @@ bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb
     bool is_refused = theirs->is_to_seed &&
                       (e->identity.ids.count == 0 || is_foreign(e, hello, theirs)) &&
                       gb_guard_refuses(e, hello, theirs);
-    if (is_refused) {
+    if (is_refused && !theirs->is_tentative) {
         note_refusal(e, hello->name);
     }
     return is_refused;
@@ -162,12 +170,23 @@ bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb
 
 void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice)
 {
+    gb_seed *seed = dialled_seed(e, link);
     /* Earlier releases take a guarded node's dial of a seed for that of a remembered address. */
-    if (e->identity.is_guarded && leads_to_seed(e, link) &&
+    if ((e->identity.is_guarded || e->identity.has_old_ids) && seed != NULL &&
         gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_CLUSTER_TEXT))) {
         notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_TEXT);
     }
-    if (gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
+    if (!gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
+        return;
+    }
+    if (seed != NULL && seed->met_generation == 0 && gb_guard_is_tentative(e)) {
+        if (!seed->is_foreign && e->join.is_joined) {
+            seed->is_new = true; /* `gofer join` waits for the next dial */
+            e->join.has_new_seeds = true;
+        }
+        seed->is_foreign = true;
+        notice->code = GB_OK; /* the seed has not failed: a later dial decides */
+    } else {
         note_refusal(e, gb_slice_from_str(link->dial.dial_host));
     }
 }
@@ -179,9 +198,12 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_
         return false;
     }
     if (link->purpose != PURPOSE_PROBE) {
+        if (gb_guard_is_tentative(e)) {
+            return !leads_to_seed(e, link) || !gb_guard_may_move(e);
+        }
         /* This node got its ids after its HELLO, so the acceptor must decide on the next dial. */
-        return !leads_to_seed(e, link) || e->identity.is_guarded ||
-               (theirs->is_guarded && !gb_guard_is_new(e));
+        return !leads_to_seed(e, link) || gb_guard_is_on(e) ||
+               ((theirs->is_guarded || theirs->is_tentative) && !gb_guard_is_new(e));
     }
     /* A refusal is evidence of a crash, so a member whose record is still to come is accepted. */
     const gb_peer *peer = peer_named(e, hello->name);
@@ -194,11 +216,9 @@ void identity_merge(gb_engine *e, const gb_identity *theirs)
     if (!theirs->is_present) {
         return;
     }
-    /* Otherwise a new member would carry the values to the cluster of its next seed. */
-    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
-    e->identity.has_met_values = e->identity.has_met_values || !theirs->is_new;
     gb_cluster_ids *ids = &e->identity.ids;
     bool had_ids = ids->count > 0;
+    gb_guard_meet(e, theirs);
     e->identity.has_joined_values = had_ids ? e->identity.has_joined_values : !theirs->is_new;
     if (!had_ids && theirs->ids.count == 0) {
         *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1}; /* the instance is random */

@@ -30,7 +30,8 @@ bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_
 /* Whether it must be refused although it is to a seed; see directory_guard.h. Notes the peer. */
 bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb_identity *theirs);
 
-/* Notes a REJECT for that cause, and improves the text of an earlier release. */
+/* Notes a REJECT for that cause, and improves the text of an earlier release. Clears the code if
+ * this node may still move to that seed's cluster. */
 void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice);
 
 /* Whether the WELCOME on a dialled link, of a member or a probe, comes from another cluster. */

@@ -382,3 +382,115 @@ GB_TEST(returning, members_do_not_follow_an_emptied_seed_into_another_cluster)
     expect_true(has(w, 0, "production") && has(w, 2, "production") && has(w, 3, "staging"));
     world_close(w);
 }
+
+/* ---- Directories with ids, but without values ------------------------------------------------ */
+
+static void restart_without_values(world *w, uint32_t index, uint32_t seed, uint32_t remembered)
+{
+    directory stored = crash(w, index, remembered);
+    stored.value_size = 0;
+    w->nodes[index].hint_count = 1;
+    start_with(w, index, (const uint32_t[]){seed, remembered}, 2, &stored);
+}
+
+static bool share_an_id(world *w, uint32_t a, uint32_t b)
+{
+    return gb_cluster_ids_intersect(gb_engine_cluster_ids(w->nodes[a].engine),
+                                    gb_engine_cluster_ids(w->nodes[b].engine));
+}
+
+GB_TEST(returning, a_directory_without_values_does_not_connect_two_clusters)
+{
+    enum { TOGETHER, PRODUCTION_LATE, STAGING_LATE, ORDER_COUNT };
+    for (uint32_t kind = 0; kind < 8 * ORDER_COUNT; kind++) {
+        uint32_t order = kind / 8;
+        uint32_t moved = (kind & 1) != 0 ? 2 : 3; /* node 2 is the seed of staging */
+        uint32_t staying = 5 - moved;
+        bool has_companion = (kind & 2) != 0;
+        world *w = open_world(t, 5);
+        form(w, 0, (kind & 4) != 0 ? 2 : 1, "production");
+        form(w, 2, has_companion ? 3 : 2, "staging");
+        w->nodes[0].part = w->nodes[1].part = order == PRODUCTION_LATE;
+        w->nodes[staying].part = order == STAGING_LATE;
+        restart_without_values(w, moved, 0, staying);
+        if (has_companion) {
+            restart_without_values(w, 4, 0, moved);
+        }
+        world_run(w, 10 * WORLD_S);
+        w->nodes[0].part = w->nodes[1].part = w->nodes[staying].part = 0;
+        world_run(w, 90 * WORLD_S);
+        expect_true(has(w, 0, "production") && has(w, staying, "staging"));
+        expect_false(share_an_id(w, 0, staying));
+        expect_true(has(w, moved, order == STAGING_LATE ? "production" : "staging"));
+        expect_true(reports_foreign(w, 0) == (order != STAGING_LATE));
+        world_close(w);
+    }
+}
+
+GB_TEST(returning, a_directory_without_values_does_not_connect_two_clusters_that_dial_it)
+{
+    for (uint32_t late = 0; late <= 3; late += 3) {
+        world *w = open_world(t, 4);
+        form(w, 0, 2, "production");
+        form(w, 2, 2, "staging");
+        w->nodes[late].part = 1;
+        restart_without_values(w, 2, 2, 3);
+        add_seed(w, 0, 2);
+        world_run(w, 10 * WORLD_S);
+        w->nodes[late].part = 0;
+        world_run(w, 90 * WORLD_S);
+        expect_true(has(w, 0, "production") && has(w, 3, "staging"));
+        expect_true(has(w, 2, late == 0 ? "staging" : "production"));
+        world_close(w);
+    }
+}
+
+GB_TEST(returning, a_new_node_does_not_carry_the_ids_of_a_directory_to_its_other_seed)
+{
+    for (uint32_t first = 0; first <= 2; first += 2) {
+        world *w = open_world(t, 5);
+        form(w, 0, 2, "production");
+        form(w, 2, 2, "staging");
+        w->nodes[3].part = 1;
+        restart_without_values(w, 2, 2, 3);
+        start_with(w, 4, (const uint32_t[]){first, 2 - first}, 2, NULL);
+        world_run(w, 40 * WORLD_S); /* a declined seed is dialled again after ReconnectInterval */
+        w->nodes[3].part = 0;
+        world_run(w, 90 * WORLD_S);
+        expect_true(has(w, 0, "production") && has(w, 4, "production") && has(w, 3, "staging"));
+        world_close(w);
+    }
+}
+
+GB_TEST(returning, a_restarted_group_without_values_joins_an_added_seed_at_once)
+{
+    world *w = open_world(t, 4);
+    form(w, 0, 2, "production");
+    form(w, 2, 2, NULL);
+    restart_without_values(w, 2, 2, 3);
+    world_run(w, 10 * WORLD_S);
+    add_seed(w, 2, 0);
+    world_run(w, 100 * WORLD_MS);
+    expect_true(has(w, 2, "production"));
+    world_run(w, 4 * WORLD_S);
+    expect_true(has(w, 3, "production"));
+    world_close(w);
+}
+
+GB_TEST(returning, a_directory_without_values_moves_if_its_cluster_is_gone_or_has_none)
+{
+    for (uint32_t kind = 0; kind < 4; kind++) {
+        bool is_gone = (kind & 1) != 0;
+        world *w = open_world(t, 4);
+        form(w, 0, 2, (kind & 2) != 0 ? "production" : NULL);
+        form(w, 2, 2, is_gone ? "staging" : NULL);
+        if (is_gone) {
+            world_kill(w, 3);
+        }
+        restart_without_values(w, 2, 0, 3);
+        world_run(w, 4 * WORLD_S);
+        expect_uint(world_live_members(w, 0), is_gone ? 3 : 4);
+        expect_false(reports_foreign(w, 0) || reports_foreign(w, 2));
+        world_close(w);
+    }
+}
