@@ -584,10 +584,12 @@ GB_TEST(data_directory, cluster_ids_survive_a_restart_and_damage_is_a_warning)
     enum { EMPTY_SIZE = 12, ID_SIZE = 8 };
     kit k;
     kit_open(&k, t);
-    for (long ids = 1; ids <= 2; ids++) {
-        /* Each founder has met a member, and so has an id of its own. */
+    enum { FIRST, MOVED, RESTARTED, ROUND_COUNT };
+    uint8_t files[ROUND_COUNT][EMPTY_SIZE + ID_SIZE];
+    for (int round = 0; round < ROUND_COUNT; round++) {
+        /* A founder that has met a member has an id of its own. The last one adopts the node's. */
         gb_node *founder = join_unnamed(&k, "founder", NULL);
-        gb_node *member = join_unnamed(&k, "member", founder);
+        gb_node *member = round == RESTARTED ? NULL : join_unnamed(&k, "member", founder);
         gb_node_options options = kit_options("a");
         options.cluster = "default";
         options.data_directory = kit_directory(&k);
@@ -596,12 +598,23 @@ GB_TEST(data_directory, cluster_ids_survive_a_restart_and_damage_is_a_warning)
         options.seed_count = 1;
         gb_node *node = kit_node(&k, &options);
         expect_ok(gb_node_join(node));
-        kit_wait_members(&k, node, GB_STATUS_ALIVE, 3);
+        kit_wait_members(&k, node, GB_STATUS_ALIVE, member == NULL ? 2 : 3);
         expect_ok(gb_node_close(node));
-        expect_int(file_size(&k, "cluster-id"), EMPTY_SIZE + ids * ID_SIZE);
-        expect_ok(gb_node_close(member));
+        expect_int(file_size(&k, "cluster-id"), EMPTY_SIZE + ID_SIZE);
+        char path[512];
+        file_path(&k, "cluster-id", path, sizeof path);
+        FILE *file = fopen(path, "rb");
+        expect_true(file != NULL);
+        size_t count = fread(files[round], sizeof files[round], 1, file);
+        (void)fclose(file);
+        expect_uint(count, 1);
+        if (member != NULL) {
+            expect_ok(gb_node_close(member));
+        }
         expect_ok(gb_node_close(founder));
     }
+    expect_true(memcmp(files[FIRST], files[MOVED], sizeof files[0]) != 0);
+    expect_true(memcmp(files[MOVED], files[RESTARTED], sizeof files[0]) == 0);
     write_file(&k, "cluster-id", "GBID", 4);
     gb_node_options options = kit_options("a");
     options.cluster = "default";
