@@ -10,6 +10,7 @@ import Testing
 struct Patient {
     var survey = Survey()
     var members: MembersAnswer
+    var instances: [ServiceInstance]?
     var versions: [String: String] = [:]
     /// The TLS status that each member has published.
     var published: [String: String] = [:]
@@ -60,7 +61,13 @@ struct Patient {
     }
 
     var findings: [Finding] {
-        Diagnosis(survey: self.survey, members: self.members, versions: self.versions, security: self.security).findings
+        Diagnosis(
+            survey: self.survey,
+            members: self.members,
+            instances: self.instances ?? self.members.instancesInTags,
+            versions: self.versions,
+            security: self.security
+        ).findings
     }
     var brief: [String] { self.findings.map { "\($0.severity) \($0.code) \($0.nodes.joined(separator: ","))" } }
     var details: [String] { self.findings.flatMap(\.details) }

@@ -77,16 +77,23 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case sync
     /// Wait until the shared values are on the node's disk.
     case sharedSync = "shared_sync"
+    /// A stream of the service instances, sorted.
+    case services
+    /// A stream of the service instances, and then of their changes.
+    case servicesWatch = "services_watch"
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
     package static let readOnly: Set<Self> = [
         .members, .get, .watch, .events, .info, .explain, .configShow, .list, .monitor, .security, .tags, .waitSynced, .userEvents,
-        .survey, .sharedGet, .sharedList, .sharedWatch,
+        .survey, .sharedGet, .sharedList, .sharedWatch, .services, .servicesWatch,
     ]
 
     /// Whether the answer is a stream.
     package var isStream: Bool {
-        [.watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .sharedList, .sharedWatch].contains(self)
+        [
+            .watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .sharedList, .sharedWatch, .services,
+            .servicesWatch,
+        ].contains(self)
     }
 
     /// Whether the verb is about shared values.
@@ -119,7 +126,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .survey: return [("check", false), ("timeout_ms", false)]
         case .request: return [("node", true), ("name", true), ("payload", false), ("bulk", false), ("timeout_ms", false)]
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
-        case .userEvents: return [("name", false)]
+        case .userEvents, .services, .servicesWatch: return [("name", false)]
         case .serve: return [("name", true)]
         case .serveUpdate: return [("name", true), ("lease_ms", false), ("drain", false)]
         case .answer: return [("call", true), ("payload", false), ("code", false), ("message", false)]

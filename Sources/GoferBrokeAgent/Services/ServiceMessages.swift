@@ -28,14 +28,7 @@ package struct ServiceRequest: Codable, Sendable {
 
 /// Also the output of `gofer services --json`.
 package struct ServiceAnswer: Codable, Sendable {
-    package struct Instance: Codable, Sendable {
-        package var service: String
-        package var node: String
-        package var address: String?
-        package var port: UInt16
-        package var health: String
-        package var output: String?
-    }
+    package typealias Instance = InstanceAnswer
 
     package var services: [Instance] = []
     /// What the operator should know, although the change was made.
@@ -43,18 +36,5 @@ package struct ServiceAnswer: Codable, Sendable {
 
     package init(services: [Instance] = [], notes: [String]? = nil) {
         (self.services, self.notes) = (services, notes)
-    }
-}
-
-extension ServiceAnswer.Instance {
-    package init(_ instance: ServiceInstance) {
-        self.init(
-            service: instance.service,
-            node: instance.node,
-            address: instance.host,
-            port: instance.port,
-            health: instance.health.rawValue,
-            output: instance.output.isEmpty ? nil : instance.output
-        )
     }
 }

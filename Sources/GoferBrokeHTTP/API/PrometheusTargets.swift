@@ -15,6 +15,15 @@ enum PrometheusTargets {
         var order: (String, String) { (self.labels["service", default: ""], self.labels["node", default: ""]) }
     }
 
+    private struct Server {
+        let node: String
+        /// In the form of the host fact.
+        let address: String
+        let labels: [String: String]
+        /// The host for an address that is only a port. Nil means the member's.
+        var host: String?
+    }
+
     /// The host fact: `IP:PORT`, or `:PORT` if the server listens on all addresses.
     private static let key: DeltaLabel = "http_address"
     /// The host fact that is `https` for a server with TLS, and absent otherwise.
@@ -38,32 +47,38 @@ enum PrometheusTargets {
 
     /// Dead members stay in the list, so that an alert on `up == 0` can fire, unless another member has taken their address.
     static func response(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
-        self.response(to: request, on: node) { member in
-            guard let fact = node.fact(self.key, of: member.name) else { return [] }
-            return [(fact, node.fact(self.schemeKey, of: member.name) == "https" ? ["__scheme__": "https"] : [:])]
+        let servers = node.members.filter { $0.status != .left }.compactMap { member -> Server? in
+            guard let fact = node.fact(self.key, of: member.name) else { return nil }
+            let usesTLS = node.fact(self.schemeKey, of: member.name) == "https"
+            return Server(node: member.name, address: fact, labels: usesTLS ? ["__scheme__": "https"] : [:])
         }
+        return self.response(to: request, on: node, servers: servers)
     }
 
     /// Instances of every health are listed, because the metrics of one that fails or drains are still of interest.
     static func serviceResponse(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
         do {
-            let name = try ServiceList.name(in: request)
-            return self.response(to: request, on: node) { member in
-                member.services.filter { name == nil || $0.service == name }.map {
-                    (":\($0.port)", ["service": $0.service, "__meta_gofer_health": $0.health.rawValue])
-                }
+            let servers = node.services(named: try ServiceList.name(in: request)).filter { $0.port != 0 }.map { instance in
+                var labels = ["service": instance.service, "__meta_gofer_health": instance.health.rawValue]
+                if instance.id != instance.service { labels["__meta_gofer_service_id"] = instance.id }
+                // The outer commas let one regular expression match a tag at any position.
+                if !instance.tags.isEmpty { labels["__meta_gofer_service_tags"] = ",\(instance.tags.joined(separator: ","))," }
+                self.add(instance.metadata, prefix: "__meta_gofer_service_metadata_", to: &labels)
+                return Server(node: instance.node, address: ":\(instance.port)", labels: labels, host: instance.host)
             }
+            return self.response(to: request, on: node, servers: servers)
         } catch {
             return HTTPResponse(error)
         }
     }
 
-    /// `servers` gives a member's addresses, in the form of the host fact, each with its own labels.
-    private static func response(
-        to request: HTTPRequest,
-        on node: GossipNode,
-        servers: (Member) -> [(address: String, labels: [String: String])]
-    ) -> HTTPResponse {
+    private static func add(_ pairs: [String: String], prefix: String, to labels: inout [String: String]) {
+        for (key, value) in pairs.sorted(by: { $0.key < $1.key }) {
+            labels[prefix + key.unicodeScalars.map { self.isAlphanumeric($0) ? String($0) : "_" }.joined()] = value
+        }
+    }
+
+    private static func response(to request: HTTPRequest, on node: GossipNode, servers: [Server]) -> HTTPResponse {
         // After an error Prometheus keeps its last list. A list with only this node would drop all others and their alerts.
         guard node.isJoined else { return HTTPResponse(ClientFailure(.notJoined, "this node has not joined its cluster yet")) }
         let members = node.members
@@ -72,10 +87,11 @@ enum PrometheusTargets {
         var listed: Set<[String?]> = []
         // Of several members with one address, the healthiest has it, and then the one that started last.
         let ranked = members.sorted { ($0.status, $1.generation, $0.name) < ($1.status, $0.generation, $1.name) }
-        for member in ranked where member.status != .left {
+        let servers = Dictionary(grouping: servers) { $0.node }
+        for member in ranked {
             let gossipHost = member.address?.host
-            for server in servers(member) {
-                guard let target = self.target(server.address, gossipHost: gossipHost) else { continue }
+            for server in servers[member.name] ?? [] {
+                guard let target = self.target(server.address, gossipHost: server.host ?? gossipHost) else { continue }
                 if self.isLoopback(target.host) {
                     // The address means the member only to a client on the member's machine.
                     let isHere = member.isSelf || gossipHost.map { $0 == ownHost || self.isLoopback($0) } == true
@@ -84,10 +100,7 @@ enum PrometheusTargets {
                 guard listed.insert([server.labels["service"], target.description]).inserted else { continue }
                 var labels = server.labels
                 (labels["cluster"], labels["node"]) = (node.cluster, member.name)
-                for (key, value) in member.tags.sorted(by: { $0.key < $1.key }) {
-                    let name = key.unicodeScalars.map { self.isAlphanumeric($0) ? String($0) : "_" }.joined()
-                    labels["__meta_gofer_tag_" + name] = value
-                }
+                self.add(member.tags, prefix: "__meta_gofer_tag_", to: &labels)
                 groups.append(Group(targets: [target.description], labels: labels))
             }
         }

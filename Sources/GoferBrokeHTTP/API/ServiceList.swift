@@ -2,28 +2,24 @@
 // /v1/services: the cluster's service instances.
 
 internal import GoferBroke
-internal import GoferBrokeConfiguration
+internal import NIOHTTP1
 
 enum ServiceList {
-    /// An instance as `gofer services --json` prints it.
-    private struct Instance: Encodable {
-        let service: String
-        let node: String
-        let address: String?
-        let port: UInt16
-        let health: String
-        let output: String?
-
-        init(_ instance: ServiceInstance) {
-            (self.service, self.node, self.address, self.port) = (instance.service, instance.node, instance.host, instance.port)
-            (self.health, self.output) = (instance.health.rawValue, instance.output.isEmpty ? nil : instance.output)
-        }
-    }
-
-    static func response(to request: HTTPRequest, on node: GossipNode) -> HTTPResponse {
+    /// The verb's stream as one object, which is how `gofer services --json` prints it.
+    static func response(to request: HTTPRequest, on node: GossipNode) async -> HTTPResponse {
         do throws(ClientFailure) {
-            let instances = node.services(named: try self.name(in: request))
-            return HTTPResponse(json: try ClientJSON.encode(["services": instances.map(Instance.init)]))
+            let isPost = request.head.method == .POST
+            var message = isPost ? try VerbFields.message(.services, from: request) : ClientRequestMessage(.services)
+            if !isPost { message.name = try self.name(in: request) }
+            var instances: [[UInt8]] = []
+            let end = try await node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
+                instances.append(try ClientJSON.encode(item.body))
+                return true
+            }
+            guard try ClientJSON.decode(EndAnswer.self, from: end).reason == EndAnswer.complete else {
+                throw ClientFailure(.closed, "the node has stopped")
+            }
+            return HTTPResponse(json: Array(#"{"services":["#.utf8) + Array(instances.joined(separator: ",".utf8)) + Array("]}".utf8))
         } catch {
             return HTTPResponse(error)
         }
@@ -36,8 +32,6 @@ enum ServiceList {
             throw ClientFailure(.badRequest, "\(request.path) takes only the query parameter \"name\"")
         }
         guard let bytes = parameters.first?.value else { return nil }
-        let name = String(decoding: bytes, as: UTF8.self)
-        if let reason = ServiceName.reasonToRefuse(name) { throw ClientFailure(.badRequest, reason) }
-        return name.lowercased()
+        return try ServiceInstance.checkedName(String(decoding: bytes, as: UTF8.self))
     }
 }

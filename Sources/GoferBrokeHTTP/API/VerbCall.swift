@@ -16,6 +16,7 @@ struct VerbCall {
             let message = "POST needs the header `Content-Type: application/json`"
             return await self.connection.respond(HTTPResponse(.unsupportedMediaType, code: "bad_request", message))
         }
+        if self.verb == .services { return await self.connection.respond(await ServiceList.response(to: request, on: self.node)) }
         await RequestSpan.run(request, node: self.node.name) {
             do throws(ClientFailure) {
                 try await self.call(request)

@@ -56,7 +56,6 @@ struct Site: Sendable {
         routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })
         routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
         routes["/v1/prometheus-service-targets"] = Route(.read, .task { PrometheusTargets.serviceResponse(to: $0, on: node) })
-        routes["/v1/services"] = Route(.read, .task { ServiceList.response(to: $0, on: node) })
         routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: PackageResources.openapi_json) })
         for verb in ClientVerb.allCases {
             let isRead = ClientVerb.readOnly.contains(verb)

@@ -68,6 +68,10 @@ struct TagsCommand: ParsableCommand {
                 Console.complain("note: \("\(key)=\(value)".quoted) is one tag; give each tag as an argument of its own")
             }
             try TagsCommand.printTags(after: message, through: self.client)
+            for (key, value) in (message.tags ?? [:]).sorted(by: { $0.key < $1.key }) where !self.client.json {
+                guard let mistake = ServiceInstance.mistake(inTag: key, value: value) else { continue }
+                Console.complain("note: \("\(key)=\(value)".quoted) is set, but describes no service: \(mistake); see gofer services add")
+            }
         }
     }
 

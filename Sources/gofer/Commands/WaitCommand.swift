@@ -17,12 +17,17 @@ struct WaitCommand: AsyncParsableCommand {
             With --synced it also waits until the node has seen MinimumMembers, and holds everything that its peers held when it \
             joined.
 
+            With --service it also waits until some member offers an instance of that service, which is then healthy or warning. \
+            A rolling restart needs --own as well, which waits for all instances that the node itself has of the service.
+
             Examples:
 
               gofer wait
               gofer wait --node web-1 --members 3 --timeout 2m
               gofer wait --members 3 --json
               gofer wait --synced
+              gofer wait --service db
+              gofer wait --synced --service web --own
             """
     )
 
@@ -32,6 +37,7 @@ struct WaitCommand: AsyncParsableCommand {
         var joined: Bool
         var alive: Int
         var synced: Bool?
+        var services: [String]?
     }
 
     /// The command polls, because it must also work before the socket exists and across restarts of the node.
@@ -44,10 +50,18 @@ struct WaitCommand: AsyncParsableCommand {
     )
     var members = 1
     @Flag(name: .long, help: "Also wait until the node has caught up with its peers.") var synced = false
+    @Option(
+        name: .customLong("service"),
+        help: ArgumentHelp("Also wait until this service is offered. Can be repeated.", valueName: "name")
+    )
+    var services: [String] = []
+    @Flag(name: .long, help: "With --service: wait until the node has instances of it, and offers them all.") var own = false
     @OptionGroup var client: ClientOptions
 
     func run() async throws {
         guard self.members >= 1 else { throw CommandFailure.usage("--members must be at least 1, not \(self.members)") }
+        guard !self.own || !self.services.isEmpty else { throw CommandFailure.usage("--own needs --service NAME") }
+        _ = try self.services.map(ValueInput.serviceName)
         let timeout = try self.client.patience(.seconds(30))
         let deadline = ContinuousClock.now + timeout
         while true {
@@ -79,13 +93,38 @@ struct WaitCommand: AsyncParsableCommand {
             // The members may have changed during the wait.
             return try self.check(within: timeout, hasSynced: true)
         }
-        let outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive, synced: self.synced ? true : nil)
+        let services = self.services.map { $0.lowercased() }
+        for service in services {
+            if let cause = try self.obstacle(to: service, members: answer, within: timeout) { return cause }
+        }
+        var outcome = Outcome(cluster: answer.cluster, node: answer.selfName, joined: true, alive: alive, synced: self.synced ? true : nil)
+        if !services.isEmpty { outcome.services = services }
         try self.client.print(try ClientJSON.encode(outcome)) { _ in
             let count = alive == 1 ? "1 member is" : "\(alive) members are"
             return
-                "\(outcome.node.shown()) has joined cluster \(outcome.cluster.shown())\(self.synced ? " and has caught up" : ""); \(count) alive\n"
+                "\(outcome.node.shown()) has joined cluster \(outcome.cluster.shown())\(self.synced ? " and has caught up" : ""); \(count) alive"
+                + services.map { "; \($0) is offered" }.joined() + "\n"
         }
         return nil
+    }
+
+    /// Nil if the service is offered.
+    private func obstacle(to service: String, members: MembersAnswer, within timeout: Duration) throws(CommandFailure) -> String? {
+        var instances: [ServiceInstance]
+        do {
+            // The last poll has almost no time left, but should still find the cause.
+            instances = try self.client.session(timeout: timeout + .seconds(1)).instances(of: service, members: members)
+        } catch {
+            guard error.status == .noNode || error.failure.code == .closed else { throw error }
+            return error.description
+        }
+        if self.own { instances.removeAll { $0.node != members.selfName } }
+        guard !instances.isEmpty else { return "\(self.own ? members.selfName : "the cluster") has no instance of \(service)" }
+        // The answer came from the process that is about to stop.
+        if self.own, instances.contains(where: { $0.flags.contains(.restarting) }) { return "\(members.selfName) is restarting" }
+        let missing = instances.filter { !$0.health.isOffered }
+        guard self.own ? !missing.isEmpty : missing.count == instances.count else { return nil }
+        return "\(service) is \(ServiceDiagnosis.states(of: missing))".shown()
     }
 
     /// Nil if the node is synced.

@@ -10,6 +10,7 @@ struct Diagnosis {
     private let survey: Survey
     private let asking: String
     private let members: [String: MemberAnswer]
+    private let instances: [ServiceInstance]
     private let reports: [String: NodeReport]
     private let versions: [String: String]
     private let tls: TLSDiagnosis
@@ -17,21 +18,31 @@ struct Diagnosis {
     /// - Parameters:
     ///   - survey: The answers to a survey with `check`.
     ///   - members: The asking node's view after the survey, so that members that joined or left meanwhile are not faults.
+    ///   - instances: Its service catalog.
     ///   - versions: The version that each member has published in the group `system`.
     ///   - security: The TLS status that each member has published.
     ///   - now: The time by which certificates have expired.
-    init(survey: Survey, members: MembersAnswer, versions: [String: String], security: SecurityAnswer, now: ClientTime = .now()) {
+    init(
+        survey: Survey,
+        members: MembersAnswer,
+        instances: [ServiceInstance],
+        versions: [String: String],
+        security: SecurityAnswer,
+        now: ClientTime = .now()
+    ) {
         self.survey = survey
         self.asking = members.selfName
         self.members = Dictionary(members.members.map { ($0.name, $0) }) { first, _ in first }
         self.reports = Dictionary(survey.reports.map { ($0.node, $0) }) { first, _ in first }
+        self.instances = instances
         self.versions = versions
         self.tls = TLSDiagnosis(survey: survey, security: security, now: now)
     }
 
     /// One finding for each code and severity, the critical ones first.
     var findings: [Finding] {
-        var cases = self.problems() + self.tls.findings + ServiceDiagnosis.findings(members: Array(self.members.values))
+        var cases = self.problems() + self.tls.findings + ServiceDiagnosis.findings(instances: self.instances)
+        cases += ServiceDiagnosis.mistypedTags(of: Array(self.members.values), besides: cases)
         for more in [self.statuses(), self.disagreements(), self.mixedVersions(), self.skews(), self.failedDials()] { cases += more }
         let groups = Dictionary(grouping: cases) { "\($0.severity.rawValue) \($0.code)" }
         return groups.keys.sorted().compactMap { key in
@@ -82,8 +93,9 @@ struct Diagnosis {
 
     private func statuses() -> [Finding] {
         let failures = Dictionary(self.survey.failures.map { ($0.node, $0) }) { first, _ in first }
+        let restarting = Set(self.instances.filter { $0.flags.contains(.restarting) }.map(\.node))
         var found: [Finding] = []
-        for (name, member) in self.members.sorted(by: { $0.key < $1.key }) where member.status != "left" {
+        for (name, member) in self.members.sorted(by: { $0.key < $1.key }) where member.status != "left" && !restarting.contains(name) {
             let place = "\(name) at \(self.address(of: name))"
             if self.tls.takesPartThoughRevoked(name) { continue }
             let isSilent = member.status == "dead" || (self.reports[name] == nil && (member.status == "suspect" || failures[name] != nil))

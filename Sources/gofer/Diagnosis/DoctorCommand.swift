@@ -40,7 +40,8 @@ struct DoctorCommand: ParsableCommand {
             let delta: DeltaAnswer = try NodeSession.decode(payload)
             if case .text(let version) = delta.value { versions[delta.node] = version }
         }
-        let diagnosis = Diagnosis(survey: survey, members: members, versions: versions, security: security)
+        let instances = try session.instances(of: nil, members: members)
+        let diagnosis = Diagnosis(survey: survey, members: members, instances: instances, versions: versions, security: security)
         let result = DoctorResult(
             cluster: members.cluster,
             checked: survey.reports.count,

@@ -70,6 +70,18 @@ struct Finding: Encodable, Equatable {
         summary: "a service has no healthy instance, because its instances were drained",
         advice: "run `gofer services resume NAME` on a node whose instance is ready; if the service is no longer needed, remove it"
     )
+    static let instanceUnreachable = Finding(
+        code: "instance_unreachable",
+        severity: .warning,
+        summary: "a service instance has a loopback address, so it is not offered on other hosts",
+        advice: "give the instance, or its node, an address that the other hosts can reach"
+    )
+    static let serviceTagInvalid = Finding(
+        code: "service_tag_invalid",
+        severity: .warning,
+        summary: "a tag looks like a service, but describes no instance",
+        advice: "write it as service.NAME=PORT, or delete it"
+    )
     static let membersDiffer = Finding(
         code: "members_differ",
         severity: .warning,

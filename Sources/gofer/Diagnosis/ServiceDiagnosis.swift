@@ -1,29 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the services without a healthy instance.
+// Finds the services without a healthy instance, and the instances that cannot be used.
 
 internal import GoferBroke
-internal import GoferBrokeConfiguration
 
 /// The rules of `gofer doctor` for services. The web page has the same ones.
 enum ServiceDiagnosis {
-    /// One case for each service. A service whose instances are all still starting has none.
-    static func findings(members: [MemberAnswer]) -> [Finding] {
-        let instances = members.sorted { $0.name < $1.name }.flatMap { member -> [ServiceInstance] in
-            guard let status = Member.Status.allCases.first(where: { $0.description == member.status }) else { return [] }
-            return ServiceInstance.list(node: member.name, host: nil, status: status, tags: member.tags ?? [:])
+    static func findings(instances: [ServiceInstance]) -> [Finding] {
+        let unreachable = instances.filter { $0.health == .unreachable }.map {
+            Finding.instanceUnreachable.about([$0.node], "\($0.id) on \($0.node) has the address \($0.authority)")
         }
-        return Dictionary(grouping: instances, by: \.service).sorted { $0.key < $1.key }.compactMap { service, instances in
-            let healths = Set(instances.map(\.health)).subtracting([.starting])
-            guard !healths.isEmpty, !healths.contains(.healthy) else { return nil }
-            let kind: Finding = healths == [.draining] ? .serviceDrained : .serviceDown
-            let causes = Dictionary(grouping: instances, by: \.health.rawValue).sorted { $0.key < $1.key }.map(self.cause)
-            return kind.about(instances.map(\.node), "\(service) is \(causes.joined(separator: "; "))")
+        return Dictionary(grouping: instances, by: \.service).sorted { $0.key < $1.key }.compactMap(self.outage) + unreachable
+    }
+
+    /// For members of earlier releases, which do not raise this problem themselves.
+    static func mistypedTags(of members: [MemberAnswer], besides reported: [Finding]) -> [Finding] {
+        let reporters = Set(reported.filter { $0.code == Finding.serviceTagInvalid.code }.flatMap(\.nodes))
+        var found: [Finding] = []
+        for member in members.sorted(by: { $0.name < $1.name }) where member.status != "left" && !reporters.contains(member.name) {
+            for (key, value) in (member.tags ?? [:]).sorted(by: { $0.key < $1.key }) {
+                guard let mistake = ServiceInstance.mistake(inTag: key, value: value) else { continue }
+                var finding = Finding.serviceTagInvalid.about([member.name])
+                finding.summary += " (\(key)=\(value): \(mistake))"
+                found.append(finding)
+            }
         }
+        return found
+    }
+
+    /// A service whose instances are all still starting has none. Unreachable instances have their own finding.
+    private static func outage(of service: String, instances: [ServiceInstance]) -> Finding? {
+        let healths = Set(instances.map(\.health)).subtracting([.starting, .unreachable])
+        guard !healths.isEmpty, !healths.contains(where: \.isOffered) else { return nil }
+        let kind: Finding = healths == [.draining] ? .serviceDrained : .serviceDown
+        return kind.about(instances.map(\.node), "\(service) is \(self.states(of: instances))")
+    }
+
+    /// Such as "dead on c; failing on a, b (status 503)".
+    static func states(of instances: [ServiceInstance]) -> String {
+        Dictionary(grouping: instances, by: \.health.rawValue).sorted { $0.key < $1.key }.map(self.cause).joined(separator: "; ")
     }
 
     /// It has only one check's output, to keep the line short.
     private static func cause(health: String, of instances: [ServiceInstance]) -> String {
-        let text = "\(health) on \(SurveyText.names(instances.map(\.node)))"
+        let text = "\(health) on \(SurveyText.names(Set(instances.map(\.node)).sorted()))"
         guard let example = instances.first(where: { $0.health == .failing && !$0.output.isEmpty }) else { return text }
         let isShared = instances.allSatisfy { $0.output == example.output }
         return "\(text) (\(isShared ? "" : example.node + ": ")\(example.output))"

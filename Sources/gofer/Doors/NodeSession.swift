@@ -158,7 +158,7 @@ struct NodeSession {
     /// The commands that are not named after their verb.
     private static let commands: [ClientVerb: String] = [
         .security: "cert status", .tagsSet: "tags set", .tagsDelete: "tags delete", .waitSynced: "wait --synced",
-        .userEvents: "events --user", .sharedDeleteMany: "shared delete --all|--prefix",
+        .userEvents: "events --user", .sharedDeleteMany: "shared delete --all|--prefix", .servicesWatch: "services watch",
     ]
 
     /// The failure of a command that the node's release does not support.

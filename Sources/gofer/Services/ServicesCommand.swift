@@ -23,63 +23,9 @@ struct ServicesCommand: ParsableCommand {
               gofer services add api=9000 --node web-1
               gofer services drain web --node web-1
             """,
-        subcommands: [List.self, Add.self, Remove.self, Drain.self, Resume.self],
+        subcommands: [List.self, Watch.self, Add.self, Remove.self, Drain.self, Resume.self],
         defaultSubcommand: List.self
     )
-
-    struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "list",
-            abstract: "Lists the instances of all services, or of one. The word list is optional.",
-            discussion: """
-                HEALTH is healthy, starting, failing, draining or dead. Only healthy instances appear in DNS. OUTPUT is the last \
-                output of a failing check; --json has it in full. The exit status is 2 if the named service has no instance.
-
-                Examples:
-
-                  gofer services
-                  gofer services web --json
-                """
-        )
-
-        @Argument(help: "Only this service.") var name: String?
-        @OptionGroup var client: ClientOptions
-
-        func run() throws {
-            let names = try ServicesCommand.checked(self.name.map { [$0] } ?? [])
-            let (answer, _) = try self.client.session().ask(ClientRequestMessage(.members), MembersAnswer.self)
-            let all = try answer.members.flatMap { member -> [ServiceInstance] in
-                guard let tags = member.tags else {
-                    throw NodeSession.oldRelease(answer.selfName, lacks: "services", code: .badRequest, advice: "ask a newer node")
-                }
-                let status = Member.Status.allCases.first { $0.description == member.status } ?? .left
-                return ServiceInstance.list(
-                    node: member.name,
-                    host: member.address.flatMap { Endpoint($0) }?.host,
-                    status: status,
-                    tags: tags
-                )
-            }
-            var shown = all.filter { names.isEmpty || names.contains($0.service) }.sorted { $0.service < $1.service }
-            if !answer.isJoined {
-                let message = "node \(answer.selfName.quoted) has not joined its cluster yet, so it may not know all services"
-                guard names.isEmpty || !shown.isEmpty else { throw CommandFailure(.temporary, .notJoined, message) }
-                if !self.client.json { Console.complain("note: \(message)") }
-            }
-            if let name = names.first, shown.isEmpty {
-                throw CommandFailure(.notFound, .notFound, "no member has the service \(name.quoted); see gofer services")
-            }
-            // A read-only client cannot ask, and then the output from the tag must do.
-            let request = ServiceRequest(op: .outputs, names: names)
-            let latest = shown.contains { $0.health == .failing } ? try? ServicesCommand.ask(request, through: self.client) : nil
-            for found in latest?.services ?? [] {
-                let index = shown.firstIndex { $0.health == .failing && $0.service == found.service && $0.node == found.node }
-                if let index, let output = found.output { shown[index].output = output }
-            }
-            try ServicesCommand.print(ServiceAnswer(services: shown.map(ServiceAnswer.Instance.init)), for: self.client)
-            if shown.isEmpty, !self.client.json { Console.complain("(no member has a service; add one with gofer services add NAME=PORT)") }
-        }
-    }
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -191,7 +137,7 @@ struct ServicesCommand: ParsableCommand {
         }
     }
 
-    private static func ask(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
+    static func ask(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
         var message = ClientRequestMessage(.request)
         let session = try client.session(forCall: &message)
         (message.name, message.node) = (ServiceRequest.key.name, session.node)
@@ -211,24 +157,5 @@ struct ServicesCommand: ParsableCommand {
             }
         }
         return try NodeSession.decode(reply.payload.bytes)
-    }
-
-    private static func print(_ answer: ServiceAnswer, for client: ClientOptions) throws {
-        try client.print(try ClientJSON.encode(answer)) { terminal in
-            guard !answer.services.isEmpty else { return "" }
-            var table = Table(columns: [.name("SERVICE"), .name("NODE"), .name("ADDRESS"), .fixed("PORT", right: true), .fixed("HEALTH")])
-            let showsOutput = answer.services.contains { $0.output != nil }
-            if showsOutput { table.columns.append(.flexible("OUTPUT", least: 16)) }
-            table.rows = answer.services.map { instance in
-                let look: Look = ["healthy": .good, "failing": .bad, "dead": .bad][instance.health] ?? .doubtful
-                let cells = [instance.service, instance.node, instance.address ?? "-", "\(instance.port)"].map { Table.Cell($0) }
-                let output = String((instance.output ?? "-").split(whereSeparator: \.isWhitespace).joined(separator: " ").prefix(200))
-                return cells + [Table.Cell(instance.health, look)] + (showsOutput ? [Table.Cell(output)] : [])
-            }
-            return table.rendered(for: terminal)
-        }
-        for note in answer.notes ?? [] where !client.json {
-            Console.complain("note: \(note.shown())")
-        }
     }
 }

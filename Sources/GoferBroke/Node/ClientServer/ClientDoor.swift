@@ -292,7 +292,7 @@ package final class ClientDoor: Sendable {
             }
             return try ClientJSON.encode(try await backend.clientConfigure(key: key, text: text))
         case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .request, .event, .waitSynced,
-            .sharedList, .sharedWatch:
+            .sharedList, .sharedWatch, .services, .servicesWatch:
             throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream or a call")
         }
     }
@@ -457,6 +457,8 @@ package final class ClientDoor: Sendable {
         case .query: return try await messaging.query(message, send: send)
         case .survey: return try await messaging.survey(message, send: send)
         case .trace: return try await messaging.trace(message, send: send)
+        case .services: return try await messaging.listServices(named: message.name, send: send)
+        case .servicesWatch: try await messaging.watchServices(named: message.name, send: send)
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
         case .serve: try await self.services.serve(message.name ?? "", link: stream?.link ?? 0, on: messaging, send: send)
         default:
