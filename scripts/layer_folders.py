@@ -14,7 +14,7 @@ C_LAYERS = ["platform", "placement", "codec", "state", "engine", "detector", *SY
 # Folders from top to bottom. "" stands for the files directly in the layer's folder. A file may
 # use its own folder and the folders after it.
 ORDER = {layer: [""] for layer in C_LAYERS} | {
-    "engine": ["", "session", "messaging", "traversal", "membership", "shared", "replication", "overlay", "core"],
+    "engine": ["", "session", "messaging", "traversal", "catalog", "membership", "shared", "replication", "overlay", "core"],
     "runtime": ["", "handoff", "loop"],
     "monitor": ["inspect", "metrics", "problems"],
 }

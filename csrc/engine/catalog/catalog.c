@@ -83,7 +83,7 @@ void gb_catalog_work(gb_engine *e)
 static bool is_restart_announced(const gb_engine *e)
 {
     const gb_record *restart = gb_catalog_fact(e->self, GB_CATALOG_RESTART);
-    return restart != NULL && gb_record_is_visible(restart, e->now);
+    return restart != NULL && !gb_record_is_tombstone(restart);
 }
 
 static gb_err change_restart(gb_engine *e, const gb_service_change *change, gb_err_info *info)
@@ -96,8 +96,10 @@ static gb_err change_restart(gb_engine *e, const gb_service_change *change, gb_e
     if (change->grace_ms == 0 || change->grace_ms > GB_RESTART_GRACE_MAX_MS) {
         return gb_err_info_set(info, GB_EINVAL, 0, "the grace must be from 1 ms to 5 minutes");
     }
-    return self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, gb_slice_from_str(""),
-                    change->grace_ms);
+    char grace[16];
+    (void)snprintf(grace, sizeof grace, "%u", (unsigned)change->grace_ms);
+    return self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, gb_slice_from_str(grace),
+                    0);
 }
 
 static gb_err change_instance(gb_engine *e, const gb_service_change *change, gb_err_info *info)

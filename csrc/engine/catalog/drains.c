@@ -108,7 +108,9 @@ static bool replaces_rule(const gb_engine *e, const gb_service_change *change,
     /* No exception outlasts a change of the wider rule, or a new drain would miss an instance. */
     bool is_wide = change->kind == GB_SERVICE_DRAIN || change->kind == GB_SERVICE_RESUME ||
                    (change->kind == GB_SERVICE_ADD_DRAIN && rule->kind == GB_SERVICE_RESUME);
-    return is_wide && (change->scope == GB_DRAIN_NODE ||
+    bool may_be_exception = change->kind != GB_SERVICE_RESUME && rule->kind == GB_SERVICE_RESUME &&
+                            gb_own_find(e, rule->name) == NULL;
+    return is_wide && (change->scope == GB_DRAIN_NODE || may_be_exception ||
                        gb_slice_equal(service_of_id(e, rule->name), change->name));
 }
 

@@ -83,12 +83,30 @@ static gb_err delete_tags(gb_engine *e, gb_service_name name)
     return err;
 }
 
+/* Deleted tags keep their keys for a while, and short-lived services must not use them all up. */
+static bool has_spare_keys(const gb_engine *e, const gb_service_name *service)
+{
+    uint32_t count = 0;
+    for (const gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (!gb_service_of_tag(r, &name)) {
+            continue;
+        }
+        if (gb_slice_equal(gb_service_name_text(&name), gb_service_name_text(service))) {
+            return true;
+        }
+        count++;
+    }
+    return count < GB_TAG_KEYS_MAX - 2 * GB_TAGS_MAX;
+}
+
 static gb_err keep_tag(gb_engine *e, gb_mirror wanted, gb_slice output)
 {
     gb_catalog *c = gb_catalog_of(e);
     gb_mirror *mirror = find_mirror(c, gb_service_name_text(&wanted.name));
-    gb_err err =
-        mirror == NULL && c->mirror_count == GB_TAGS_MAX ? GB_EKEYS : write_tag(e, &wanted, output);
+    bool has_room =
+        mirror != NULL || (c->mirror_count < GB_TAGS_MAX && has_spare_keys(e, &wanted.name));
+    gb_err err = has_room ? write_tag(e, &wanted, output) : GB_EKEYS;
     if (err == GB_EKEYS) {
         c->is_short_of_tags = true;
         return delete_tags(e, wanted.name); /* an outdated tag would be worse than none */

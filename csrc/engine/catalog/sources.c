@@ -12,8 +12,6 @@
 
 /* How long a former generation's instances wait for records that are known to be on their way. */
 #define ARRIVAL_PATIENCE (10 * ENGINE_S)
-/* An expired value is relayed with 1 ms left, which must not count as a grace. */
-#define GRACE_MARGIN (2 * ENGINE_MS)
 
 /* What applies to all instances of a member. */
 typedef struct standing {
@@ -30,8 +28,9 @@ typedef struct gb_source {
     uint64_t generation;
     uint64_t membership_version; /* the index has the records up to these two */
     uint64_t system_version;
-    gb_time_us grace_until;        /* of this generation's restart */
-    gb_time_us former_grace_until; /* of the former generation's */
+    uint64_t grace_us;             /* of this generation's restart; 0: none is announced */
+    gb_time_us grace_until;        /* GB_NO_TIME until the member departs */
+    gb_time_us former_grace_until; /* of the former generation's restart */
     gb_time_us arrival_until;
     gb_time_us due_at;
     standing standing;
@@ -169,13 +168,29 @@ static gb_err derive_changes(gb_engine *e, gb_source *source, const gb_participa
     return pass.err;
 }
 
+static uint64_t number_in_fact(const gb_participant *p, const char *key)
+{
+    const gb_record *fact = gb_catalog_fact(p, key);
+    uint64_t number = 0;
+    if (fact != NULL) {
+        (void)gb_form_integer(gb_record_value(fact), &number);
+    }
+    return number;
+}
+
+/* The age of a departure travels with the member, so the grace also ends on time for a new node. */
+static gb_time_us end_of_grace(const gb_engine *e, const gb_peer *peer, uint64_t grace_us)
+{
+    if (peer_is_live(peer) || peer->departed_at == GB_NO_TIME) {
+        return grace_us > 0 ? GB_NO_TIME : 0;
+    }
+    uint64_t age = e->now - peer->departed_at;
+    return age < grace_us ? e->now + grace_us - age : 0;
+}
+
 static bool have_records_arrived(const gb_participant *p)
 {
-    const gb_record *fact = gb_catalog_fact(p, GB_CATALOG_COUNT);
-    uint64_t missing = 0;
-    if (fact != NULL) {
-        (void)gb_form_integer(gb_record_value(fact), &missing);
-    }
+    uint64_t missing = number_in_fact(p, GB_CATALOG_COUNT);
     const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM);
     for (; r != NULL && missing > 0; r = r->newer) {
         missing -= is_instance(r) ? 1 : 0;
@@ -198,10 +213,10 @@ static standing judge_member(gb_engine *e, gb_source *source, const gb_peer *pee
     const gb_participant *p = peer_participant(e, peer);
     standing s = {.has_record = p->is_self || peer->has_record,
                   .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
-    const gb_record *restart = gb_catalog_fact(p, GB_CATALOG_RESTART);
-    bool is_restarting =
-        restart != NULL && restart->has_ttl && gb_record_is_visible(restart, e->now + GRACE_MARGIN);
-    source->grace_until = is_restarting ? gb_record_expires_us(restart) - GRACE_MARGIN : 0;
+    source->grace_us =
+        earlier(number_in_fact(p, GB_CATALOG_RESTART), GB_RESTART_GRACE_MAX_MS) * ENGINE_MS;
+    source->grace_until = end_of_grace(e, peer, source->grace_us);
+    bool is_restarting = e->now < source->grace_until;
     if (e->now < source->arrival_until && s.has_record && have_records_arrived(p)) {
         source->arrival_until = 0;
     }
@@ -276,7 +291,9 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
     if (source->generation != peer->generation) {
         source->generation = peer->generation;
         if (!GB_PLANTED(GB_PLANTED_GRACE_CUT_SHORT)) {
-            source->former_grace_until = later_of(source->former_grace_until, source->grace_until);
+            source->former_grace_until =
+                later_of(source->former_grace_until,
+                         earlier(source->grace_until, e->now + source->grace_us));
         }
         source->arrival_until = source->by_id.count > 0 ? e->now + ARRIVAL_PATIENCE : 0;
         is_all = true;

@@ -12,7 +12,7 @@
 /* Facts in the membership lane, where they arrive in order with the tags and the leave. */
 #define GB_CATALOG_GROUP "catalog"
 #define GB_CATALOG_SUMMARIES "summaries" /* the services whose tags are only for release 0.3 */
-#define GB_CATALOG_RESTART "restart"     /* its TTL is the grace */
+#define GB_CATALOG_RESTART "restart"     /* the grace in milliseconds */
 #define GB_CATALOG_COUNT "count"         /* the instances that the process had at its first link */
 
 /* A service whose tag the catalog has written. */

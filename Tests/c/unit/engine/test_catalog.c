@@ -1,0 +1,397 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The service catalog: instances, checks, drains, tags and restarts. */
+#include "world.h"
+
+#include "engine/catalog/instance_form.h"
+#include "engine/core/context.h"
+
+#include <stdio.h>
+
+#define TEXT(string) gb_slice_from_str(string)
+#define SHOW(slice) (int)(slice).len, (const char *)(slice).base
+#define CHANGE(w, index, ...) change(w, index, (gb_service_change){__VA_ARGS__})
+#define ANNOUNCE(w, index, ...) announce_at(w, index, (gb_instance){__VA_ARGS__})
+
+static char listing[4096];
+static gb_err_info info;
+
+static gb_err change(world *w, uint32_t index, gb_service_change wanted)
+{
+    gb_err err = gb_catalog_change(w->nodes[index].engine, w->now, &wanted, &info);
+    world_flush(w, index);
+    return err;
+}
+
+static gb_err announce_at(world *w, uint32_t index, gb_instance instance)
+{
+    instance.size = sizeof instance;
+    instance.service = instance.service.len > 0 ? instance.service : TEXT("web");
+    return CHANGE(w, index, .kind = GB_SERVICE_ANNOUNCE, .instance = &instance);
+}
+
+static gb_err report(world *w, const char *id, uint8_t health, const char *output)
+{
+    return CHANGE(w, 1, .kind = GB_SERVICE_REPORT, .name = TEXT(id), .health = health,
+                  .output = TEXT(output));
+}
+
+static gb_err drain(world *w, uint8_t kind, const char *name)
+{
+    return CHANGE(w, 1, .kind = kind, .scope = GB_DRAIN_NAMED, .name = TEXT(name));
+}
+
+static gb_err set_tag(world *w, uint32_t index, const char *key, const char *value)
+{
+    gb_err err = gb_engine_set_tag(w->nodes[index].engine, w->now, TEXT(key), TEXT(value));
+    world_flush(w, index);
+    return err;
+}
+
+static bool describe(void *user, const gb_instance *in)
+{
+    (void)user;
+    size_t at = strlen(listing);
+    (void)snprintf(listing + at, sizeof listing - at, "%s%.*s=%.*s:%u %s", at > 0 ? ", " : "",
+                   SHOW(in->id), SHOW(in->host), (unsigned)in->port, gb_health_name(in->health));
+    return true;
+}
+
+static const char *listed_at(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    listing[0] = '\0';
+    expect_ok(gb_catalog_list(w->nodes[index].engine, TEXT("WEB"), describe, NULL));
+    return listing;
+}
+
+/* What node 0 lists after the time of a push. */
+static const char *listed(world *w)
+{
+    world_run(w, 20 * WORLD_MS);
+    return listed_at(w, 0);
+}
+
+static const char *tag_of(world *w, const char *key)
+{
+    const gb_record *tag =
+        gb_map_get(w->nodes[1].engine->self, GB_LANE_MEMBERSHIP, TEXT(GB_GROUP_TAGS), TEXT(key));
+    gb_slice value = tag != NULL ? gb_record_value(tag) : TEXT("");
+    (void)snprintf(listing, sizeof listing, "%.*s", SHOW(value));
+    return listing;
+}
+
+static world *start_world(gb_test *t, world_options options)
+{
+    options.node_count = 3;
+    world *w = world_open(t, &options);
+    for (uint32_t i = 0; i < 3; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 2 * WORLD_S);
+    return w;
+}
+
+static void stop(world *w, uint32_t grace_ms)
+{
+    gb_test *t = w->test;
+    if (grace_ms > 0) {
+        expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_RESTART, .grace_ms = grace_ms));
+    }
+    gb_engine_leave(w->nodes[1].engine, w->now);
+    world_flush(w, 1);
+    world_run(w, 100 * WORLD_MS);
+    world_kill(w, 1);
+}
+
+GB_TEST(catalog, instances_reach_all_members_and_one_stands_for_them_in_the_tag)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_null(w->nodes[0].engine->catalog.marks);
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("b"), .port = 2));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("c"), .port = 3, .address = TEXT("db.lan")));
+    expect_str(listed(w), "a=h1:1 healthy, b=h1:2 healthy, c=db.lan:3 healthy");
+    expect_str(tag_of(w, "service.web"), "1");
+    expect_ok(report(w, "a", GB_HEALTH_FAILING, " no\n\tdisk \xff"));
+    expect_str(tag_of(w, "service.web"), "2");
+    expect_ok(ANNOUNCE(w, 1, .service = TEXT("Api"), .id = TEXT("b"), .port = 2));
+    expect_str(tag_of(w, "offline.web"), "1 failing no disk");
+    expect_str(tag_of(w, "service.api"), "2");
+    expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("a")));
+    expect_str(tag_of(w, "offline.web"), "");
+    expect_str(listed(w), "c=db.lan:3 healthy");
+    stop(w, 0);
+    expect_str(listed(w), "");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_ttl_causes_gossip_only_when_the_state_changes)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .port = 1, .ttl_ms = 1000));
+    uint64_t hash = gb_map_hash(w->nodes[1].engine->map);
+    for (int i = 0; i < 5; i++) {
+        world_run(w, 900 * WORLD_MS);
+        expect_ok(report(w, "Web", GB_HEALTH_HEALTHY, i % 2 == 0 ? "a" : "b"));
+    }
+    expect_uint(gb_map_hash(w->nodes[1].engine->map), hash);
+    world_run(w, WORLD_S);
+    expect_str(listed(w), "web=h1:1 failing");
+    expect_ok(ANNOUNCE(w, 1, .port = 1, .ttl_ms = 1000));
+    expect_str(listed(w), "web=h1:1 failing");
+    expect_ok(report(w, "web", GB_HEALTH_WARNING, ""));
+    expect_str(listed(w), "web=h1:1 warning");
+    expect_str(tag_of(w, "service.web"), "1");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_check_fails_only_after_its_grace_and_starts_again_at_a_new_port)
+{
+    world *w = start_world(t, (world_options){0});
+    const gb_instance_check check = {
+        .id = TEXT("c"), .health = GB_HEALTH_STARTING, .ttl_ms = 100, .grace_ms = 2000};
+    expect_ok(ANNOUNCE(w, 1, .port = 1, .checks = &check, .check_count = 1));
+    expect_ok(report(w, "web", GB_HEALTH_FAILING, ""));
+    world_run(w, WORLD_S);
+    expect_str(listed(w), "web=h1:1 starting");
+    world_run(w, WORLD_S);
+    expect_str(listed(w), "web=h1:1 failing");
+    expect_ok(report(w, "web", GB_HEALTH_HEALTHY, ""));
+    expect_ok(ANNOUNCE(w, 1, .port = 2, .checks = &check, .check_count = 1));
+    expect_str(listed(w), "web=h1:2 starting");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_drain_covers_later_instances_and_tags_until_it_is_ended)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_err(drain(w, GB_SERVICE_DRAIN, "web"), GB_ENOTFOUND);
+    expect_ok(drain(w, GB_SERVICE_DRAIN, ""));
+    expect_ok(set_tag(w, 1, "service.Web", "9"));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_str(listed(w), "a=h1:1 draining, web=h1:9 draining");
+    expect_ok(drain(w, GB_SERVICE_RESUME, "a"));
+    expect_ok(set_tag(w, 1, "service.web", "8"));
+    expect_str(listed(w), "a=h1:1 healthy, web=h1:9 draining");
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "WEB"));
+    expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("a")));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_str(listed(w), "a=h1:1 draining, web=h1:9 draining");
+    expect_ok(drain(w, GB_SERVICE_RESUME, ""));
+    expect_str(listed(w), "a=h1:1 healthy, web=h1:8 healthy");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_new_drain_of_a_service_covers_an_absent_instance_that_was_resumed)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "web"));
+    expect_ok(drain(w, GB_SERVICE_RESUME, "a"));
+    expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("a")));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "web"));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_str(listed(w), "a=h1:1 draining");
+    world_close(w);
+}
+
+static void expect_both(world_node *node, const gb_event *event, void *user)
+{
+    gb_test *t = node->world->test;
+    if (*(bool *)user && node->index == 0 && event->kind == GB_EVENT_SERVICE) {
+        expect_str(listed_at(node->world, 0), "a=db:1 healthy, web=h1:2 healthy");
+    }
+}
+
+GB_TEST(catalog, an_announced_restart_withdraws_nothing_within_its_grace)
+{
+    bool is_strict = false;
+    world *w =
+        start_world(t, (world_options){.on_event = expect_both, .on_event_user = &is_strict});
+    for (uint64_t round = 0; round < 4; round++) {
+        expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1, .address = TEXT("db")));
+        expect_ok(ANNOUNCE(w, 1, .port = 2));
+        world_run(w, 15 * WORLD_S);
+        is_strict = true;
+        stop(w, 10000);
+        world_run(w, round / 2 * 4 * WORLD_S);
+        world_start(w, 1, 0);
+        world_run(w, round % 2 * 4 * WORLD_S);
+    }
+    is_strict = false;
+    expect_ok(ANNOUNCE(w, 1, .port = 2));
+    expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("web")));
+    expect_str(listed(w), "a=db:1 healthy");
+    world_run(w, 2 * WORLD_S);
+    expect_str(listed(w), "");
+    world_close(w);
+}
+
+GB_TEST(catalog, the_grace_ends_at_the_same_time_for_a_member_that_joins_meanwhile)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    world_kill(w, 2);
+    stop(w, 10000);
+    world_run(w, 5 * WORLD_S);
+    world_start(w, 2, 0);
+    world_run(w, 4 * WORLD_S);
+    expect_str(listed_at(w, 2), "a=h1:1 healthy");
+    world_run(w, WORLD_S);
+    expect_str(listed_at(w, 2), "");
+    expect_str(listed(w), "");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_dead_member_s_instances_are_dead_and_its_next_process_has_none)
+{
+    world *w = start_world(t, (world_options){.has_detector = true});
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_str(listed(w), "a=h1:1 healthy");
+    world_kill(w, 1);
+    const gb_action dead = {
+        .kind = GB_ACT_DEAD, .name = TEXT("node-1"), .generation = w->nodes[1].generation};
+    gb_engine_act(w->nodes[0].engine, w->now, &dead);
+    world_flush(w, 0);
+    expect_str(listed(w), "a=h1:1 dead");
+    world_start(w, 1, 0);
+    expect_str(listed(w), "");
+    expect_str(listed_at(w, 2), "");
+    world_close(w);
+}
+
+static unsigned picks_of(world *w, const char *wanted)
+{
+    gb_test *t = w->test;
+    world_run(w, 20 * WORLD_MS);
+    unsigned count = 0;
+    for (uint64_t random = 0; random < 100; random++) {
+        listing[0] = '\0';
+        expect_ok(gb_catalog_pick(w->nodes[0].engine, TEXT("web"), random, describe, NULL));
+        count += strcmp(listing, wanted) == 0;
+    }
+    return count;
+}
+
+GB_TEST(catalog, a_pick_follows_zones_and_weights_and_avoids_another_host_s_loopback)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1, .address = TEXT("127.0.0.1")));
+    expect_str(listed(w), "a=127.0.0.1:1 unreachable");
+    expect_str(listed_at(w, 1), "a=127.0.0.1:1 healthy");
+    expect_err(gb_catalog_pick(w->nodes[0].engine, TEXT("web"), 0, describe, NULL), GB_ENOTFOUND);
+    expect_ok(ANNOUNCE(w, 1, .port = 1));
+    expect_ok(ANNOUNCE(w, 2, .port = 2, .weight = 3));
+    expect_ok(set_tag(w, 1, "zone", "east"));
+    expect_uint(picks_of(w, "web=h1:1 healthy"), 25);
+    expect_ok(set_tag(w, 0, "zone", "east"));
+    expect_uint(picks_of(w, "web=h1:1 healthy"), 100);
+    expect_ok(report(w, "web", GB_HEALTH_FAILING, ""));
+    expect_uint(picks_of(w, "web=h2:2 healthy"), 100);
+    world_close(w);
+}
+
+GB_TEST(catalog, limits_are_named_and_many_services_leave_room_for_tags)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_err(ANNOUNCE(w, 1, .port = 0), GB_EINVAL);
+    expect_err(ANNOUNCE(w, 1, .port = 1, .address = TEXT("db:5432")), GB_EINVAL);
+    expect_err(ANNOUNCE(w, 1, .port = 1, .service = TEXT("a.b")), GB_EINVAL);
+    const gb_slice tags[65] = {{0}};
+    expect_err(ANNOUNCE(w, 1, .port = 1, .tags = tags, .tag_count = 65), GB_EVALUE_SIZE);
+    expect_str(info.text, "an instance may have at most 64 tags, but this one has 65");
+    for (int i = 0; i <= GB_INSTANCES_MAX; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "s%d", i);
+        expect_err(ANNOUNCE(w, 1, .service = TEXT(name), .port = 1),
+                   i < GB_INSTANCES_MAX ? GB_OK : GB_EKEYS);
+    }
+    expect_str(info.text, "a node may have at most 1000 instances");
+    expect_ok(set_tag(w, 1, "role", "api"));
+    expect_ok(set_tag(w, 1, "zone", "east"));
+    expect_str(tag_of(w, "service.s0"), "1");
+    world_close(w);
+}
+
+GB_TEST(catalog, services_that_come_and_go_leave_keys_for_tags)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .port = 1));
+    for (int i = 0; i < 300; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "s%d", i);
+        expect_ok(ANNOUNCE(w, 1, .service = TEXT(name), .port = 1));
+        expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT(name)));
+    }
+    expect_ok(set_tag(w, 1, "role", "api"));
+    expect_ok(report(w, "web", GB_HEALTH_FAILING, ""));
+    expect_str(tag_of(w, "offline.web"), "1 failing");
+    world_close(w);
+}
+
+GB_TEST(catalog, only_tags_that_seem_meant_as_services_are_mistakes)
+{
+    static const char *const tags[][2] = {{"service.user_api", "9000"}, {"service.web", "db:80"},
+                                          {"service.web", "80/tcp"},    {"offline.web", "80"},
+                                          {"service.web", "80"},        {"service.version", "1.2"},
+                                          {"service.owner", "team-1"},  {"port", "x:1"}};
+    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++) {
+        expect_uint(gb_service_tag_mistake((gb_tag){TEXT(tags[i][0]), TEXT(tags[i][1])}) != NULL,
+                    i < 4);
+    }
+}
+
+GB_TEST(catalog, a_damaged_record_is_ignored_or_listed_as_a_valid_instance)
+{
+    world *w = start_world(t, (world_options){0});
+    const gb_tag pair = {TEXT("k"), TEXT("v")};
+    const gb_instance_check check = {.id = TEXT("c")};
+    const gb_instance instance = {.service = TEXT("web"),
+                                  .id = TEXT("a"),
+                                  .port = 1,
+                                  .weight = 1,
+                                  .warning_weight = 1,
+                                  .tags = &pair.key,
+                                  .tag_count = 1,
+                                  .metadata = &pair,
+                                  .metadata_count = 1,
+                                  .checks = &check,
+                                  .check_count = 1};
+    gb_record *record = gb_instance_encode(t->allocator, &instance);
+    gb_slice value = gb_record_value(record);
+    for (size_t i = 0; i < 2000; i++) {
+        uint8_t bytes[64];
+        memcpy(bytes, value.base, value.len);
+        bytes[i % value.len] ^= i > value.len ? (uint8_t)gb_rng_u64(&w->rng) : 0;
+        expect_ok(gb_engine_set(w->nodes[1].engine, w->now, GB_LANE_SYSTEM,
+                                TEXT(GB_GROUP_INSTANCES), instance.id, GB_VALUE_BYTES,
+                                gb_slice_make(bytes, i < value.len ? i : value.len), 0));
+        world_flush(w, 1);
+        expect_null(strstr(listed(w), "unknown"));
+        if (i <= value.len) {
+            expect_str(listing, i < value.len ? "" : "a=h1:1 healthy");
+        }
+    }
+    gb_record_release(t->allocator, record);
+    world_close(w);
+}
+
+static bool attempt_changes(gb_test *t, const gb_allocator *allocator)
+{
+    world *w = world_open(
+        t, &(world_options){.node_count = 2, .engine_allocator = allocator, .may_fail = true});
+    bool is_done = world_try_start(w, 1, "node-1", 0, NULL, 0) == GB_OK &&
+                   ANNOUNCE(w, 1, .port = 1) == GB_OK &&
+                   ANNOUNCE(w, 1, .id = TEXT("a"), .port = 2, .ttl_ms = 5) == GB_OK &&
+                   set_tag(w, 1, "service.db", "3") == GB_OK &&
+                   drain(w, GB_SERVICE_DRAIN, "") == GB_OK &&
+                   CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("web")) == GB_OK;
+    world_run(w, WORLD_S);
+    world_close(w);
+    return is_done;
+}
+
+GB_TEST(catalog, no_failed_allocation_leaks_or_crashes)
+{
+    gb_test_each_allocation_failure(t, attempt_changes);
+}
