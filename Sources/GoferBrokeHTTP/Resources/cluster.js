@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the page knows about the cluster. Names are keys of Maps, never of objects, because `__proto__` is a valid name.
 
+import { count } from "./dom.js";
+
 export const cluster = {
   self: null,
   info: null,
@@ -14,9 +16,8 @@ export const cluster = {
   security: new Map(),
   // For each member, [time, highest phi among its observers] from each survey.
   observedPhi: new Map(),
-  // Each service's instances, and whether a member event has arrived since they were read.
-  services: new Map(),
-  areServicesStale: false,
+  instances: new Map(),
+  isSynced: false,
   phiThreshold: null,
   selected: null,
   explanation: null,
@@ -32,6 +33,11 @@ export const byName = new Intl.Collator("en", { numeric: true }).compare;
 export const isLive = (member) => member?.status === "alive" || member?.status === "suspect";
 export const infoOf = (name) => (name === cluster.self ? cluster.info : cluster.answers.get(name)?.info);
 export const cannotReport = (answer) => answer?.code === "peer_too_old" || answer?.code === "no_handler";
+export const isOffered = ({ health }) => health === "healthy" || health === "warning";
+export const services = () => Map.groupBy(cluster.instances.values(), (i) => i.service);
+/** Without the tags that describe instances. */
+export const tagsOf = (member) =>
+  Object.entries(member?.tags ?? {}).filter((tag) => !/^(service\.[^._]+=\d+$|offline\.[^._]+=\d+ )/.test(tag.join("="))).sort();
 
 export function append(list, item, limit) {
   list.push(item);
@@ -47,6 +53,13 @@ export function select(name) {
 
 let eventCount = 0;
 export const record = (time, text, tone = "") => append(cluster.events, { id: eventCount++, time, text, tone }, 200);
+
+/** A burst of one kind takes one line, so that it cannot displace all other events. */
+export function recordChange(kind, text, tone) {
+  const last = cluster.events.at(-1);
+  if (last?.kind === kind && Date.now() - last.time < 1000) last.more++;
+  else Object.assign(record(Date.now(), text, tone).at(-1), { kind, more: 0 });
+}
 
 const memberEvents = new Map(Object.entries({
   member_joined: "joined", member_restarted: "restarted", member_updated: "was updated", member_forgotten: "was removed",
@@ -80,43 +93,51 @@ export function applyEvent(e) {
     cluster.members = new Map(e.members.map((member) => [member.name, member]));
   } else if (e.member) {
     const { name } = e.member;
+    const facts = (member) => JSON.stringify([member?.address, member?.reachability, tagsOf(member)]);
+    const differs = e.event !== "member_updated" || facts(e.member) !== facts(cluster.members.get(name));
     if (e.event === "member_forgotten") cluster.members.delete(name);
     else cluster.members.set(name, e.member);
     const isOutdated = e.event === "member_restarted" || (e.event === "member_alive" && cluster.answers.get(name)?.code);
     if (isOutdated) cluster.answers.delete(name);
-    record(e.time, `${name} ${memberEvents.get(e.event) ?? e.event}`, toneOf(e.member));
+    if (differs) record(e.time, `${name} ${memberEvents.get(e.event) ?? e.event}`, toneOf(e.member));
   } else {
     record(e.time, describe(e));
     return;
   }
-  cluster.areServicesStale = true;
   // The page opens on a failed member, so that its cause is shown without a click.
   if (cluster.selected === null) select(e.members?.find(toneOf)?.name ?? cluster.self);
   if (!cluster.members.has(cluster.selected)) select(cluster.self);
   cluster.revision++;
 }
 
-export const hasServiceTags = () =>
-  [...cluster.members.values()].some((member) => Object.keys(member.tags ?? {}).some((key) => /^(service|offline)\./i.test(key)));
-
-export function applyServices(instances) {
-  cluster.services = new Map();
-  for (const instance of instances) {
-    if (!cluster.services.has(instance.service)) cluster.services.set(instance.service, []);
-    cluster.services.get(instance.service).push(instance);
-  }
+export function applyInstance(e) {
+  cluster.isSynced ||= e.event === "synced";
+  if (!e.service) return;
+  e.key = JSON.stringify([e.service, e.node, e.id]);
+  const before = cluster.instances.get(e.key)?.health;
+  if (e.health) cluster.instances.set(e.key, e);
+  else cluster.instances.delete(e.key);
+  if (!cluster.isSynced || before === e.health) return;
+  const state = `${!before ? "was added and " : before === "draining" && e.health !== "dead" ? "was resumed and " : ""}is ${e.health}`;
+  const change = `on ${e.node} ${e.health ? state : "was removed"}`;
+  recordChange(change, `${e.service}${e.id ? ` (${e.id})` : ""} ${change}${e.output ? `: ${e.output}` : ""}`, isOffered(e) ? "" : e.health);
 }
 
-/** The problem of a service without a healthy instance, by the rules of gofer doctor. Null if there is none. */
+/** An outage by the rules of gofer doctor, or else the instances that need attention. Null if there is neither. */
 export function problemOfService(service, instances) {
-  const healths = new Set(instances.map((instance) => instance.health));
-  healths.delete("starting");
-  if (healths.has("healthy") || !healths.size) return null;
-  const [severity, code, advice] = healths.size === 1 && healths.has("draining")
-    ? ["warning", "service_drained", "Run gofer services resume on a node whose instance is ready."]
-    : ["error", "service_down", "See Services below for the cause. Repair or restart an instance."];
-  const names = new Set(instances.map((instance) => instance.node));
-  return { key: `${code} ${service}`, severity, code, summary: `The service ${service} has no healthy instance`, advice, names, service };
+  const problem = (severity, code, text, causes, advice = "See Services below for the cause.") =>
+    ({ key: `${code} ${service}`, severity, code, summary: `The service ${service} has ${text}`, advice, names: new Set(causes.map((i) => i.node)), service });
+  const judged = instances.filter((i) => i.health !== "starting" && i.health !== "unreachable");
+  if (cluster.isSynced && judged.length && !judged.some(isOffered)) {
+    return judged.every((i) => i.health === "draining")
+      ? problem("warning", "service_drained", "no healthy instance", judged, "Run gofer services resume on a node whose instance is ready.")
+      : problem("error", "service_down", "no healthy instance", judged);
+  }
+  for (const health of ["failing", "unreachable", "warning"]) {
+    const sick = instances.filter((i) => i.health === health);
+    if (sick.length) return problem("warning", `instance_${health}`, count(sick.length, `${health} instance`), sick);
+  }
+  return null;
 }
 
 export function applyInfo(info) {
@@ -179,7 +200,7 @@ export function problems() {
       add(name, "warning", answer.code, `No answer to the survey: ${answer.message}`, "The member may be frozen or overloaded. Its problems are unknown.");
     }
   }
-  for (const [service, instances] of cluster.services) {
+  for (const [service, instances] of services()) {
     const problem = problemOfService(service, instances);
     if (problem) found.set(problem.key, problem);
   }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps the page connected. A browser allows six connections to a host, so the page uses at most four, and a hidden tab none.
+// Keeps the page connected. A browser allows six connections to a host, so the page uses at most five, and a hidden tab none.
 
 import { get, hasToken, setToken, sleep, stream, within } from "./api.js";
 import { byId, clock } from "./dom.js";
-import { append, applyEvent, applyInfo, applyServices, applySurvey, cluster, hasServiceTags, select } from "./cluster.js";
+import { append, applyEvent, applyInfo, applyInstance, applySurvey, cluster, select } from "./cluster.js";
 import { memberAt } from "./charts.js";
 import { refreshValues } from "./values.js";
 import { render } from "./views.js";
@@ -17,7 +17,7 @@ let pause = new AbortController();
 
 /** Draws soon, and once for a burst of events. */
 function update() {
-  pendingRender ??= setTimeout(() => { pendingRender = null; render(outage); }, cluster.members.size > 100 ? 200 : 30);
+  pendingRender ??= setTimeout(() => { pendingRender = null; render(outage); }, cluster.members.size + cluster.instances.size > 100 ? 200 : 30);
 }
 
 async function explain(signal) {
@@ -29,17 +29,18 @@ async function explain(signal) {
   if (answer.member.phi != null) append(cluster.phi, [Date.now(), Number(answer.member.phi)], 150);
 }
 
-async function refreshServices(signal) {
-  if (!cluster.areServicesStale) return;
-  cluster.areServicesStale = false;
-  applyServices(hasServiceTags() ? (await get("services", {}, signal)).services : []);
+async function followServices(signal) {
+  Object.assign(cluster, { instances: new Map(), isSynced: false });
+  for await (const [element] of stream("services_watch", {}, signal)) {
+    applyInstance(element);
+    update();
+  }
 }
 
 async function poll(signal) {
   for (let turn = 0; !signal.aborted; turn++) {
     pause = new AbortController();
     if (turn % 2 === 0) applyInfo(await get("info", {}, signal));
-    await refreshServices(signal);
     await explain(signal);
     lastContact = Date.now();
     update();
@@ -95,7 +96,7 @@ async function follow(signal, fail) {
     if (isFirst) {
       isFirst = false;
       outage = null;
-      for (const loop of [poll, repeatSurveys, repeatValues]) loop(signal).catch(fail);
+      for (const loop of [poll, followServices, repeatSurveys, repeatValues]) loop(signal).catch(fail);
     }
     update();
   }

@@ -2,7 +2,7 @@
 // The browsers of values and of shared values. The node filters; the page searches and pages what it has loaded.
 
 import { stream, within } from "./api.js";
-import { cluster } from "./cluster.js";
+import { cluster, recordChange } from "./cluster.js";
 import { byId, clock, count, html, pager, shorten, show } from "./dom.js";
 
 const rowLimit = 5000;
@@ -19,12 +19,28 @@ function row(element, json) {
   // JSON.parse rounds integers above 2^53, so a number is taken from the text. No JSON string can contain this pattern.
   const value = typeof element.value === "number" ? /[{,]\s*"value"\s*:\s*([^,}\s]+)/.exec(json)[1] : element.value;
   const owner = element.owner_status ? `${element.node} (${element.owner_status})` : element.node;
-  const source = element.written ? `${element.writer} at ${new Date(element.written).toLocaleString("sv")}` : owner;
-  return [element.group, element.key, source, element.type, value].map(text);
+  const cells = [element.group, element.key, element.writer ?? owner, element.type, value].map(text);
+  const expires = element.ttl_ms && Date.now() + element.ttl_ms;
+  return { cells, key: JSON.stringify([element.group, element.key]), written: element.written, expires };
+}
+
+const moment = (word, time) => !!time && html("small", { class: "muted brief" }, ` ${word} ${new Date(time).toLocaleString("sv")}`);
+
+// The last complete listing. Comparing listings spares a watch, which would download every value.
+let shared = null;
+
+function compareShared(rows, filter) {
+  const before = shared?.filter === filter && shared.cells;
+  shared = { filter, cells: new Map(rows.map((row) => [row.key, row.cells])) };
+  if (!before) return;
+  for (const [id, [group, key, writer, , value]] of shared.cells) {
+    if (before.get(id)?.[4] !== value) recordChange(`set ${writer} ${group}`, `${writer} set the shared value ${group} ${key} to ${value}`);
+  }
+  for (const [id, [group, key]] of before) if (!shared.cells.has(id)) recordChange("gone", `The shared value ${group} ${key} was deleted or expired`);
 }
 
 /** Fills the elements whose ids begin with `name` from a verb. Returns a function that refreshes a small listing. */
-function browser(name, verb, filters) {
+function browser(name, verb, filters, compare) {
   let rows = [];
   let filter = {};
   let loading = null;
@@ -34,8 +50,8 @@ function browser(name, verb, filters) {
   const pageOfValues = pager(name, 15, render);
 
   function render() {
-    show(byId(`${name}s`), pageOfValues(rows, (row) => row.join(" ")).map((row) =>
-      html("tr", {}, row.map((text, column) => html("td", {}, column === 4 ? html("code", {}, text) : text)))));
+    show(byId(`${name}s`), pageOfValues(rows, (row) => row.cells.join(" ")).map(({ cells: [group, key, source, type, value], written, expires }) =>
+      html("tr", {}, [group, key, [source, moment("at", written)], type, [html("code", {}, value), moment("expires", expires)]].map((cell) => html("td", {}, cell)))));
   }
 
   async function load() {
@@ -54,6 +70,7 @@ function browser(name, verb, filters) {
         found.push(row(element, json));
       }
       isSmall = size < 200000;
+      if (!note) compare?.(found, JSON.stringify(filter));
       note ||= `Loaded at ${clock(Date.now())}. ${isSmall ? "Refreshes every 5 s." : "Press Load to refresh."}`;
     } catch (error) {
       const isEarly = error.code === "not_synced";
@@ -85,11 +102,12 @@ function browser(name, verb, filters) {
 }
 
 const refreshOwned = browser("value", "list", "group, key or owner");
-const refreshShared = browser("shared-value", "shared_list", "group or key");
+const refreshShared = browser("shared-value", "shared_list", "group or key", compareShared);
 
 export async function refreshValues() {
   await refreshOwned();
   const card = byId("shared-card");
   card.hidden = !cluster.info?.shared;
   if (!card.hidden) await refreshShared();
+  else compareShared([], "{}");
 }

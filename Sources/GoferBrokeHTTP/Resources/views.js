@@ -2,7 +2,7 @@
 // The problems, the tables of services and members, the selected member and the events.
 
 import { badge, byId, clock, count, html, memberButton, pager, roundTrip, shorten, show, visible } from "./dom.js";
-import { byName, cannotReport, cluster, infoOf, isLive, linksOf, problemOfService, problems } from "./cluster.js";
+import { byName, cannotReport, cluster, infoOf, isLive, isOffered, linksOf, problemOfService, problems, services, tagsOf } from "./cluster.js";
 import { chart, renderGraph, renderTraffic } from "./charts.js";
 
 const isStatus = ({ code }) => code === "dead" || code === "suspect";
@@ -30,7 +30,8 @@ function renderHealth(found) {
   const affected = new Set(found.filter((p) => !isStatus(p)).flatMap((p) => [...p.names]));
   if (others) failing.push(`${count(others, failing.length ? "other problem" : "problem")} on ${count(affected.size, "member")}`);
   if (found.length) renderVerdict(found[0].severity, failing.join(", "), explanation);
-  else renderVerdict(cluster.surveyed ? "good" : "", cluster.surveyed ? "Healthy" : "Checking…", explanation);
+  else if (cluster.surveyed && cluster.isSynced) renderVerdict("good", "Healthy", explanation);
+  else renderVerdict("", cluster.surveyed ? "Catching up…" : "Checking…", explanation);
   show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, names, service }) => {
     const example = names.size > 1 && !service && !isStatus({ code }) ? ` (as reported for ${[...names][0]})` : "";
     return html("li", { "data-key": key }, badge(severity), html("div", {},
@@ -43,27 +44,29 @@ function renderHealth(found) {
 const pageOfInstances = pager("instance", 10, () => renderServices());
 
 function renderServices() {
-  byId("services-card").hidden = !cluster.services.size;
-  const services = [...cluster.services].map(([name, instances]) => {
-    const healthy = instances.filter(({ health }) => health === "healthy").length;
-    return { name, instances, healthy, tone: healthy ? "good" : problemOfService(name, instances)?.severity ?? "" };
-  }).sort((a, b) => (a.healthy > 0) - (b.healthy > 0) || byName(a.name, b.name));
-  show(byId("service-counts"), services.slice(0, 24).map(({ name, instances, healthy, tone }) =>
+  byId("services-card").hidden = !cluster.instances.size;
+  const counts = [...services()].map(([name, instances]) => {
+    const healthy = instances.filter(isOffered).length;
+    return { name, instances, healthy, tone: problemOfService(name, instances)?.severity ?? (healthy < instances.length ? "" : "good") };
+  }).sort((a, b) => (a.healthy > 0) - (b.healthy > 0) || (a.tone === "good") - (b.tone === "good") || byName(a.name, b.name));
+  show(byId("service-counts"), counts.slice(0, 24).map(({ name, instances, healthy, tone }) =>
     html("span", { class: "tag", "data-key": name }, `${name}: `, html("span", { class: `toned ${tone}` }, `${healthy} of ${instances.length} healthy`))),
-  services.length > 24 && `+${services.length - 24}`);
+  counts.length > 24 && `+${counts.length - 24}`);
   const rank = ({ health }) => (health === "failing" || health === "dead" ? 0 : health === "healthy" ? 2 : 1);
-  const sorted = services.flatMap(({ instances }) => instances)
-    .sort((a, b) => rank(a) - rank(b) || byName(a.service, b.service) || byName(a.node, b.node));
+  const sorted = [...cluster.instances.values()].sort((a, b) => rank(a) - rank(b) || byName(a.key, b.key));
   const addressOf = ({ address, port }) => `${address?.includes(":") ? `[${address}]` : address ?? "unknown"}:${port}`;
-  const textOf = (i) => [i.service, i.node, addressOf(i), i.health, i.output].join(" ");
-  show(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": `${i.service} ${i.node}` },
-    html("td", {}, i.service), html("td", {}, memberButton(i.node)), html("td", { class: "brief" }, addressOf(i)),
-    html("td", {}, badge(i.health)), html("td", {}, i.output && html("code", {}, i.output)))));
+  const checksOf = (i) => i.checks?.map((c) => `${shorten(c.name ?? c.kind ?? c.id, 32)} check`).join(", ") ?? (isOffered(i) ? "no known check" : "");
+  const labelsOf = (i) => [i.restarting && "node restarting", i.weight && `weight ${i.weight}`, ...i.tags ?? [],
+    ...Object.entries(i.metadata ?? {}).map((pair) => pair.join("="))].filter(Boolean);
+  const textOf = (i) => [i.service, i.id, i.node, addressOf(i), i.health, checksOf(i), i.output, labelsOf(i)].join(" ");
+  const note = (text) => text && html("small", { class: "muted" }, shorten(text, 200));
+  show(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": i.key, class: i.checks ? "" : "unchecked" },
+    [[i.service, note(i.id)], memberButton(i.node), addressOf(i), [badge(i.health), note(checksOf(i))],
+      [i.output && html("code", {}, i.output), note(labelsOf(i).join(", "))]].map((cell) => html("td", {}, cell)))));
 }
 
 const versionOf = (name) => infoOf(name)?.version ?? cluster.versions.get(name) ?? "–";
-const tagsOf = (member) => Object.entries(member.tags ?? {}).sort();
-const tag = ([key, value]) => html("span", { class: "tag" }, `${key}=${value}`);
+const tag = (parts) => html("span", { class: "tag" }, parts.join("="));
 
 function expiry(name) {
   const certificate = infoOf(name)?.security?.certificate ?? cluster.security.get(name);
@@ -154,6 +157,6 @@ export function render(outage) {
   renderTraffic();
   renderGraph();
   renderDetail();
-  show(byId("events"), cluster.events.toReversed().map(({ id, time, text, tone }) =>
-    html("li", { "data-key": id, class: tone }, html("time", {}, clock(time)), html("span", {}, shorten(text, 600)))));
+  show(byId("events"), cluster.events.toReversed().map(({ id, time, text, tone, more }) =>
+    html("li", { "data-key": id, class: tone }, html("time", {}, clock(time)), html("span", {}, shorten(text, 600), more > 0 && ` (and ${more} more)`))));
 }
