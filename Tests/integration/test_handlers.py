@@ -370,6 +370,36 @@ class RestartTests(HandlerCase):
         self.assertEqual(interrupt(n1), 0)
         self.assertNotIn("service", self.lines("all", 1))
 
+    def test_announced_restarts_cause_no_service_event(self):
+        seed = self.place.found("seed")
+        handler = "service=set -- $GOFER_INSTANCE_IDS; cut -f3-5 | while read -r line; do echo $1 $line; shift; done >>$DIR/log"
+        expected = []
+
+        def start(name, *arguments):
+            node = self.place.join(name, seed, arguments=("--data-directory", str(self.place.folder / name), *arguments))
+            self.addCleanup(lambda: node.is_running and interrupt(node))
+            self.assert_exit(node.ask("wait", "--synced"), 0)
+            return node
+
+        def expect(*lines):
+            expected.extend(lines)
+            self.assertCountEqual(self.lines("log", len(expected)), expected)
+
+        commands = [("web", "--service", "web=127.0.0.7:80"), ("proxy", "--service", "own=81", "--handler", handler)]
+        nodes = [start(*command) for command in commands]
+        expect("web 127.0.0.7 80 healthy", "own 127.0.0.1 81 healthy")
+        for index, command in enumerate(commands):
+            interrupt(nodes[index], signal.SIGUSR2)
+            nodes[index] = start(*command)
+            # Events stay in order, so one of the restart would come before this one.
+            self.assert_exit(nodes[index].ask("tags", "set", f"service.mark{index}=1"), 0)
+            expect(f"mark{index} 127.0.0.1 1 healthy")
+        self.assert_exit(nodes[1].ask("tags", "delete", "service.mark1"), 0)
+        expect("mark1 127.0.0.1 1 gone")
+        interrupt(nodes[1], signal.SIGUSR2)
+        start(*commands[1][:-1], handler + " # A changed handler needs every instance.")
+        expect(*expected[:3])
+
     def test_a_damaged_or_unwritable_state_file_is_a_problem_and_scripts_still_run(self):
         (self.place.folder / "data/handlers.tmp").mkdir(parents=True)
         self.place.file("data/handlers", "nonsense\n")

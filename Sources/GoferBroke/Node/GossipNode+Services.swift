@@ -5,6 +5,11 @@ extension GossipNode {
     /// The service instances of the cluster.
     public var catalog: ServiceCatalog { ServiceCatalog(self) }
 
+    /// Whether the grace of ``ServiceCatalog/announceRestart(grace:)`` is running. The names are those of `GB_CATALOG_RESTART`.
+    package var hasAnnouncedRestart: Bool {
+        self.handle.value(lane: .membership, group: "catalog", key: "restart", type: .string, from: self.name) != nil
+    }
+
     /// Blocks until the loop has made the change.
     package func apply(_ change: ServiceChange) throws(GoferBrokeError) {
         try self.handle.apply(change)

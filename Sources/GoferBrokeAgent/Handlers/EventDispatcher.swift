@@ -11,9 +11,12 @@ actor EventDispatcher {
     /// The same for a node that is alone. It may be a restarted seed that its cluster has yet to find.
     private static let absenceTimeAlone = Duration.seconds(30)
     private static let retryDelays = Duration.seconds(1)...Duration.seconds(30)
+    /// The longest wait of a service event for the event of its member.
+    private static let memberEventTime = Duration.seconds(1)
 
     private let node: GossipNode
     private let runners: [ScriptRunner]
+    private let handlers: [ScriptHandler]
     private let resolver = HostResolver()
     private var ledger: HandlerLedger
     private var writer: HandlerStateWriter?
@@ -25,6 +28,7 @@ actor EventDispatcher {
     private var stopTimes: (lastStart: ContinuousClock.Instant, deadline: ContinuousClock.Instant)?
     /// The node is about to unlock its data directory, so nothing that would have to be stored may start.
     private var isStateClosed = false
+    private var isRestarting = false
 
     init(node: GossipNode, runners: [ScriptRunner]) {
         let (scripts, directory) = (node.nodeConfiguration.scripts, node.nodeConfiguration.dataDirectory)
@@ -48,7 +52,8 @@ actor EventDispatcher {
             }
         }
         let backlogs = scripts.handlers.map { HandlerBacklog(filters: $0.filters, lengthMax: scripts.queueLengthMax) }
-        (self.node, self.runners, self.ledger) = (node, runners, HandlerLedger(backlogs: backlogs, stored: stored))
+        (self.node, self.runners, self.handlers) = (node, runners, scripts.handlers)
+        self.ledger = HandlerLedger(backlogs: backlogs, stored: stored, setup: HandlerSetup(scripts.handlers))
     }
 
     // MARK: Events
@@ -87,9 +92,43 @@ actor EventDispatcher {
         self.startWorkers()
     }
 
+    // MARK: Service instances
+
+    /// Lists the watched services that change, until the node stops.
+    func followCatalog() async {
+        guard self.ledger.backlogs.contains(where: \.services.isUsed), let changes = self.node.catalog.changes() else { return }
+        while let change = await changes.next() {
+            var services: [String?] = [nil]
+            if case .services(let names) = change { services = names.filter(self.ledger.watches).sorted() }
+            var records: [InstanceRecord] = []
+            for service in services {
+                guard let instances = try? self.node.catalog.instances(of: service) else { continue }
+                records += self.ledger.differences(from: instances, of: service)
+            }
+            if !records.isEmpty { await self.post(records) }
+        }
+    }
+
+    private func post(_ records: [InstanceRecord]) async {
+        var addresses: [String: String] = [:]
+        for host in Set(records.filter(\.needsAddress).map(\.host)) {
+            addresses[host] = await self.resolver.address(of: host)
+        }
+        // Member events go first, and they arrive on another task.
+        let deadline = ContinuousClock.now + Self.memberEventTime
+        for name in Set(records.map(\.node)) {
+            while self.node.member(named: name).map(self.ledger.isBehind) == true, .now < deadline {
+                guard (try? await Task.sleep(for: .milliseconds(5))) != nil else { return }
+            }
+        }
+        guard self.stopTimes == nil else { return }
+        self.ledger.post(records.map { $0.needsAddress ? $0.resolved(to: addresses[$0.host]) : $0 })
+        self.startWorkers()
+    }
+
     // MARK: Stored state
 
-    /// Reports the stored members and values that no longer exist. Their absence means nothing until the node is synced.
+    /// Reports the stored subjects that no longer exist. Their absence means nothing until the node is synced.
     func catchUp() async {
         var synced: (at: ContinuousClock.Instant, isAlone: Bool)?
         while self.ledger.isCatchingUp, !Task.isCancelled, !self.node.hasStopped {
@@ -103,9 +142,12 @@ actor EventDispatcher {
             let patience = isAlone ? Self.absenceTimeAlone : Self.absenceTime
             let isOverdue = isAlone == (present.count <= 1) && synced.map { $0.at.duration(to: .now) >= patience } == true
             let node = self.node
+            lazy var listed = (try? node.catalog.instances()).map { Set($0.map { InstanceRecord($0).id }) }
             let gone = self.ledger.unconfirmed.filter { subject in
                 switch subject {
                 case .member(let id): return isOverdue && !present.contains(id)
+                case .instance(let id):
+                    return (earlier.contains(id.member) || (isOverdue && !present.contains(id.member))) && listed?.contains(id) == false
                 case .value(let id) where id.isShared:
                     // An error means that the node cannot tell yet.
                     do {
@@ -136,7 +178,8 @@ actor EventDispatcher {
 
     private func store(sync: Bool = false) async {
         let entries = self.ledger.takeChangedEntries()
-        await self.writer?.write(entries, of: self.ledger.state, sync: sync)
+        let needsState = self.writer?.needsState(count: self.ledger.state.count) == true
+        await self.writer?.write(entries, of: needsState ? self.ledger.state : nil, sync: sync)
     }
 
     // MARK: Runs
@@ -200,6 +243,8 @@ actor EventDispatcher {
             if self.ledger.state.members[Array(member.name.utf8)] == nil { await self.observe(.memberJoined(member)) }
             member.status = .left
             self.ledger.observe(.memberLeft(member))
+            self.isRestarting = self.node.hasAnnouncedRestart
+            if !self.isRestarting { self.ledger.removeInstances(of: member.name) }
         }
         // The margin lets the state file be closed before the node gives up waiting and unlocks the directory.
         await self.drain(margin: .milliseconds(100))
@@ -214,7 +259,9 @@ actor EventDispatcher {
         while !self.workers.isEmpty, .now + margin < times.deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
         self.isStateClosed = true
         let writer = self.writer.take()
-        await writer?.write(self.ledger.takeChangedEntries(), of: self.ledger.state, sync: true, isLast: true)
+        if self.isRestarting { self.ledger.prepareRestart(HandlerSetup(self.handlers)) }
+        let entries = self.ledger.takeChangedEntries() + self.ledger.state.catalogEntries
+        await writer?.write(entries, of: self.ledger.state, sync: true, isLast: true)
         return times.deadline
     }
 

@@ -54,11 +54,12 @@ struct HandlerBacklog {
             || self.filters.contains { if case .change(let name?) = $0 { name.utf8.elementsEqual(id.group) } else { false } }
     }
 
-    /// Whether the script has yet to finish a member event or a change about the subject.
+    /// Whether the script has yet to finish a run about the subject.
     func owes(_ subject: HandlerSubject) -> Bool {
         if self.running.contains(subject) { return true }
         switch subject {
         case .member(let id): return self.members[id] != nil
+        case .instance(let id): return self.services.owes(id)
         case .value(let id): return self.changes[id] != nil
         }
     }

@@ -4,12 +4,12 @@
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 
-/// Compares each member and value with its last known state, so that a snapshot after lost events or a restart gives the right events.
+/// Compares each member, instance and value with its last known state, so that lost events and restarts lose no change.
 struct HandlerLedger {
     /// One for each handler.
     var backlogs: [HandlerBacklog]
     private(set) var state: HandlerState
-    /// The stored members and values that the node has not seen since it started.
+    /// The stored subjects that the node has not seen since it started.
     private(set) var unconfirmed: Set<HandlerSubject>
     /// While this is true, the end of a member that was never seen alive is reported too, since it may have happened during the downtime.
     var isCatchingUp: Bool
@@ -18,10 +18,19 @@ struct HandlerLedger {
     /// The keys that stay in ``state`` only until their deletion is finished.
     private var deleted: Set<ValueID> = []
     private var hasLagged = false
+    /// The instances in ``state`` by service.
+    private var instanceIDs: [String: Set<InstanceRecord.ID>] = [:]
+    /// Whether the handlers have finished with the stored instances, so that only differences are reported.
+    private let continuesRestart: Bool
 
     /// `stored` is nil at a node's first start, and without a data directory.
-    init(backlogs: [HandlerBacklog], stored: HandlerState?) {
+    init(backlogs: [HandlerBacklog], stored: HandlerState?, setup: HandlerSetup? = nil) {
         var state = stored ?? HandlerState()
+        self.continuesRestart = setup?.continues(state.catalog?.finishedBy) == true
+        if state.catalog == nil { state.addTaggedInstances() }
+        state.catalog = backlogs.contains(where: \.services.isUsed) ? HandlerState.CatalogMark() : nil
+        state.instances = state.instances.filter { id, _ in backlogs.contains { $0.services.watches(id.service) } }
+        self.instanceIDs = Dictionary(grouping: state.instances.keys, by: \.service).mapValues { Set($0) }
         state.values = state.values.filter { id in backlogs.contains { $0.watches(id) } }
         if !backlogs.contains(where: { $0.filters.contains(where: \.needsMembers) }) { state.members = [:] }
         (self.backlogs, self.state, self.unconfirmed, self.isCatchingUp) = (backlogs, state, Set(state.subjects), stored != nil)
@@ -75,10 +84,13 @@ struct HandlerLedger {
         self.settle(.value(id))
     }
 
-    /// Reports the end of the unconfirmed members and values that `isGone` selects.
+    /// Reports the end of the unconfirmed subjects that `isGone` selects.
     mutating func removeUnconfirmed(where isGone: (HandlerSubject) -> Bool) {
+        var instances: [InstanceRecord.ID] = []
+        defer { self.post(instances.compactMap { self.state.instances[$0]?.gone }) }
         for subject in self.unconfirmed.filter(isGone) {
             switch subject {
+            case .instance(let id): instances.append(id)
             case .member(let id): self.forget(id)
             case .value(let id): self.observe(id.deletion, isShared: id.isShared)
             }
@@ -131,6 +143,10 @@ struct HandlerLedger {
         // A node that first hears of a member after its end may not get its tags.
         if record.status != .join, record.tags.isEmpty { record.tags = old.tags }
         self.post(events, of: record)
+        // The catalog does not change when a host name gets another address.
+        guard let address = addresses[host], address != old.address else { return }
+        let moved = self.state.instances.filter { $1.host == host && $1.needsAddress && !self.unconfirmed.contains(.instance($0)) }
+        self.post(moved.values.map { $0.resolved(to: address) })
     }
 
     private mutating func forget(_ id: [UInt8], hasLeft: Bool = false) {
@@ -145,7 +161,6 @@ struct HandlerLedger {
     private mutating func post(_ events: [MemberRecord.Event], of record: MemberRecord) {
         var record = record
         record.unfinished = MemberRecord.merge(self.state.members[record.id]?.unfinished ?? [], events)
-        if self.backlogs.contains(where: \.services.isUsed) { self.postInstances(of: &record) }
         self.state.members[record.id] = record
         self.unconfirmed.remove(.member(record.id))
         self.changed.insert(.member(record.id))
@@ -155,33 +170,21 @@ struct HandlerLedger {
         self.settle(.member(record.id))
     }
 
-    /// Reports the instances that differ from those of the member's last record. After a restart it reports all of them.
-    private mutating func postInstances(of record: inout MemberRecord) {
-        let old = self.state.members[record.id]
-        let known = (old?.goneInstances ?? []) + (old?.instances ?? [])
-        let current = record.instances
-        let gone = known.filter { instance in !current.contains { $0.service == instance.service } }.map(\.gone)
-        record.goneInstances = gone
-        let (knownNames, reported) = (Set(known.map(\.service)), Set(self.unconfirmed.contains(.member(record.id)) ? [] : known))
-        for instance in gone + current where !reported.contains(instance) {
-            for index in self.backlogs.indices {
-                self.backlogs[index].services.add(instance, isNew: !knownNames.contains(instance.service))
-            }
-        }
-    }
-
     /// Records which of the subject's events every handler has finished.
     private mutating func settle(_ subject: HandlerSubject) {
         let isOwed = self.backlogs.contains { $0.owes(subject) }
         switch subject {
         case .member(let id):
             guard var record = self.state.members[id] else { return }
-            let gone = (record.goneInstances ?? []).filter { instance in self.backlogs.contains { $0.services.owes(instance.id) } }
-            record.goneInstances = gone.isEmpty ? nil : gone
             if !isOwed { record.unfinished = [] }
-            let isOver = record.status == .reap && !isOwed && gone.isEmpty
+            let isOver = record.status == .reap && !isOwed
             guard isOver || record != self.state.members[id] else { return }
             self.state.members[id] = isOver ? nil : record
+        case .instance(let id):
+            guard !isOwed, self.state.instances[id]?.isGone == true else { return }
+            self.state.instances[id] = nil
+            self.instanceIDs[id.service]?.remove(id)
+            if self.instanceIDs[id.service]?.isEmpty == true { self.instanceIDs[id.service] = nil }
         case .value(let id):
             guard !isOwed, self.deleted.remove(id) != nil else { return }
             self.state.values.remove(id)
@@ -190,8 +193,80 @@ struct HandlerLedger {
     }
 }
 
+// MARK: Service instances
+
+extension HandlerLedger {
+    func watches(service: String) -> Bool {
+        self.backlogs.contains { $0.services.watches(service) }
+    }
+
+    /// Whether the member's arrival or end has yet to be observed.
+    func isBehind(_ member: Member) -> Bool {
+        let id = Array(member.name.utf8)
+        guard let record = self.state.members[id], !self.unconfirmed.contains(.member(id)) else { return true }
+        return (record.status == .join) != (member.status < .dead)
+    }
+
+    /// What to post for the catalog's list of one service, or of all. A stored instance that is missing may still arrive.
+    func differences(from instances: [ServiceInstance], of service: String?) -> [InstanceRecord] {
+        var missing = service.map { self.instanceIDs[$0] ?? [] } ?? Set(self.state.instances.keys)
+        var records: [InstanceRecord] = []
+        for instance in instances where self.watches(service: instance.service) {
+            var record = InstanceRecord(instance)
+            let id = record.id
+            let old = self.state.instances[id]
+            missing.remove(id)
+            if old?.host == record.host { record = record.resolved(to: old?.address) }
+            if record != old || self.unconfirmed.contains(.instance(id)) { records.append(record) }
+        }
+        let gone = missing.filter { !self.unconfirmed.contains(.instance($0)) }.compactMap { self.state.instances[$0] }
+        return gone.filter { !$0.isGone }.map(\.gone) + records
+    }
+
+    mutating func post(_ records: [InstanceRecord]) {
+        // By service, the members whose last line is not an offered instance.
+        var withdrawn: [String: Set<[UInt8]>] = [:]
+        for record in records {
+            let id = record.id
+            let isRepeated = self.unconfirmed.remove(.instance(id)) != nil && (!self.continuesRestart || record.isGone)
+            let old = self.state.instances.updateValue(record, forKey: id)
+            guard record != old || isRepeated else { continue }
+            self.instanceIDs[id.service, default: []].insert(id)
+            self.changed.insert(.instance(id))
+            self.queue(record, isNew: old == nil)
+            self.settle(.instance(id))
+            if record.isOffered { withdrawn[id.service]?.remove(id.member) } else { withdrawn[id.service, default: []].insert(id.member) }
+        }
+        // A script that keeps one entry for each node must not lose a node that still offers the service.
+        for (service, var members) in withdrawn {
+            for id in self.instanceIDs[service] ?? [] where members.contains(id.member) && !self.unconfirmed.contains(.instance(id)) {
+                guard let sibling = self.state.instances[id], sibling.isOffered else { continue }
+                members.remove(id.member)
+                self.queue(sibling, isNew: false)
+            }
+        }
+    }
+
+    /// Reports the end of this node's instances, which the catalog shows only after the handlers have stopped.
+    mutating func removeInstances(of node: String) {
+        self.post(self.state.instances.values.filter { $0.node.utf8.elementsEqual(node.utf8) }.map(\.gone))
+    }
+
+    /// Lets the next process report only differences, unless a handler still needs a run.
+    mutating func prepareRestart(_ setup: HandlerSetup) {
+        let isReported = self.continuesRestart || !self.state.instances.keys.contains { self.unconfirmed.contains(.instance($0)) }
+        if isReported, self.backlogs.allSatisfy(\.services.isFinished) { self.state.catalog?.finishedBy = setup }
+    }
+
+    private mutating func queue(_ record: InstanceRecord, isNew: Bool) {
+        for index in self.backlogs.indices {
+            self.backlogs[index].services.add(record, isNew: isNew)
+        }
+    }
+}
+
 extension ScriptHandler.Filter {
-    /// Whether its events follow from the node's member events.
+    /// Whether it needs the node's member events.
     var needsMembers: Bool {
         switch self {
         case .member, .service: true

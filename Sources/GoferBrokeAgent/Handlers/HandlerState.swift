@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The members and values that script handlers know of, or still have to be told about.
+// The members, instances and values that script handlers know of, or still have to be told about.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -19,25 +19,16 @@ struct MemberRecord: Sendable, Equatable, Codable {
     var tags: [String: String]
     /// The events that some handler has not finished.
     var unfinished: [Event] = []
-    /// The instances whose end some handler has not finished. It is optional, because the files of older releases lack it.
+    /// Only in the files of release 0.3: the instances whose end some handler has not finished.
     var goneInstances: [InstanceRecord]?
 
     /// The name's bytes, because Swift considers some different names equal.
     var id: [UInt8] { Array(self.name.utf8) }
 
-    /// The member's current service instances.
-    var instances: [InstanceRecord] {
+    /// The instances that release 0.3 has reported for this record.
+    var taggedInstances: [InstanceRecord] {
         let status: Member.Status = self.status == .join ? .alive : self.status == .failed ? .dead : .left
-        return ServiceInstance.list(node: self.name, host: self.address, status: status, tags: self.tags).map {
-            InstanceRecord(
-                service: $0.service,
-                node: self.name,
-                address: self.address,
-                port: $0.port,
-                health: $0.health.rawValue,
-                output: $0.output
-            )
-        }
+        return ServiceInstance.list(node: self.name, host: self.address, status: status, tags: self.tags).map(InstanceRecord.init)
     }
 
     /// The events that remain to be told when `later` follows `earlier`: those that the later ones do not contradict.
@@ -49,34 +40,6 @@ struct MemberRecord: Sendable, Equatable, Codable {
             case .failed, .leave: return events.filter { ($0 == .failed || $0 == .leave) && $0 != event } + [event]
             }
         }
-    }
-}
-
-/// A service instance as handlers see it.
-struct InstanceRecord: Sendable, Hashable, Codable {
-    struct ID: Hashable {
-        let member: [UInt8]
-        let service: String
-    }
-
-    private static let goneHealth = "gone"
-
-    var service: String
-    var node: String
-    var address: String
-    var port: UInt16
-    /// The instance's health, or `gone` if it no longer exists.
-    var health: String
-    var output: String
-
-    var id: ID { ID(member: Array(self.node.utf8), service: self.service) }
-    var isGone: Bool { self.health == Self.goneHealth }
-
-    /// The record that reports the end of this instance.
-    var gone: InstanceRecord {
-        var record = self
-        (record.health, record.output) = (Self.goneHealth, "")
-        return record
     }
 }
 
@@ -115,9 +78,10 @@ extension DeltaChange {
     }
 }
 
-/// What an event or a change is about. A service instance belongs to its member.
+/// What an event or a change is about.
 enum HandlerSubject: Sendable, Hashable {
     case member([UInt8])
+    case instance(InstanceRecord.ID)
     case value(ValueID)
 }
 
@@ -126,23 +90,53 @@ enum HandlerSubject: Sendable, Hashable {
 /// An entry is added before a script runs for it, and removed only after every handler has finished its removal. All handlers share
 /// it, so it stays correct when the list of handlers changes.
 struct HandlerState: Sendable, Equatable {
-    /// One line of the state file. Exactly one field is set.
+    /// One line of the state file. It has one subject. A line of a kind that release 0.3 does not know also removes the
+    /// member without a name, so that this release does not take it for damage.
     struct Entry: Sendable, Codable {
         var member: MemberRecord?
         var removedMember: [UInt8]?
         var value: ValueID?
         var removedValue: ValueID?
+        var instance: InstanceRecord?
+        var removedInstance: InstanceRecord.ID?
+        var catalog: CatalogMark?
+    }
+
+    /// Shows that the instances have entries of their own. Without it, the members' tags describe them.
+    struct CatalogMark: Sendable, Equatable, Codable {
+        /// Set by a process that announced a restart and whose handlers had finished all service events.
+        var finishedBy: HandlerSetup?
     }
 
     var members: [[UInt8]: MemberRecord] = [:]
     var values: Set<ValueID> = []
+    var instances: [InstanceRecord.ID: InstanceRecord] = [:]
+    var catalog: CatalogMark?
 
-    var subjects: [HandlerSubject] { self.members.keys.map { .member($0) } + self.values.map { .value($0) } }
+    var count: Int { self.members.count + self.values.count + self.instances.count }
+    var subjects: [HandlerSubject] {
+        self.members.keys.map(HandlerSubject.member) + self.values.map(HandlerSubject.value)
+            + self.instances.keys.map(HandlerSubject.instance)
+    }
+    var entries: [Entry] { self.subjects.map(self.entry) + self.catalogEntries }
+    var catalogEntries: [Entry] { self.catalog == nil ? [] : [Entry(removedMember: [], catalog: self.catalog)] }
 
     func entry(for subject: HandlerSubject) -> Entry {
         switch subject {
         case .member(let id): return self.members[id].map { Entry(member: $0) } ?? Entry(removedMember: id)
+        case .instance(let id):
+            return self.instances[id].map { Entry(removedMember: [], instance: $0) } ?? Entry(removedMember: [], removedInstance: id)
         case .value(let id): return self.values.contains(id) ? Entry(value: id) : Entry(removedValue: id)
+        }
+    }
+
+    /// Converts the state of release 0.3, or of a node that had no service handlers.
+    mutating func addTaggedInstances() {
+        for (id, member) in self.members {
+            for record in member.taggedInstances + (member.goneInstances ?? []) where self.instances[record.id] == nil {
+                self.instances[record.id] = record
+            }
+            self.members[id]?.goneInstances = nil
         }
     }
 
@@ -150,6 +144,12 @@ struct HandlerState: Sendable, Equatable {
     mutating func apply(_ entry: Entry) -> Bool {
         if let member = entry.member {
             self.members[member.id] = member
+        } else if let instance = entry.instance {
+            self.instances[instance.id] = instance
+        } else if let id = entry.removedInstance {
+            self.instances[id] = nil
+        } else if let catalog = entry.catalog {
+            self.catalog = catalog
         } else if let id = entry.removedMember {
             self.members[id] = nil
         } else if let id = entry.value {

@@ -89,7 +89,7 @@ struct HandlerStateFile: Sendable {
 
     /// After a crash or a failure, the file has either its old or its new contents.
     func replace(with state: HandlerState) throws {
-        let entries = try Self.lines(state.subjects.map(state.entry))
+        let entries = try Self.lines(state.entries)
         let bytes = Self.start(size: Self.start(size: 0).count + entries.count) + entries
         try DurableFile.replace("handlers", in: self.directory, with: bytes)
     }
@@ -126,10 +126,15 @@ final class HandlerStateWriter: Sendable {
         (self.file, self.runtime) = (file, runtime)
     }
 
+    /// Whether the file must be replaced. Otherwise a write should not hold the state, because a change meanwhile would copy all of it.
+    func needsState(count: Int) -> Bool {
+        self.progress.withLock { $0.lineCount }.map { $0 > 2 * count + 1_024 } ?? true
+    }
+
     /// Returns when these entries and all earlier ones are written, or the write has failed. `state` includes them.
     func write(
         _ entries: [HandlerState.Entry],
-        of state: HandlerState,
+        of state: HandlerState?,
         sync: Bool,
         isLast: Bool = false,
         isolation: isolated (any Actor)? = #isolation
@@ -142,17 +147,16 @@ final class HandlerStateWriter: Sendable {
         }
     }
 
-    private func writeNow(_ entries: [HandlerState.Entry], of state: HandlerState, sync: Bool, isLast: Bool) {
+    private func writeNow(_ entries: [HandlerState.Entry], of state: HandlerState?, sync: Bool, isLast: Bool) {
         var progress = self.progress.withLock { $0 }
-        let count = state.members.count + state.values.count
         do {
-            if let lineCount = progress.lineCount, lineCount <= 2 * count + 1_024 {
+            if let lineCount = progress.lineCount, state.map({ self.needsState(count: $0.count) }) != true {
                 guard !entries.isEmpty || (sync && !progress.isSynced) else { return }
                 try self.file.append(entries, sync: sync)
                 (progress.lineCount, progress.isSynced) = (lineCount + entries.count, sync)
-            } else if isLast || .now >= progress.retryAt {
+            } else if let state, isLast || .now >= progress.retryAt {
                 try self.file.replace(with: state)
-                (progress.lineCount, progress.isSynced) = (count, true)
+                (progress.lineCount, progress.isSynced) = (state.count, true)
             }
         } catch {
             (progress.lineCount, progress.retryAt) = (nil, .now + Self.retryInterval)

@@ -22,10 +22,18 @@ struct ScriptEvent: Sendable {
 
     init(instances: [InstanceRecord]) {
         self.kind = "service"
+        // Scripts read the rest of a line as the output, so further facts go into lists with one word for each line.
+        self.ownVariables = [
+            "INSTANCE_IDS": instances.map { Self.word($0.id.instance) }.joined(separator: " "),
+            "INSTANCE_STATES": instances.map(\.health).joined(separator: " "),
+            "INSTANCE_WEIGHTS": instances.map { "\($0.weight ?? 1)" }.joined(separator: " "),
+        ]
         self.input = instances.flatMap { instance -> [UInt8] in
             // The shell's `read` merges adjacent tabs, so only the last field may be empty.
             let address = instance.address.isEmpty ? "-" : instance.address
-            let fields = [instance.service, instance.node, address, "\(instance.port)", instance.health, instance.output]
+            // Scripts for release 0.3 do not know these two states.
+            let health = ["warning": "healthy", "unreachable": "failing"][instance.health] ?? instance.health
+            let fields = [instance.service, instance.node, address, "\(instance.port)", health, instance.output]
             return Array((fields.map(Self.escaped).joined(separator: "\t") + "\n").utf8)
         }
     }
@@ -63,6 +71,15 @@ struct ScriptEvent: Sendable {
     static func escaped(_ text: String) -> String {
         let escapes: [Unicode.Scalar: String] = ["\0": "\\0", "\t": "\\t", "\n": "\\n", "\r": "\\r"]
         return text.unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
+    }
+
+    /// Percent-encodes what a shell would split or expand, and what could lead out of a folder.
+    private static func word(_ bytes: [UInt8]) -> String {
+        bytes.enumerated().map { index, byte -> String in
+            let character = Character(Unicode.Scalar(byte))
+            let isPlain = character.isASCII && (character.isLetter || character.isNumber || (index > 0 && "-_.:".contains(character)))
+            return isPlain ? String(character) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
     }
 
     /// As in Serf, the input ends with a line feed unless it is empty, so that `read` succeeds.

@@ -44,6 +44,7 @@ package struct ScriptHandlers: Sendable {
         node.runtime?.beforeLeaving { await dispatcher.leave() }
         let result: Result<Void, any Error> = await withTaskGroup(of: Void.self) { group in
             group.addTask { await dispatcher.catchUp() }
+            group.addTask { await dispatcher.followCatalog() }
             group.addTask { await dispatcher.keepStateStored() }
             if filters.contains(where: \.needsMembers) {
                 group.addTask {

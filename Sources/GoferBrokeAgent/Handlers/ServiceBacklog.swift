@@ -7,6 +7,8 @@ internal import GoferBrokeConfiguration
 struct ServiceBacklog {
     /// Above this many waiting instances, one that came and went unseen is left out, so that short-lived names cannot fill the memory.
     static let transientCountMax = 1_024
+    /// The bytes of the ids in one run. Encoding can triple them, and Linux allows a variable 128 KiB.
+    private static let idSizeMax = 32_768
 
     private struct Waiting {
         let number: UInt64
@@ -32,6 +34,11 @@ struct ServiceBacklog {
     var isUsed: Bool { !self.names.isEmpty }
     var count: Int { self.waiting.count }
     var hasInterrupted: Bool { !self.interrupted.isEmpty }
+    var isFinished: Bool { self.waiting.isEmpty && self.running.isEmpty }
+
+    func watches(_ service: String) -> Bool {
+        self.names.contains(nil) || self.names.contains(service)
+    }
 
     /// Whether the script has yet to finish a run about the instance.
     func owes(_ id: InstanceRecord.ID) -> Bool {
@@ -40,7 +47,7 @@ struct ServiceBacklog {
 
     /// `isNew` means that no script can have seen the instance.
     mutating func add(_ record: InstanceRecord, isNew: Bool) {
-        guard self.names.contains(nil) || self.names.contains(record.service) else { return }
+        guard self.watches(record.service) else { return }
         self.interrupted.remove(record.id)
         self.lastNumber += 1
         let isUnseen = self.waiting[record.id]?.isNew ?? isNew
@@ -50,15 +57,19 @@ struct ServiceBacklog {
 
     /// Begins a run with the instances that have waited longest. ``finish(isComplete:)`` must follow before the next call.
     mutating func take() -> ScriptEvent? {
-        let ready = self.waiting.values.filter { !self.interrupted.contains($0.record.id) }.sorted { $0.number < $1.number }
-        let batch = ready.prefix(HandlerBacklog.batchCountMax).map(\.record)
+        let ready = self.waiting.filter { !self.interrupted.contains($0.key) }.values.sorted { $0.number < $1.number }
+        var size = 0
+        let batch = ready.prefix(HandlerBacklog.batchCountMax).map(\.record).prefix { record in
+            size += record.id.instance.count
+            return size <= Self.idSizeMax
+        }
         for record in batch {
             self.running[record.id] = self.waiting.removeValue(forKey: record.id)
         }
-        return batch.isEmpty ? nil : ScriptEvent(instances: batch)
+        return batch.isEmpty ? nil : ScriptEvent(instances: Array(batch))
     }
 
-    /// Ends the current run, if there is one, and returns its members. The instances of an incomplete run wait again.
+    /// Ends the current run, if there is one, and returns its instances. Those of an incomplete run wait again.
     mutating func finish(isComplete: Bool) -> Set<HandlerSubject> {
         defer { self.running = [:] }
         // A script that never completes must not fill the memory with short-lived names.
@@ -68,7 +79,7 @@ struct ServiceBacklog {
                 self.interrupted.insert(id)
             }
         }
-        return Set(self.running.keys.map { .member($0.member) })
+        return Set(self.running.keys.map { .instance($0) })
     }
 
     /// Lets the instances of interrupted runs run again.
