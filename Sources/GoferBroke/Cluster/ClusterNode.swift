@@ -85,11 +85,16 @@ extension ClusterNode {
 extension ClusterNode {
     /// The members that the filter selects, in the order of ``members``. This node is included if it matches.
     public func members(matching filter: MemberFilter) -> [Member] {
+        self.members.filter(self.resolvingService(of: filter).matches)
+    }
+
+    /// The filter with the names of the members that offer its service now, because tags do not show every instance.
+    package func resolvingService(of filter: MemberFilter) -> MemberFilter {
         var filter = filter
-        if let service = filter.service.take() {
+        if let service = filter.service.take(), filter.names?.isEmpty != true {
             let names = Set(self.services(named: service).filter(\.health.isOffered).map(\.node))
             filter.names = filter.names?.intersection(names) ?? names
         }
-        return self.members.filter(filter.matches)
+        return filter
     }
 }

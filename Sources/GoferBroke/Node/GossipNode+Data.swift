@@ -70,12 +70,12 @@ extension GossipNode: DataNode {
     package func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource {
         let changes = ChangeFilter(group: group, key: key)
         return { [hub = self.hub, weakNode = WeakNode(self)] in
-            let (id, mailbox) = hub.subscribeLiveView(changes)
+            let (id, mailbox) = hub.subscribeLiveView(changes, service: filter.service?.lowercased())
             let subscription = Subscription(id, of: hub)
             return LiveFeed(signal: LiveSignal(mailbox)) {
                 defer { withExtendedLifetime(subscription) {} }
                 guard let node = weakNode.node, let members = await node.membersAsOfNow() else { return nil }
-                let deltas = node.deltas(of: members.filter(filter.matches).map(\.name), matching: changes)
+                let deltas = node.deltas(of: members.filter(node.resolvingService(of: filter).matches).map(\.name), matching: changes)
                 return node.hasStopped ? nil : deltas
             }
         }

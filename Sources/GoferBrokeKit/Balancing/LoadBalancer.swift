@@ -12,8 +12,8 @@ public import GoferBroke
 /// that call a service. It follows three tags: `weight` (0 to 10,000; 1 by default), `zone` and `draining`. A member that drains or has
 /// weight 0 gets no requests. A suspect member gets requests only if no other is alive.
 ///
-/// With `among: .service("web")` it uses only the members that have a healthy instance of that service, and
-/// ``withInstance(key:idempotent:timeout:_:)`` gives you the instance's host and port.
+/// With `among: .service("web")` it uses only the members that offer an instance of that service, and
+/// ``withInstance(key:idempotent:timeout:_:)`` balances over the instances themselves.
 ///
 /// A member that has just failed counts as busy. One that fails far more often than the others is ejected for a growing time, but at
 /// most half of the members are. Errors that all members have, such as those of bad input, eject none.
@@ -67,6 +67,9 @@ public final class LoadBalancer: Sendable {
         .unknownNode, .peerTooOld, .noHandler, .overloaded, .memberDied, .timedOut, .answerLost,
     ]
 
+    /// How often the members of a node without change notifications are read.
+    private static let pollInterval = Duration.milliseconds(100)
+
     private let node: any ClusterNode
     private let runtime: any NodeRuntime
     private let options: Options
@@ -86,7 +89,9 @@ public final class LoadBalancer: Sendable {
         let drainKey = try DrainResponder.key(name: options.name, operation: operation)
         let state = BalancerState(MemberPicker(filter: filter, options: options, seed: runtime.random()))
         try DrainResponder.add(state, on: node, key: drainKey)
-        state.update(live: node.members(matching: .live))
+        let service = filter.service?.lowercased()
+        let update: @Sendable () -> Void = { state.update(from: node, service: service) }
+        update()
         let metrics = runtime.addMetrics { state.metrics(name: options.name, now: runtime.now) }
         let ended = NodePromise<Void>()
         let close: @Sendable () -> Void = {
@@ -102,12 +107,16 @@ public final class LoadBalancer: Sendable {
         self.node = node
         self.runtime = runtime
         self.options = options
-        self.service = filter.service?.lowercased()
+        self.service = service
         self.state = state
         self.watcher = runtime.spawn {
-            for await members in node.liveMembers() {
-                state.update(live: members)
+            let instances = service.flatMap { node.catalog.changes(of: $0) }.map { changes in
+                runtime.spawn { while await changes.next() != nil { update() } }
             }
+            for await _ in node.liveMembers() { update() }
+            // That sequence ends at once on a node that wraps another.
+            while !(node is any DataNode), (try? await runtime.sleep(for: Self.pollInterval)) != nil { update() }
+            instances?.cancel()
             close()
         }
     }
@@ -127,9 +136,19 @@ public final class LoadBalancer: Sendable {
         await self.ended.value()
     }
 
-    /// The ``members`` that get no requests for now, because they failed far more often than the others.
+    /// The ``members`` that get no requests for now, because they, or all their instances, failed far more often than the others.
     public var ejectedMembers: [Member] {
-        self.state.ejectedMembers(now: self.runtime.now)
+        self.state.ejected(now: self.runtime.now).members
+    }
+
+    /// The ``instances`` that get no requests for now, because they failed far more often than the others.
+    public var ejectedInstances: [ServiceInstance] {
+        self.state.ejected(now: self.runtime.now).instances
+    }
+
+    /// The instances that ``withInstance(key:idempotent:timeout:_:)`` chooses from, and the ``ejectedInstances``, by node and id.
+    public var instances: [ServiceInstance] {
+        self.state.instances
     }
 
     /// The live members that match the filter, do not drain and have a positive weight, in the order of their names. They include the
@@ -159,9 +178,9 @@ public final class LoadBalancer: Sendable {
         timeout: Duration = .seconds(10)
     ) async throws(GoferBrokeError) -> Output {
         let isRetried = { (error: GoferBrokeError) in Self.retriedCodes.contains(error.code) }
-        return try await self.attempt("request \(request)", key, idempotent, timeout, isRetried) { member, time in
+        return try await self.attempt("request \(request)", .member, key, idempotent, timeout, isRetried) { chosen, time in
             do throws(GoferBrokeError) {
-                return .success(try await self.node.request(request, input, to: member.name, timeout: time))
+                return .success(try await self.node.request(request, input, to: chosen.member.name, timeout: time))
             } catch {
                 return .failure(error)
             }
@@ -204,19 +223,13 @@ public final class LoadBalancer: Sendable {
         timeout: Duration = .seconds(10),
         _ body: @escaping @Sendable (Member) async throws -> Value
     ) async throws -> Value {
-        let isRetried = { (_: any Error) in true }
-        return try await self.attempt("choose a member", key, idempotent, timeout, isRetried) { member, time in
-            let result = await self.runtime.withTimeout(time) { () -> Result<Value, any Error>? in
-                do { return .success(try await body(member)) } catch { return .failure(error) }
-            }
-            if let result { return result }
-            let (code, reason): (GoferBrokeError.Code, String) =
-                Task.isCancelled ? (.cancelled, "the task was cancelled") : (.timedOut, "it did not end within \(time)")
-            return .failure(GoferBrokeError(code: code, operation: "work with \(member.name)", reason: reason))
-        }.get()
+        try await self.work("choose a member", .member, key, idempotent, timeout) { try await body($0.member) }
     }
 
-    /// As ``withMember(key:idempotent:timeout:_:)``, but `body` gets the chosen member's healthy instance of the filter's service.
+    /// As ``withMember(key:idempotent:timeout:_:)``, but it chooses among the `healthy` and `warning` instances of the filter's service.
+    ///
+    /// Load, keys, retries and ejections count by instance. An instance's share is its weight times its member's. It stays in use while
+    /// its member is away for an announced restart.
     ///
     ///     let balancer = try LoadBalancer(on: node, among: .service("web"))
     ///     let page = try await balancer.withInstance { try await fetch(host: $0.host, port: $0.port) }
@@ -233,22 +246,44 @@ public final class LoadBalancer: Sendable {
             let reason = "the balancer's filter names no service; make the balancer with among: .service(NAME)"
             throw GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason)
         }
-        return try await self.withMember(key: key, idempotent: idempotent, timeout: timeout) { member in
-            guard let instance = member.services.first(where: { $0.service == service }) else {
-                throw GoferBrokeError(code: .unknownNode, operation: operation, reason: "\(member.name) has no instance of \(service)")
+        return try await self.work(operation, .instance, key, idempotent, timeout) { chosen in
+            guard let instance = chosen.instance else {
+                throw GoferBrokeError(code: .unknownNode, operation: operation, reason: "\(chosen.name) has no instance of \(service)")
             }
             return try await body(instance)
         }
     }
 
-    /// Runs `send` with one member after another. It throws only if there was no attempt.
+    /// Runs the application's own work as the attempts of one request.
+    private func work<Value: Sendable>(
+        _ operation: String,
+        _ target: BalancerState.Target,
+        _ key: String?,
+        _ isIdempotent: Bool,
+        _ timeout: Duration,
+        _ body: @escaping @Sendable (MemberPicker.Candidate) async throws -> Value
+    ) async throws -> Value {
+        let isRetried = { (_: any Error) in true }
+        return try await self.attempt(operation, target, key, isIdempotent, timeout, isRetried) { chosen, time in
+            let result = await self.runtime.withTimeout(time) { () -> Result<Value, any Error>? in
+                do { return .success(try await body(chosen)) } catch { return .failure(error) }
+            }
+            if let result { return result }
+            let (code, reason): (GoferBrokeError.Code, String) =
+                Task.isCancelled ? (.cancelled, "the task was cancelled") : (.timedOut, "it did not end within \(time)")
+            return .failure(GoferBrokeError(code: code, operation: "work with \(chosen.name)", reason: reason))
+        }.get()
+    }
+
+    /// Runs `send` with one candidate after another. It throws only if there was no attempt.
     private func attempt<Value, Failure: Error>(
         _ operation: String,
+        _ target: BalancerState.Target,
         _ key: String?,
         _ isIdempotent: Bool,
         _ timeout: Duration,
         _ isRetried: (Failure) -> Bool,
-        _ send: (Member, Duration) async -> Result<Value, Failure>
+        _ send: (MemberPicker.Candidate, Duration) async -> Result<Value, Failure>
     ) async throws(GoferBrokeError) -> Result<Value, Failure> {
         try timeout.checkAsBalancingTime("the timeout", operation: operation)
         guard !Task.isCancelled else { throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled") }
@@ -256,10 +291,10 @@ public final class LoadBalancer: Sendable {
         let deadline = now + timeout
         let attemptTimeout = isIdempotent ? min(self.options.attemptTimeout ?? timeout, timeout) : timeout
         var tried: [[UInt8]] = []
-        var candidate = try self.state.acquire(key: key, excluding: tried, now: now, operation: operation)
+        var candidate = try self.state.acquire(target, key: key, excluding: tried, now: now, operation: operation)
         while true {
             let (start, time) = (now, min(deadline - now, attemptTimeout))
-            let result = await send(candidate.member, time)
+            let result = await send(candidate, time)
             now = self.runtime.now
             var outcome = AttemptOutcome.success
             if case .failure(let error) = result {
@@ -272,7 +307,7 @@ public final class LoadBalancer: Sendable {
             guard isIdempotent, case .failure(let error) = result, isRetried(error), !Task.isCancelled else { return result }
             tried.append(candidate.id)
             guard tried.count < self.options.attempts, deadline - now >= .milliseconds(1),
-                let next = try? self.state.acquire(key: key, excluding: tried, now: now, operation: operation)
+                let next = try? self.state.acquire(target, key: key, excluding: tried, now: now, operation: operation)
             else { return result }
             candidate = next
         }

@@ -1,17 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// The choice of a member for one request. It has no lock, clock or I/O.
+// The choice of a member or a service instance for one request. It has no lock, clock or I/O.
 
 internal import GoferBroke
 
-/// Chooses among members by the requests that are in flight to each, and by their recent failures.
+/// Chooses among members, or among their instances, by the requests that are in flight to each, and by their recent failures.
 struct MemberPicker: Sendable {
     struct Candidate: Sendable {
         let member: Member
+        let instance: ServiceInstance?
+        /// The member's name, and the instance's id unless that is the default. So release 0.3 sends a key to the same instance.
+        let name: String
         /// The bytes of the name.
         let id: [UInt8]
-        /// At least 1.
-        let weight: Int
-        let isInOwnZone: Bool
+        /// From 1 to ``MemberPicker/weightMax``, once the picker has it.
+        var weight: Int
+        var isInOwnZone = false
+
+        init(_ member: Member, instance: ServiceInstance? = nil) {
+            (self.member, self.instance) = (member, instance)
+            self.name = instance.flatMap { $0.id == $0.service ? nil : "\(member.name)/\($0.id)" } ?? member.name
+            self.id = Array(self.name.utf8)
+            self.weight = Int(member.weight) * Int(instance?.currentWeight ?? 1)
+        }
     }
 
     /// Candidates from which one can be drawn by weight in logarithmic time.
@@ -53,12 +63,16 @@ struct MemberPicker: Sendable {
 
     /// A member with fewer requests in flight keeps its keys. Otherwise two overlapping requests could exceed the bound on load.
     private static let stickyLoadMin = 8
+    /// Rendezvous scores treat all greater weights alike.
+    private static let weightMax = 10_000
 
     let filter: MemberFilter
     private let options: LoadBalancer.Options
     private var randomState: UInt64
     private var pools = Pools([])
     private var generations: [[UInt8]: UInt64] = [:]
+    /// The members of the instances at the last update.
+    private var owners: [[UInt8]: Member] = [:]
     /// Nil if failures are ignored.
     private(set) var outliers: OutlierDetector?
     /// They include the ejected members, which the pools do not.
@@ -77,15 +91,47 @@ struct MemberPicker: Sendable {
     }
 
     /// Takes all live members, because this node gives the own zone even if it does not match the filter.
-    mutating func update(live: [Member]) {
-        let zone = live.first(where: \.isSelf)?.tags["zone"] ?? ""
+    /// `offered` has the offered instances of the filter's service.
+    mutating func update(live: [Member], offered: [ServiceInstance] = []) {
+        let names = Set(offered.map { Array($0.node.utf8) })
+        let matching = live.filter {
+            self.matchesApartFromService($0) && (self.filter.service == nil || names.contains(Array($0.name.utf8)))
+        }
+        self.replaceCandidates(with: matching.map { Candidate($0) }, among: live)
+    }
+
+    /// Makes the instances the candidates. It takes all members, because one that restarts has left while its instances serve.
+    mutating func update(offered: [ServiceInstance], of members: [Member]) {
+        let current = Dictionary(members.map { (Array($0.name.utf8), $0) }) { first, _ in first }
+        var (matching, owners): ([Candidate], [[UInt8]: Member]) = ([], [:])
+        for instance in offered {
+            let (id, isRestarting) = (Array(instance.node.utf8), instance.flags.contains(.restarting))
+            // A leave can set the tag `draining`, so the tags from before the restart count.
+            guard var member = (isRestarting ? self.owners[id] : nil) ?? current[id] else { continue }
+            if isRestarting { member.status = .alive }
+            owners[id] = member
+            if member.status <= .suspect, self.matchesApartFromService(member) { matching.append(Candidate(member, instance: instance)) }
+        }
+        self.owners = owners
+        self.replaceCandidates(with: matching, among: members)
+    }
+
+    private func matchesApartFromService(_ member: Member) -> Bool {
+        var filter = self.filter
+        filter.service = nil
+        return filter.matches(member)
+    }
+
+    private mutating func replaceCandidates(with matching: [Candidate], among members: [Member]) {
+        let zone = members.first(where: \.isSelf)?.tags["zone"] ?? ""
         let hasZone = self.options.zoneSpillFactor != nil && !zone.isEmpty
-        let matching = live.filter(self.filter.matches)
+        let greatest = matching.reduce(Self.weightMax) { max($0, $1.weight) }
         self.matchCount = matching.count
-        self.candidates = matching.compactMap { member in
-            let weight = Int(member.weight)
-            let isInOwnZone = hasZone && zone.utf8.elementsEqual((member.tags["zone"] ?? "").utf8)
-            return weight > 0 ? Candidate(member: member, id: Array(member.name.utf8), weight: weight, isInOwnZone: isInOwnZone) : nil
+        self.candidates = matching.filter { $0.weight > 0 }.map { candidate in
+            var candidate = candidate
+            candidate.weight = max(1, candidate.weight * Self.weightMax / greatest)
+            candidate.isInOwnZone = hasZone && zone.utf8.elementsEqual((candidate.member.tags["zone"] ?? "").utf8)
+            return candidate
         }
         // A restarted member starts with a clean record.
         let unchanged = self.candidates.filter { self.generations[$0.id] == $0.member.generation }
@@ -195,7 +241,7 @@ struct MemberPicker: Sendable {
     private static func best(of candidates: [Candidate], for key: String) -> Candidate? {
         var best: (score: UInt64, candidate: Candidate)?
         for candidate in candidates {
-            let score = candidate.member.score(for: key)
+            let score = CorePlacement.score(key: Array(key.utf8), name: candidate.name, weight: UInt32(candidate.weight))
             if best.map({ score > $0.score }) ?? true { best = (score, candidate) }
         }
         return best?.candidate

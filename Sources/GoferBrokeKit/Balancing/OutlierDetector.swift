@@ -32,7 +32,7 @@ enum AttemptOutcome: Sendable {
 
 /// The recent outcomes and the ejections of one balancer's members.
 struct OutlierDetector: Sendable {
-    /// The bytes of a member's name.
+    /// The bytes of a candidate's name. A service instance counts as a member here.
     typealias ID = [UInt8]
 
     private struct Tally {

@@ -25,6 +25,8 @@ struct ShardState {
     private static let pauseTime = Duration.seconds(3)
 
     let options: Shards.Options
+    /// That of the options, with its service resolved for the next review.
+    var filter: MemberFilter
     var handoff: ShardHandoff
     var router = ShardRouter()
     var counts = Counts()
@@ -64,6 +66,7 @@ struct ShardState {
     init(options: Shards.Options, node: String, table: ShardTable, now: Duration) {
         (self.options, self.node, self.table, self.lastTime) = (options, node, table, now)
         self.handoff = ShardHandoff(options: options, node: node)
+        self.filter = options.filter
         self.patience = options.handoffTimeout
         self.tagKey = ShardTag.key(for: options.name)
         self.tag = ShardTag(count: options.count, replicas: options.replicas, state: .idle)
@@ -147,7 +150,7 @@ struct ShardState {
     private func isExcluded(among live: [Member]) -> Bool {
         let own = live.first(where: \.isSelf).map { ($0.generation, $0.name) } ?? (.max, "")
         return self.handoff.mismatches.contains { peer, tag in
-            guard tag.state == .serving, live.contains(where: { $0.name == peer.name && self.options.filter.matches($0) }) else {
+            guard tag.state == .serving, live.contains(where: { $0.name == peer.name && self.filter.matches($0) }) else {
                 return false
             }
             return self.tag.state != .serving || (peer.generation, peer.name) < own
@@ -156,7 +159,7 @@ struct ShardState {
 
     /// Returns when the members will have settled, if they have not.
     private mutating func updateTable(_ live: [Member], now: Duration) -> Duration? {
-        var members = live.filter(self.options.filter.matches)
+        var members = live.filter(self.filter.matches)
         // Tables must agree, so the old rule holds for as long as a member follows it.
         if !self.handoff.speaksVersion1, self.handoff.legacyPeers.isEmpty {
             members = ShardTag.owners(among: members, key: self.tagKey, count: self.options.count, replicas: self.options.replicas)

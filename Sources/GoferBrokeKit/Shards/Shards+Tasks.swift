@@ -39,6 +39,10 @@ extension Shards {
             }
         }
         self.update { $0.syncTime = $1 }
+        let instances = self.options.filter.service.map { service in
+            self.runtime.spawn { for await _ in self.node.catalog.watch(service) { self.signals.review.raise() } }
+        }
+        defer { instances?.cancel() }
         for await _ in self.node.liveMembers() { self.signals.review.raise() }
     }
 
@@ -50,7 +54,8 @@ extension Shards {
         defer { acquiring?.cancel() }
         while !Task.isCancelled {
             let (due, tag, isSynced, isHandedOver) = self.update { state, now in
-                (state.review(self.node.members, now: now), state.tag, state.syncTime != nil, state.isHandedOver(now: now))
+                state.filter = self.node.resolvingService(of: self.options.filter)
+                return (state.review(self.node.members, now: now), state.tag, state.syncTime != nil, state.isHandedOver(now: now))
             }
             if isHandedOver, !hasWithdrawn {
                 await self.withdraw()

@@ -82,7 +82,8 @@ extension SimulatedNode: DataNode {
                 return place.life
             }
             return LiveFeed(signal: signal) {
-                self.core.withHost { host -> [Delta]? in
+                let filter = self.resolvingService(of: filter)
+                return self.core.withHost { host -> [Delta]? in
                     let place = host.simulation.places[Int(self.slot)]
                     guard place.life == life, let reader = host.simulation.reader(at: place) else { return nil }
                     let members = host.members(of: self.slot).filter(filter.matches)

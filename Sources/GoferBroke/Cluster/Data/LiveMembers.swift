@@ -2,12 +2,14 @@
 // The members that match a filter, as they change.
 
 extension ClusterNode {
-    /// The result of ``members(matching:)`` now, and again whenever a member's generation, status, address or tags change it.
+    /// The result of ``members(matching:)`` now, and again whenever a member's generation, status, address, tags or instances change it.
     ///
     /// On a node that is neither a ``GossipNode`` nor a simulated node, the sequence yields the current members and ends.
     public func liveMembers(matching filter: MemberFilter = .live) -> LiveMembers {
         // Every live view wakes at each member event, so one that selects no values serves as the signal.
-        let source = (self as? any DataNode)?.liveSource(group: "tag", key: "tag", from: MemberFilter(names: []))
+        var none = filter
+        none.names = []
+        let source = (self as? any DataNode)?.liveSource(group: "tag", key: "tag", from: none)
         return LiveMembers(node: self, filter: filter, source: source)
     }
 }

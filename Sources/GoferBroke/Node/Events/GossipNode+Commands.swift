@@ -32,7 +32,9 @@ extension GossipNode {
         case .memberChanged(let member, let news): self.report(member, news)
         case .deltaChanged(let news): self.hub.tell(news)
         case .sharedChanged(let name): self.hub.tell(name)
-        case .serviceChanged(let name): self.serviceWatches.note(name)
+        case .serviceChanged(let name):
+            self.serviceWatches.note(name)
+            self.hub.noteChange(ofService: name)
         case .offerValues(let owner): self.hub.offer { [weak self] in self?.deltas(of: [owner], matching: $0) ?? [] }
         case .forgetValues(let owner): self.hub.forget(owner)
         case .lagged(let count):

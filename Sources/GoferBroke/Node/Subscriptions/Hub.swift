@@ -59,7 +59,7 @@ final class Hub: Sendable {
         var nextID: UInt64 = 0
         var events: [UInt64: Mailbox<EventBuffer>] = [:]
         var members: [UInt64: Mailbox<HandlerInbox>] = [:]
-        var liveViews: [UInt64: Mailbox<Bell>] = [:]
+        var liveViews: [UInt64: (bell: Mailbox<Bell>, service: String?)] = [:]
         var changes: [ChangeConsumer] = [] {
             didSet {
                 self.filters = Array(Set(self.changes.map(\.filter)))
@@ -144,9 +144,9 @@ final class Hub: Sendable {
     }
 
     /// As ``subscribeToNews(of:)``, but the bell also rings at each event, because a member may have changed.
-    func subscribeLiveView(_ filter: ChangeFilter) -> (id: UInt64, mailbox: Mailbox<Bell>) {
+    func subscribeLiveView(_ filter: ChangeFilter, service: String? = nil) -> (id: UInt64, mailbox: Mailbox<Bell>) {
         let (id, mailbox) = self.subscribeToNews(of: filter)
-        self.state.withLock { $0.liveViews[id] = mailbox }
+        self.state.withLock { $0.liveViews[id] = (mailbox, service) }
         return (id, mailbox)
     }
 
@@ -220,7 +220,14 @@ final class Hub: Sendable {
             mailbox.update { $0.append(event) }
         }
         for liveView in liveViews.values {
-            liveView.update { $0.ring() }
+            liveView.bell.update { $0.ring() }
+        }
+    }
+
+    /// Wakes the live views that select members by this service.
+    func noteChange(ofService name: String) {
+        for liveView in self.state.withLock({ $0.liveViews }).values where liveView.service == name {
+            liveView.bell.update { $0.ring() }
         }
     }
 
