@@ -36,11 +36,13 @@ final class ClientExchange: @unchecked Sendable {
         self.start { _ in self.finish(nil) }.map { $0.map { .failure($0) } ?? .success(()) }
     }
 
-    func send(_ head: HTTPRequestHead, body: ByteBuffer?) -> EventLoopFuture<Result<HTTPClient.Response, Failure>> {
+    func send(_ head: HTTPRequestHead, body: ByteBuffer?, isLenient: Bool = false) -> EventLoopFuture<Result<HTTPClient.Response, Failure>>
+    {
         let ended = self.start { channel in
             let pipeline = channel.pipeline.syncOperations
             if let tls = self.client.tls { try pipeline.addHandler(TLSHandler(client: ClientTLSSession(tls, host: self.client.host))) }
             try pipeline.addHandler(ResponseSizeLimit())
+            if isLenient { try pipeline.addHandler(LenientResponseHead()) }
             try pipeline.addHTTPClientHandlers()
             try pipeline.addHandler(ResponseReader(exchange: self))
             channel.write(HTTPClientRequestPart.head(head), promise: nil)

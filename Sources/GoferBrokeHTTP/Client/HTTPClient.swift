@@ -60,13 +60,15 @@ package struct HTTPClient: Sendable {
     }
 
     /// Gets `target`, which is a path with an optional query. Returns within the timeout, and at once if the task is cancelled.
+    ///
+    /// Any response with a status line counts. Of its headers, only `Location` is kept.
     package func get(_ target: String) async -> Result<Response, Failure> {
         let name = self.host.contains(":") ? "[\(self.host.prefix { $0 != "%" })]" : self.host
         let authority = self.port == (self.tls == nil ? 80 : 443) ? name : "\(name):\(self.port)"
         var headers = Self.headers(authority: authority)
         headers.add(contentsOf: [("Accept", "*/*"), ("Connection", "close")])
-        let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: target, headers: headers)
-        return await self.run { $0.send(head, body: nil) }
+        let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: Self.encoded(target), headers: headers)
+        return await self.run { $0.send(head, body: nil, isLenient: true) }
     }
 
     /// Opens a TCP connection and closes it again. Returns within the timeout, and at once if the task is cancelled.
@@ -77,6 +79,14 @@ package struct HTTPClient: Sendable {
     /// The headers that every request starts with.
     static func headers(authority: String) -> HTTPHeaders {
         HTTPHeaders([("Host", authority), ("User-Agent", "goferbroke/\(CoreVersion.text)")])
+    }
+
+    /// Percent-encodes the bytes that RFC 3986 does not allow, because NIO would not send the request.
+    private static func encoded(_ target: String) -> String {
+        target.utf8.map { byte -> String in
+            if (0x21...0x7E).contains(byte), !#""<>\^`{|}"#.utf8.contains(byte) { return String(UnicodeScalar(byte)) }
+            return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
     }
 
     private func run<Value: Sendable>(_ start: @escaping @Sendable (ClientExchange) -> EventLoopFuture<Result<Value, Failure>>) async
