@@ -47,7 +47,6 @@
     X(rr_set_class)                                                                                \
     X(rr_set_ttl)                                                                                  \
     X(rr_set_type)                                                                                 \
-    X(rr_ttl)                                                                                      \
     X(wire2rr)
 
 /* The member NAME is the function ldns_NAME. Inline functions are called directly. */

@@ -82,16 +82,41 @@ struct DNSReply {
     }
 }
 
+/// A catalog that the test fills.
+final class DNSCatalog: DNSSource {
+    let listingCount = Mutex(0)
+    let advertised = Mutex<[String: [String]]>([:])
+    private let state = Mutex<(instances: [String: [ServiceInstance]], revisions: [String?: UInt64])>(([:], [:]))
+
+    /// Replaces the instances of a member.
+    func set(_ instances: [ServiceInstance], of member: String) {
+        self.state.withLock { state in
+            let old = state.instances.updateValue(instances, forKey: member) ?? []
+            for instance in old + instances { state.revisions[instance.service, default: 0] += 1 }
+        }
+    }
+
+    func revision(ofService service: String?) -> UInt64 { self.state.withLock { $0.revisions[service] ?? 0 } }
+
+    func listInstances(of service: String?) -> [ServiceInstance] {
+        self.listingCount.withLock { $0 += 1 }
+        return self.state.withLock { $0.instances }.values.joined().filter { $0.service == service }.sorted { $0.node < $1.node }
+    }
+
+    func advertisedHosts(of member: String) -> [String] { self.advertised.withLock { $0[member] ?? [] } }
+}
+
 struct DNSFixture {
+    let catalog = DNSCatalog()
     let index: Mutex<DNSIndex>
     let responder: DNSResponder
 
     /// Without members it is not synced.
-    init(_ members: [Member]?) throws {
-        var index = try #require(DNSIndex(domain: "gofer", timeToLive: 0, serverAddress: nil))
-        if let members { index.replace(with: members) }
-        self.index = Mutex(index)
-        self.responder = try #require(DNSResponder(index: self.index, seed: 1))
+    init(_ members: [Member]?, addressCountMax: Int = 0) throws {
+        let index = DNSIndex(source: self.catalog, settings: NodeConfiguration.DNS(), serverAddress: nil)
+        self.index = Mutex(try #require(index))
+        self.responder = try #require(DNSResponder(index: self.index, addressCountMax: addressCountMax, seed: 1))
+        if let members { self.replace(with: members) }
     }
 
     func send(_ bytes: [UInt8], from client: String = "127.0.0.1", over transport: DNSResponder.Transport = .udp, second: Int64 = 0) throws
@@ -107,6 +132,18 @@ struct DNSFixture {
     }
 
     func update(_ member: Member) {
+        self.listTags(of: member)
         self.index.withLock { $0.update(member) }
+    }
+
+    func replace(with members: [Member], knowledge: DNSIndex.Knowledge = .complete) {
+        for member in members { self.listTags(of: member) }
+        self.index.withLock { $0.replace(with: members, knowledge: knowledge) }
+    }
+
+    private func listTags(of member: Member) {
+        var instances = member.services
+        for place in instances.indices { instances[place].zone = member.tags["zone"] }
+        self.catalog.set(instances, of: member.name)
     }
 }

@@ -35,6 +35,7 @@ private func instances(_ count: Int) -> [Member] {
             #expect(reply.code == .noError && reply.sections == [[], ["gofer ns.gofer"], []])
         }
         dns.update(dnsMember("a", "10.0.0.9", status: .left))
+        dns.catalog.set([], of: "b")
         dns.index.withLock { $0.remove(dnsMember("b", "10.0.0.2")) }
         for name in [web, webSRV, "a.node.gofer", "b.node.gofer"] { #expect(try dns.ask(name).code == .noSuchName) }
     }
@@ -42,7 +43,8 @@ private func instances(_ count: Int) -> [Member] {
     @Test func aSnapshotRepairsMissedEvents() throws {
         let dns = try DNSFixture([dnsMember("a", "10.0.0.1"), dnsMember("b", "10.0.0.2")])
         #expect(try dns.ask(web).answers.count == 2)
-        dns.index.withLock { $0.replace(with: [dnsMember("b", "10.0.0.2", [:]), dnsMember("c", "10.0.0.3")]) }
+        dns.catalog.set([], of: "a")
+        dns.replace(with: [dnsMember("b", "10.0.0.2", [:]), dnsMember("c", "10.0.0.3")])
         #expect(try dns.ask(web).answers == ["\(web) 10.0.0.3"])
         #expect(try dns.ask("a.node.gofer").code == .noSuchName)
     }

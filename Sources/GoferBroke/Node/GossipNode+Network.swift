@@ -4,6 +4,9 @@
 internal import GoferBrokeConfiguration
 
 extension GossipNode {
+    /// All addresses of a member, of which ``Member/address`` shows one.
+    package func advertisedHosts(of member: String) -> [String] { self.handle.advertisedHosts(of: member) }
+
     /// The node's addresses, its reachability and what it relays. The addresses are checked every 10 seconds.
     ///
     /// After the node has stopped, it keeps its last value.

@@ -61,6 +61,9 @@ struct DNSAddress: Sendable, Hashable {
 
     var isWildcard: Bool { self.high == 0 && (self.low == 0 || self.low == 0xFFFF << 32) }
 
+    /// Whether a socket that is bound to this address also gets what is sent to `other`.
+    func covers(_ other: DNSAddress) -> Bool { self == other || self.isWildcard && (other.isIPv4 || !self.isIPv4) }
+
     /// 4 or 16 bytes in network order.
     var bytes: [UInt8] {
         withUnsafeBytes(of: (self.high.bigEndian, self.low.bigEndian)) { Array($0.suffix(self.isIPv4 ? 4 : 16)) }

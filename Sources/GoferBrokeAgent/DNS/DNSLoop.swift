@@ -18,8 +18,7 @@ final class DNSLoop: @unchecked Sendable {
     private static let datagramsPerTurn = 64
     private static let connectionsPerTurn = 8
 
-    private let udp: DNSSocket
-    private let tcp: DNSSocket
+    private let listeners: [(udp: DNSSocket, tcp: DNSSocket)]
     private let stopSignal: (sender: DNSSocket, receiver: DNSSocket)
     private let hasEnded = NodePromise<Void>()
     private let responder: DNSResponder
@@ -36,8 +35,10 @@ final class DNSLoop: @unchecked Sendable {
     private let vector = UnsafeMutablePointer<iovec>.allocate(capacity: 1)
 
     /// The responder then belongs to this object.
-    init(udp: DNSSocket, tcp: DNSSocket, responder: DNSResponder, idleTimeout: Duration = .seconds(10)) throws(DNSSocket.Failure) {
-        (self.udp, self.tcp, self.responder, self.idleTimeout) = (udp, tcp, responder, idleTimeout)
+    init(listeners: [(udp: DNSSocket, tcp: DNSSocket)], responder: DNSResponder, idleTimeout: Duration = .seconds(10)) throws(DNSSocket
+        .Failure)
+    {
+        (self.listeners, self.responder, self.idleTimeout) = (listeners, responder, idleTimeout)
         // Most descriptors must remain for gossip.
         let descriptors = sysconf(Int32(_SC_OPEN_MAX))
         self.connectionCountMax = descriptors > 0 ? min(128, max(4, descriptors / 8)) : 128
@@ -93,8 +94,11 @@ final class DNSLoop: @unchecked Sendable {
             let isAccepting = now >= self.acceptsAt
             polled.removeAll(keepingCapacity: true)
             polled.append(pollfd(fd: self.stopSignal.receiver.descriptor, events: Int16(POLLIN), revents: 0))
-            polled.append(pollfd(fd: self.udp.descriptor, events: Int16(POLLIN), revents: 0))
-            polled.append(pollfd(fd: isAccepting ? self.tcp.descriptor : -1, events: Int16(POLLIN), revents: 0))
+            for (udp, tcp) in self.listeners {
+                polled.append(pollfd(fd: udp.descriptor, events: Int16(POLLIN), revents: 0))
+                polled.append(pollfd(fd: isAccepting ? tcp.descriptor : -1, events: Int16(POLLIN), revents: 0))
+            }
+            let firstConnection = polled.count
             for connection in self.connections {
                 polled.append(pollfd(fd: connection.socket.descriptor, events: Int16(connection.isWriting ? POLLOUT : POLLIN), revents: 0))
             }
@@ -103,19 +107,23 @@ final class DNSLoop: @unchecked Sendable {
             while polled[0].revents == 0, self.shouldWait() { _ = poll(&polled, 1, 10) }
             now = ContinuousClock.now - start
             if polled[0].revents != 0 { break }
-            if polled[1].revents != 0 { self.serveDatagrams(now: now) }
+            for (place, listener) in self.listeners.enumerated() where polled[1 + 2 * place].revents != 0 {
+                self.serveDatagrams(of: listener.udp, now: now)
+            }
             // Backwards, so that a removal moves no connection that is still to come.
             for (place, connection) in self.connections.enumerated().reversed() {
-                let isOpen = polled[3 + place].revents == 0 || connection.serve(with: self.responder, now: now)
+                let isOpen = polled[firstConnection + place].revents == 0 || connection.serve(with: self.responder, now: now)
                 if !isOpen || now - connection.activeAt >= self.idleTimeout { self.connections.remove(at: place) }
             }
-            if polled[2].revents != 0 { self.accept(now: now) }
+            for (place, listener) in self.listeners.enumerated() where polled[2 + 2 * place].revents != 0 {
+                self.accept(from: listener.tcp, now: now)
+            }
         }
         self.connections = []
         self.hasEnded.fulfill(())
     }
 
-    private func serveDatagrams(now: Duration) {
+    private func serveDatagrams(of udp: DNSSocket, now: Duration) {
         let second = now.components.seconds
         for _ in 0..<Self.datagramsPerTurn {
             self.vector.pointee = iovec(iov_base: self.query.baseAddress, iov_len: self.query.count)
@@ -123,7 +131,7 @@ final class DNSLoop: @unchecked Sendable {
             (header.msg_name, header.msg_namelen) = (UnsafeMutableRawPointer(self.client), socklen_t(MemoryLayout<sockaddr_storage>.size))
             (header.msg_iov, header.msg_iovlen) = (self.vector, 1)
             (header.msg_control, header.msg_controllen) = (self.control.baseAddress, numericCast(self.control.count))
-            let size = recvmsg(self.udp.descriptor, &header, 0)
+            let size = recvmsg(udp.descriptor, &header, 0)
             guard size >= 0 else { return }
             let message = UnsafeRawBufferPointer(rebasing: self.query[..<size])
             let client = DNSAddress.of(&self.client.pointee).address
@@ -137,14 +145,14 @@ final class DNSLoop: @unchecked Sendable {
             }
             self.vector.pointee = iovec(iov_base: UnsafeMutableRawPointer(mutating: response.baseAddress), iov_len: response.count)
             // A response that cannot be sent now is lost like any datagram, and the client asks again.
-            _ = sendmsg(self.udp.descriptor, &header, 0)
+            _ = sendmsg(udp.descriptor, &header, 0)
         }
     }
 
-    private func accept(now: Duration) {
+    private func accept(from tcp: DNSSocket, now: Duration) {
         for _ in 0..<Self.connectionsPerTurn {
             do {
-                let (socket, client) = try self.tcp.nextConnection()
+                let (socket, client) = try tcp.nextConnection()
                 // Refusing the new client instead would let idle ones keep everybody out.
                 if self.connections.count >= self.connectionCountMax,
                     let idlest = self.connections.indices.min(by: { self.connections[$0].activeAt < self.connections[$1].activeAt })

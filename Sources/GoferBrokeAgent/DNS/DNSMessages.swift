@@ -72,9 +72,9 @@ struct DNSRecord: Sendable, Hashable {
         self.init(type, timeToLive: timeToLive, [(field, address.bytes)])
     }
 
-    /// An SRV record with priority 1 and weight 1.
-    init?(target: DNSName, port: UInt16, timeToLive: UInt32) {
-        let numbers = [1, 1, port].map { Self.field(LDNS_RDF_TYPE_INT16, $0) }
+    /// An SRV record with priority 1.
+    init?(target: DNSName, port: UInt16, weight: UInt16, timeToLive: UInt32) {
+        let numbers = [1, weight, port].map { Self.field(LDNS_RDF_TYPE_INT16, $0) }
         self.init(DNSType.srv, timeToLive: timeToLive, numbers + [(LDNS_RDF_TYPE_DNAME, target.wire)])
     }
 
@@ -141,10 +141,12 @@ struct DNSQuery: ~Copyable {
         ldns.rr_free(self.record)
     }
 
-    /// `ldns_wire2pkt` would accept a second OPT record, and any number of others.
+    /// `ldns_wire2pkt` would accept a second OPT record, and any number of others. `ldns_wire2rr` reads only the question, because it
+    /// can allocate megabytes for the data of one record.
     private mutating func readSections(_ wire: UnsafePointer<UInt8>, size: Int) -> Bool {
         var position = Self.headerSize
-        guard ldns_read_uint16(wire + 4) == 1, ldns.wire2rr(&self.record, wire, size, &position, LDNS_SECTION_QUESTION) == LDNS_STATUS_OK,
+        guard ldns_read_uint16(wire + 4) == 1, Self.name(in: wire, at: position, size: size)?.hasPointer == false,
+            ldns.wire2rr(&self.record, wire, size, &position, LDNS_SECTION_QUESTION) == LDNS_STATUS_OK,
             let owner = ldns.rr_owner(self.record)
         else { return false }
         self.question = Question(
@@ -156,19 +158,31 @@ struct DNSQuery: ~Copyable {
         let count = firstAdditional + Int(ldns_read_uint16(wire + 10))
         guard count <= Self.recordCountMax else { return false }
         for number in 0..<count {
-            var record: UnsafeMutablePointer<ldns_rr>?
-            guard ldns.wire2rr(&record, wire, size, &position, LDNS_SECTION_ADDITIONAL) == LDNS_STATUS_OK else { return false }
-            defer { ldns.rr_free(record) }
-            guard ldns.rr_get_type(record) == LDNS_RR_TYPE_OPT else { continue }
-            let (isFirst, bits) = (self.options == nil, ldns.rr_ttl(record))
-            self.options = Options(
-                size: Int(ldns.rr_get_class(record).rawValue),
-                version: UInt8(truncatingIfNeeded: bits >> 16),
-                wantsDNSSEC: bits & 0x8000 != 0
-            )
-            guard isFirst, number >= firstAdditional, ldns.rdf_size(ldns.rr_owner(record)) == 1 else { return false }
+            // The name is followed by the type, class, TTL and the data's length.
+            guard let end = Self.name(in: wire, at: position, size: size)?.end, end + 10 <= size else { return false }
+            let (fields, isRoot) = (wire + end, end == position + 1)
+            position = end + 10 + Int(ldns_read_uint16(fields + 8))
+            guard position <= size else { return false }
+            guard ldns_read_uint16(fields) == DNSType.opt else { continue }
+            let isFirst = self.options == nil
+            self.options = Options(size: Int(ldns_read_uint16(fields + 2)), version: fields[5], wantsDNSSEC: fields[6] & 0x80 != 0)
+            guard isFirst, number >= firstAdditional, isRoot else { return false }
         }
         return true
+    }
+
+    /// Finds the end of a name without following its compression pointer, which may form a loop. Nil if it is malformed.
+    private static func name(in wire: UnsafePointer<UInt8>, at start: Int, size: Int) -> (end: Int, hasPointer: Bool)? {
+        var position = start
+        while position < min(size, start + 255) {
+            switch wire[position] {
+            case 0: return (position + 1, false)
+            case 1...63: position += 1 + Int(wire[position])
+            case 0xC0...: return (position + 2, true)
+            default: return nil
+            }
+        }
+        return nil
     }
 }
 

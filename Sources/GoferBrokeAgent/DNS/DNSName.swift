@@ -51,6 +51,19 @@ struct DNSName: Sendable, Hashable {
         return self.bytes.dropFirst(offset).elementsEqual(domain.bytes) ? offset : nil
     }
 
+    /// The labels in front of `parent`. Nil if the name is not below it, or a label has a dot or more than ASCII.
+    func labels(before parent: DNSName) -> [String]? {
+        guard let end = self.offset(of: parent) else { return nil }
+        var (labels, rest) = ([String](), self.bytes[..<end])
+        while let size = rest.popFirst() {
+            let label = rest.prefix(Int(size))
+            guard label.allSatisfy({ $0 < 0x80 && $0 != UInt8(ascii: ".") }) else { return nil }
+            labels.append(String(decoding: label, as: UTF8.self))
+            rest = rest.dropFirst(label.count)
+        }
+        return labels
+    }
+
     func hash(into hasher: inout Hasher) {
         // An array would hash each byte by itself.
         self.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }

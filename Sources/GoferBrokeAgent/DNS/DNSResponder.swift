@@ -3,7 +3,7 @@
 
 internal import GoferBroke
 
-/// It has no I/O or clock, and belongs to one thread.
+/// It sends nothing, has no clock, and belongs to one thread.
 final class DNSResponder {
     enum Transport {
         case udp, tcp
@@ -17,16 +17,18 @@ final class DNSResponder {
     private let domain: DNSName
     private let authority: DNSRecord
     private let writer: DNSWriter
+    private let addressCountMax: Int
     private var random: UInt64
     private var budget: (second: Int64, bytes: Int) = (-1, 0)
     /// Kept between queries for their capacity.
     private var order: [Int] = []
     private var positions: [Int] = []
 
-    /// Nil if memory has run out.
-    init?(index: Mutex<DNSIndex>, seed: UInt64) {
+    /// Nil if memory has run out. An `addressCountMax` of 0 means all.
+    init?(index: Mutex<DNSIndex>, addressCountMax: Int, seed: UInt64) {
         guard let writer = DNSWriter() else { return nil }
         (self.index, self.writer, self.random) = (index, writer, seed)
+        self.addressCountMax = addressCountMax == 0 ? .max : addressCountMax
         (self.domain, self.authority) = index.withLock { ($0.domain, $0.authority) }
     }
 
@@ -68,25 +70,28 @@ final class DNSResponder {
         guard question.isInternetClass, question.type != DNSType.axfr, question.type != DNSType.ixfr,
             let domainOffset = question.name.offset(of: self.domain)
         else { return (.refused, true) }
-        let (isSynced, records, zone) = self.index.withLock { index in
+        let (isSynced, all, zone) = self.index.withLock { index in
             let records = index.records(of: question.name)
-            return (index.isSynced, records, records?.hasZones == true ? index.zone(of: client) : nil)
+            return (index.knowledge == .complete, records, records?.hasZones == true ? index.zone(of: client) : nil)
         }
-        guard isSynced, records?.isUnresolved != true else { return (.serverFailure, true) }
+        let records = all?.withoutLoopback.flatMap { DNSSocket.isOfThisHost(client) ? nil : $0 } ?? all
+        // Before the sync, a name with an IPv4 address still gets an empty AAAA answer, because some clients fail if either query does.
+        guard isSynced || records?.sets.isEmpty == false, records?.isUnresolved != true else { return (.serverFailure, true) }
         guard let set = records?.sets.first(where: { $0.type == question.type || question.type == DNSType.any }) else {
             let fits = self.writer.add(self.authority, to: .authority, name: self.domain, at: DNSQuery.headerSize + domainOffset)
             return (records == nil ? .noSuchName : .noError, fits)
         }
-        return (.noError, self.add(set.items, of: question.name, preferring: zone))
+        let count = set.type == DNSType.srv ? set.items.count : min(set.items.count, self.addressCountMax)
+        return (.noError, self.add(set.items, count: count, of: question.name, preferring: zone))
     }
 
     /// Returns whether every answer fitted. Additional records get only the room that is left, and may be missing (RFC 2181, 9).
-    private func add(_ items: [DNSRecords.Item], of name: DNSName, preferring zone: String?) -> Bool {
+    private func add(_ items: [DNSRecords.Item], count: Int, of name: DNSName, preferring zone: String?) -> Bool {
         self.order.removeAll(keepingCapacity: true)
         self.order.append(contentsOf: items.indices)
         self.positions.removeAll(keepingCapacity: true)
         let nearCount = zone == nil ? 0 : self.order.partition { items[$0].zone != zone }
-        for place in items.indices {
+        for place in 0..<count {
             self.order.swapAt(place, place + self.number(below: (place < nearCount ? nearCount : items.count) - place))
             self.positions.append(self.writer.position)
             guard self.writer.add(items[self.order[place]].record, to: .answer, name: name, at: DNSQuery.headerSize) else { return false }
@@ -94,7 +99,9 @@ final class DNSResponder {
         for (item, position) in zip(self.order, self.positions) {
             guard let target = items[item].target else { continue }
             // The record's own name is a pointer of two bytes.
-            guard self.writer.add(target.address, to: .additional, name: target.name, at: position + 2 + target.offset) else { break }
+            for address in target.addresses {
+                guard self.writer.add(address, to: .additional, name: target.name, at: position + 2 + target.offset) else { return true }
+            }
         }
         return true
     }

@@ -49,6 +49,11 @@ final class DNSSocket: Sendable {
         return (try DNSSocket(ends[0]), try DNSSocket(ends[1]))
     }
 
+    /// Only an address of this host can be bound.
+    static func isOfThisHost(_ address: DNSAddress) -> Bool {
+        address.scope == .loopback || (try? DNSSocket(self.kinds.udp, boundTo: address, port: 0)) != nil
+    }
+
     /// Binds UDP and TCP to the same port. For port 0 it finds one that is free for both.
     static func listeners(at address: DNSAddress, port: UInt16) throws(Failure) -> (udp: DNSSocket, tcp: DNSSocket, port: UInt16) {
         var attemptsLeft = port == 0 ? 32 : 1

@@ -9,20 +9,16 @@ internal import ServiceLifecycle
 package struct NodeDNS: Sendable {
     let server: DNSServer
 
-    package var addresses: [Endpoint] { [self.server.address] }
+    package var addresses: [Endpoint] { self.server.addresses }
 
     /// Starts the server if it is configured. Shuts the node down if that fails.
     package static func start(on node: GossipNode) async throws(GoferBrokeError) -> NodeDNS? {
         let dns = node.nodeConfiguration.dns
-        guard let port = dns.port else { return nil }
+        guard !dns.endpoints.isEmpty else { return nil }
         // Names whose lookups hang must not keep the other members out of the answers.
         let resolver = HostResolver(lookupCountMax: 64)
         do {
-            let endpoint = Endpoint(host: dns.host, port: port)
-            let server = try await DNSServer(node: node, listeningOn: endpoint, domain: dns.domain, timeToLive: dns.timeToLive) {
-                await resolver.address(of: $0)
-            }
-            return NodeDNS(server: server)
+            return NodeDNS(server: try await DNSServer(node: node, settings: dns) { await resolver.address(of: $0) })
         } catch {
             var explained = error
             if error.code != .notSupported { explained.reason += "; choose another address with --dns" }

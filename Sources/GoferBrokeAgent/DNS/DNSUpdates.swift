@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// Feeds the changes of a node's members and catalog into the DNS index.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+struct DNSUpdates: Sendable {
+    /// A node that has not synced after this long is probably cut off, and answers what it knows.
+    private static let syncPatience = Duration.seconds(5)
+
+    let node: GossipNode
+    let index: Mutex<DNSIndex>
+    let lookups: DNSHostLookups
+
+    /// Returns when the task is cancelled.
+    func run() async {
+        async let resolving: Void = self.lookups.run()
+        async let following: Void = self.followCatalog()
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask {
+                repeat {
+                    guard (try? await Task.sleep(for: Self.syncPatience)) != nil else { return }
+                } while self.node.members(matching: .live).count < self.node.nodeConfiguration.minimumMembers
+                await self.followMembers(.partial)
+            }
+            while !Task.isCancelled, (try? await self.node.waitUntilSynced()) == nil { try? await Task.sleep(for: .milliseconds(50)) }
+            group.cancelAll()
+        }
+        if !Task.isCancelled { await self.followMembers(.complete) }
+        _ = await (resolving, following)
+    }
+
+    private func followMembers(_ knowledge: DNSIndex.Knowledge) async {
+        // The first event is a snapshot that is taken now, so it has everything that the sync brought.
+        for await event in self.node.events {
+            switch event {
+            case .snapshot(let members):
+                self.read(.all)
+                self.index.withLock { $0.replace(with: members, knowledge: knowledge) }
+            case .memberJoined(let member), .memberRestarted(let member), .memberUpdated(let member), .memberSuspected(let member),
+                .memberAlive(let member), .memberDied(let member), .memberLeft(let member):
+                self.index.withLock { $0.update(member) }
+            case .memberForgotten(let member): self.index.withLock { $0.remove(member) }
+            default: continue
+            }
+            self.lookups.wake()
+        }
+    }
+
+    /// Queries for services do not depend on this. It finds host names early, and the SRV targets that other servers give out.
+    private func followCatalog() async {
+        let feed = self.node.catalog.changes()
+        while let change = await feed?.next() {
+            let time = ContinuousClock().measure { self.read(change) }
+            self.lookups.wake()
+            // A large service that keeps changing must not take a whole core.
+            try? await Task.sleep(for: min(time * 9, .seconds(1)))
+        }
+    }
+
+    /// Lists outside the lock, so that queries for other services do not wait.
+    private func read(_ change: ServiceWatches.Change) {
+        let names =
+            switch change {
+            case .services(let names): names
+            case .all: self.index.withLock { Set($0.services.keys) }.union(self.node.services().map { $0.service })
+            }
+        for name in names {
+            let (known, revision) = (self.index.withLock { $0.services[name]?.revision }, self.node.revision(ofService: name))
+            guard known != revision, let instances = try? self.node.listInstances(of: name) else { continue }
+            let service = DNSService(instances, revision: revision)
+            // A query may have stored a later list meanwhile.
+            self.index.withLock { if $0.services[name]?.revision ?? 0 <= max(known ?? 0, revision) { $0.store(service, named: name) } }
+        }
+    }
+}
