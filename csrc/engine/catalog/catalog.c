@@ -37,7 +37,7 @@ void gb_catalog_close(gb_engine *e)
     if (gb_catalog_of(e) != NULL) {
         gb_own_close(e);
         gb_drains_close(e);
-        gb_sources_close(e);
+        gb_catalog_sources_close(e);
         gb_index_close(e);
         gb_free(e->allocator, gb_catalog_of(e));
         e->catalog.marks = NULL;

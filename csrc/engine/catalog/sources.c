@@ -370,7 +370,7 @@ void gb_sources_work(gb_engine *e)
     }
 }
 
-void gb_sources_close(gb_engine *e)
+void gb_catalog_sources_close(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
     for (uint32_t slot = 0; slot < c->source_count; slot++) {

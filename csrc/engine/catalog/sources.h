@@ -8,6 +8,6 @@
 void gb_sources_mark_all(gb_engine *e);
 /* Brings the index up to date for the marked members, and for those whose time has come. */
 void gb_sources_work(gb_engine *e);
-void gb_sources_close(gb_engine *e);
+void gb_catalog_sources_close(gb_engine *e);
 
 #endif
