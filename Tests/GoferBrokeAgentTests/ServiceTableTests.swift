@@ -17,35 +17,33 @@ import Testing
     /// Each + or - is a result, and each letter is the first of the health after it.
     @Test(arguments: [("++--+-++", "shhhhhhh"), ("+-+---+-++", "sssssffffh"), ("++----", "shhhff")])
     func resultsInARowChangeTheState(results: String, expected: String) throws {
-        var table = ServiceTable(try self.checked(["CheckFailures": "3", "CheckSuccesses": "2"]))
+        var (streak, state) = (CheckStreak(failures: 3, successes: 2), ServiceInstance.Health.starting)
         let seen = results.map { result in
-            table.record(CheckResult(passed: result == "+", output: ""), of: "web")
-            return table.entries["web"]?.health.rawValue.prefix(1) ?? ""
+            let health: ServiceInstance.Health = result == "+" ? .healthy : .failing
+            if streak.add(health) { state = health }
+            return state.rawValue.prefix(1)
         }
         #expect(seen.joined() == expected)
     }
 
-    @Test func anyOutputFitsIntoATag() throws {
-        var table = ServiceTable(try self.checked(["CheckFailures": "1"]))
-        table.record(CheckResult(passed: false, output: "a\r\n\u{1B}\u{2028}b " + String(repeating: "é", count: 500)), of: "web")
-        let value = try #require(table.tags["offline.web"])
-        #expect(value.hasPrefix("80 failing a b é") && TagList.reasonToRefuse(key: "offline.web", value: value) == nil)
-    }
-
-    @Test func aReloadWithdrawsNoHealthyServiceAndKeepsChangesOfOthers() throws {
+    @Test func aReloadKeepsTheChangesOfClients() throws {
         var table = ServiceTable(try self.configuration(["Services": "web=80,db=1"]))
-        table.add("api", port: 90)
+        table.add(ServiceRegistration("api", port: 90))
         table.remove("db")
         table.configure(try self.checked(["Services": "web=80,db=1"]))
-        #expect(table.tags == ["service.web": "80", "service.api": "90"])
+        #expect(table.registrations.mapValues(\.port) == ["web": 80, "api": 90])
     }
 
     @Test func theConfigurationWinsOverStoredServices() throws {
-        var changes = ServiceChanges()
-        (changes.added, changes.drained) = (["web": 81, "api": 90], ["gone", "api"])
-        let table = ServiceTable(try self.checked(), changes: changes)
-        #expect(table.tags == ["offline.web": "80 starting", "offline.api": "90 draining"])
-        #expect(table.changes.added == ["api": 90] && table.changes.drained == ["api"])
+        let table = ServiceTable(try self.checked(), added: [ServiceRegistration("web", port: 81), ServiceRegistration("api", port: 90)])
+        #expect(table.registrations.mapValues(\.port) == ["web": 80, "api": 90])
+        #expect(Array(table.added.keys) == ["api"])
+    }
+
+    @Test func anEntryKeepsAnyText() throws {
+        var instance = ServiceRegistration("web", port: 80, id: "host:Web 1", address: "fd00::1")
+        (instance.tags, instance.metadata, instance.weight) = (["a,b;c", "rule=Host(\"x\") || 'y' \\"], ["Key": "", "b": " = "], 7)
+        #expect(try ServiceRegistration.parse([instance.text]) == [instance])
     }
 
     @Test(
@@ -62,7 +60,8 @@ import Testing
 
     @Test(arguments: [
         "web=tcp://h", "web=tcp://h:1/x", "web=http://u:p@h", "web=http://h/a b", "web=exec:", "web=exec://x", "web=udp://h:1", "web=",
-        "web=http://h/a,db=tcp://h:1", "web=http://::1/", "web=http://h:0",
+        "web=http://h/a,db=tcp://h:1", "web=http://::1/", "web=http://h:0", "web=http://h/a;db=tcp://h:1", "web=ttl:5",
+        "web=ttl:5s interval=1s", "web=intervall=1s exec:a", "web=grace=1s tcp://h:1 grace=2s",
     ])
     func wrongChecksAreRefused(text: String) {
         #expect(throws: ConfigurationError.self) { try self.configuration(["Checks": text]) }

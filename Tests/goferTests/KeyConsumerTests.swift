@@ -176,6 +176,7 @@ struct KeyConsumerTests {
         "node CheckSuccesses": services,
         "node CheckCAFile": services,
         "node CheckVerifyTLS": services,
+        "node RestartGrace": services,
         "node DNSPort": dns,
         "node DNSHost": dns,
         "node DNSAddresses": dns,

@@ -107,6 +107,7 @@ static const struct {
     {"CheckSuccesses", NULL},
     {"CheckCAFile", NULL},
     {"CheckVerifyTLS", NULL},
+    {"RestartGrace", NULL},
     {"DNSPort", NULL},
     {"DNSHost", NULL},
     {"DNSAddresses", NULL},

@@ -9,9 +9,9 @@
     internal import Darwin
 #endif
 
-enum CoreClock {
+package enum CoreClock {
     /// Nanoseconds since the machine started. Unlike `DispatchTime`, this includes time in suspend.
-    static var nanoseconds: UInt64 {
+    package static var nanoseconds: UInt64 {
         var time = timespec()
         // The same choice as GB_OS_CLOCK in csrc/runtime/loop/os.h.
         #if os(Linux)

@@ -194,6 +194,21 @@ extension NodeHandle {
         }
     }
 
+    func instances(on member: String, of service: String?, id: String?) throws(GoferBrokeError) -> [ServiceInstance] {
+        typealias Filter = (member: String, id: String?, visit: InstanceVisitor, user: UnsafeMutableRawPointer)
+        let visitMatch: InstanceVisitor = { user, core in
+            guard let filter = user?.assumingMemoryBound(to: Filter.self).pointee, let core else { return false }
+            let isMatch = core.pointee.node.text == filter.member && (filter.id == nil || core.pointee.id.text == filter.id)
+            return !isMatch || filter.visit(filter.user, core)
+        }
+        return try ServiceInstance.listing(service) { name, visit, user in
+            var filter: Filter = (member, id, visit, user)
+            return withUnsafeMutablePointer(to: &filter) { filter in
+                self.withCore { gb_node_list_instances($0, name, visitMatch, filter) } ?? GB_ECLOSED
+            }
+        }
+    }
+
     func pickInstance(of service: String) throws(GoferBrokeError) -> ServiceInstance {
         try ServiceInstance.picking(service) { name, visit, user in
             self.withCore { gb_node_pick_instance($0, name, visit, user) } ?? GB_ECLOSED

@@ -15,6 +15,11 @@ extension GossipNode {
         try self.handle.apply(change)
     }
 
+    /// One member's instances. It is much cheaper than filtering a list.
+    package func instances(on member: String, of service: String? = nil, id: String? = nil) throws(GoferBrokeError) -> [ServiceInstance] {
+        try self.handle.instances(on: member, of: service, id: id)
+    }
+
     /// The rules that give a new process the same drains, in the order in which to apply them. Waits for the loop.
     package func serviceDrains() throws(GoferBrokeError) -> [ServiceDrain] {
         try self.handle.serviceDrains()

@@ -47,7 +47,8 @@ final class CheckCommand: Sendable {
         }
         let ending = child.reap()
         guard let failure = ending.failure else { return CheckResult(passed: true, cause: "the command succeeded", quoting: output) }
-        return CheckResult(passed: false, cause: "the command \(failure)\(self.explanation(of: ending))", quoting: output)
+        let status: Int? = if case .exited(let code) = ending { Int(code) } else { nil }
+        return CheckResult(passed: false, cause: "the command \(failure)\(self.explanation(of: ending))", quoting: output, status: status)
     }
 
     /// Only for the statuses with which the shell reports that it cannot run or find a program.

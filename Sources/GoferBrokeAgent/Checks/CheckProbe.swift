@@ -18,16 +18,24 @@ package struct CheckProbe: Sendable {
     private let action: Action
     private let timeout: Duration
     private let logger: Logger
+    private let hidesBody: Bool
 
     /// Prepares a check. For an `https://` check, it reads the CA certificates.
     ///
     /// - Parameters:
     ///   - check: What to test.
-    ///   - settings: The timeout, the TLS settings and the service's port.
-    ///   - environment: The variables of an `exec:` check. `GOFER_SERVICE` and `GOFER_SERVICE_PORT` are added.
+    ///   - instance: The instance that it belongs to.
+    ///   - settings: The timeout and the TLS settings.
+    ///   - environment: The variables of an `exec:` check. Those that describe the instance are added.
     ///   - logger: Gets a debug line for each run.
     /// - Throws: `invalidArgument` if the check needs the CA file and cannot use it.
-    package init(_ check: ServiceCheck, settings: NodeConfiguration.Services, environment: [String: String], logger: Logger)
+    package init(
+        _ check: ServiceRegistration.Check,
+        of instance: ServiceRegistration,
+        settings: NodeConfiguration.Services,
+        environment: [String: String],
+        logger: Logger
+    )
         throws(GoferBrokeError)
     {
         switch check.target {
@@ -37,13 +45,16 @@ package struct CheckProbe: Sendable {
         case .tcp(let host, let port):
             let client = HTTPClient(host: host, port: Int(port), timeout: settings.timeout)
             self.action = .connect(client, server: Endpoint(host: host, port: port))
+        case .ttl: throw GoferBrokeError(code: .invalidArgument, operation: "run a check", reason: "a TTL check has nothing to run")
         case .exec(let command):
             var environment = environment
-            environment["GOFER_SERVICE"] = check.service
-            environment["GOFER_SERVICE_PORT"] = settings.ports[check.service].map { "\($0)" }
+            environment["GOFER_SERVICE"] = instance.service
+            environment["GOFER_SERVICE_ID"] = instance.id
+            environment["GOFER_SERVICE_ADDRESS"] = instance.address
+            environment["GOFER_SERVICE_PORT"] = "\(instance.port)"
             self.action = .command(CheckCommand(command, environment: environment, timeout: settings.timeout))
         }
-        (self.service, self.timeout, self.logger) = (check.service, settings.timeout, logger)
+        (self.service, self.timeout, self.logger, self.hidesBody) = (instance.id, settings.timeout, logger, check.hidesBody == true)
     }
 
     /// Runs the check. It returns within the timeout, and fails at once if the task is cancelled. It never blocks a thread.
@@ -64,7 +75,7 @@ package struct CheckProbe: Sendable {
         switch self.action {
         case .get(let client, let path, let server):
             switch await client.get(path) {
-            case .success(let response): Self.result(of: response)
+            case .success(let response): self.result(of: response)
             case .failure(let failure): self.result(of: failure, server: server)
             }
         case .connect(let client, let server):
@@ -76,19 +87,24 @@ package struct CheckProbe: Sendable {
         }
     }
 
-    private static func tls(_ settings: NodeConfiguration.Services) throws(GoferBrokeError) -> ClientTLS {
+    static func tls(_ settings: NodeConfiguration.Services) throws(GoferBrokeError) -> ClientTLS {
         guard settings.verifiesTLS else { return try .unverified() }
         return settings.tlsCAFile.isEmpty ? try .trustingSystem() : try .trusting(file: settings.tlsCAFile)
     }
 
     /// The status alone decides, even if the body is cut short.
-    private static func result(of response: HTTPClient.Response) -> CheckResult {
+    private func result(of response: HTTPClient.Response) -> CheckResult {
         var cause = "HTTP status \(response.status)"
         // Following it would let the server choose which host the node connects to.
-        if (300...399).contains(response.status), let location = response.header("Location") {
+        if !self.hidesBody, (300...399).contains(response.status), let location = response.header("Location") {
             cause += ", a redirect to \(String(location.unicodeScalars.prefix(200))), which checks do not follow"
         }
-        return CheckResult(passed: (200...299).contains(response.status), cause: cause, quoting: response.body)
+        return CheckResult(
+            passed: (200...299).contains(response.status),
+            cause: cause,
+            quoting: self.hidesBody ? [] : response.body,
+            status: Int(response.status)
+        )
     }
 
     /// All members see the cause, so it leaves out the path, which may hold a secret.

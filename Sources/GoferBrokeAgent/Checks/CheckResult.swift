@@ -9,14 +9,17 @@ package struct CheckResult: Sendable, Hashable {
     package var passed: Bool
     /// One line without control characters: the cause, and then the start of the response body or of the command's output.
     package var output: String
+    /// The HTTP status, or the exit status of a command that failed.
+    var status: Int?
 
     package init(passed: Bool, output: String) {
         (self.passed, self.output) = (passed, output)
     }
 
-    init(passed: Bool, cause: String, quoting bytes: [UInt8] = []) {
+    init(passed: Bool, cause: String, quoting bytes: [UInt8] = [], status: Int? = nil) {
         let quote = Self.line(bytes.prefix(Self.quoteSizeMax))
         self.init(passed: passed, output: Self.line(cause.utf8) + (quote.isEmpty ? "" : ": \(quote)"))
+        self.status = status
     }
 
     /// The text goes into tags, logs and terminals, so each run of spaces and unprintable characters becomes one space.

@@ -1,68 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
-// The services of `gofer node`, and the request through which `gofer services` changes them.
+// The services of `gofer node`: what its clients can do with them, and when that is stored.
 
 package import GoferBroke
 package import GoferBrokeConfiguration
 internal import Logging
 
-/// No request carries a check: those come from the configuration alone.
+/// The functions that change something return notes for the operator.
 package final class NodeServices: Sendable {
-    /// What a node needs before it opens, so that the other members never see it with the wrong services.
+    /// What is read before the node opens.
     package struct Start {
+        let configuration: NodeConfiguration
         let file: ServiceFile?
-        let table: ServiceTable
-        package let tags: [String: String]
+        /// Those to open the node with. The tags that offer services must wait for the stored drains.
+        package var tags: [String: String] { ServiceTable.otherTags(self.configuration) }
 
         package init(_ configuration: NodeConfiguration) throws(ClientFailure) {
             self.file = configuration.dataDirectory.isEmpty ? nil : try ServiceFile(directory: configuration.dataDirectory)
-            self.table = ServiceTable(configuration, changes: self.file?.changes ?? ServiceChanges())
-            self.tags = ServiceTable.otherTags(configuration).merging(self.table.tags) { $1 }
-            guard self.tags.count <= TagList.countMax else {
-                let counts = "\(self.table.entries.count) services and \(self.tags.count - self.table.entries.count) tags"
-                throw ClientFailure(.configuration, "each service is a tag, and \(counts) exceed \(TagList.countMax) tags")
-            }
+            self.configuration = configuration
         }
     }
 
-    /// The host fact of a member that serves DNS.
-    private static let dnsFact: DeltaLabel = "serves_dns"
-    private static let confirmationTime = Duration.seconds(3)
-    private static let firstCheckTime = Duration.seconds(5)
-    /// With outputs of about 1 KiB, the answer stays far below the size of a value.
-    private static let outputCountMax = 100
-
-    private let node: GossipNode
-    private let runtime: any NodeRuntime
+    let node: GossipNode
+    let runtime: any NodeRuntime
     private let monitor: ServiceMonitor
     private let file: ServiceFile?
 
+    /// The node must not have joined yet, so that no member sees it with the wrong services.
     package init(_ start: Start, on node: GossipNode, environment: [String: String]) throws(GoferBrokeError) {
         (self.node, self.runtime, self.file) = (node, try node.requireRuntime(for: "manage services"), start.file)
-        let variables = ScriptEnvironment(node: node, inherited: environment).base
-        self.monitor = try ServiceMonitor(node: node, table: start.table, environment: variables)
-        if node.nodeConfiguration.dns.port != nil { try node.setFact(Self.dnsFact, to: "true") }
-        try node.serve(ServiceRequest.key) { payload, sender in
-            // A failure travels as an answer, because an error of a handler would lose its code.
-            do {
-                return try await ClientJSON.encode(self.answer(ClientJSON.decode(ServiceRequest.self, from: payload), from: sender))
-            } catch let error as GoferBrokeError {
-                return try ClientJSON.encode(ClientFailure(error))
-            } catch let failure as ClientFailure {
-                return try ClientJSON.encode(failure)
-            }
-        }
-        for name in start.table.changes.drained {
+        let (variables, stored) = (ScriptEnvironment(node: node, inherited: environment).base, start.file?.changes ?? ServiceChanges())
+        self.monitor = try ServiceMonitor(node: node, configuration: start.configuration, stored: stored, environment: variables)
+        try self.serveRequests()
+        for rule in self.monitor.changes.rules where rule.isDrained {
+            let name = rule.scope == .node ? "*" : rule.name
             node.logger.notice("service is still drained; end that with gofer services resume", metadata: ["service": "\(name)"])
         }
         self.storeLater()
-    }
-
-    /// Refuses a check of an unknown service, which is probably a misspelling that would leave the real one unchecked.
-    package static func validate(_ configuration: NodeConfiguration) throws(ClientFailure) {
-        let ports = ServiceTable.ports(configuration)
-        guard let name = configuration.services.checks.map(\.service).first(where: { ports[$0] == nil }) else { return }
-        let message = "there is a check for \(name.quoted), but no such service; correct the name, or add the service"
-        throw ClientFailure(.configuration, message)
     }
 
     package func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
@@ -70,118 +43,90 @@ package final class NodeServices: Sendable {
         self.storeLater()
     }
 
+    /// Lets the members keep the instances for the grace, and leaves their state to the next process. The node must leave next.
+    package func handOver() {
+        do {
+            try self.monitor.handOver()
+        } catch {
+            self.node.logger.warning("cannot hand over the services to the next process", metadata: ["error": "\(error)"])
+        }
+    }
+
     package func stop() async {
         await self.monitor.stop()
     }
 
-    /// A service that has left the configuration must not be drained when it returns one day.
+    /// The configured and the added ones, by id.
+    package var registrations: [String: ServiceRegistration] { self.monitor.table.registrations }
+    /// All instances of this node, with the latest output of their checks.
+    package var instances: [ServiceInstance] { self.monitor.instances }
+
+    /// Adds all or none, and replaces those with the same ids. It refuses commands; the caller decides which hosts may be checked.
+    package func register(_ registrations: [ServiceRegistration]) async throws(GoferBrokeError) -> [String] {
+        let (table, before) = (self.monitor.table, Dictionary(self.instances.map { ($0.id, $0) }) { $1 })
+        var notes = registrations.compactMap(ServiceTable.warning)
+        for new in registrations {
+            try new.validateAsAdded()
+            if let instance = before[new.id] {
+                let old =
+                    table.added[new.id] ?? table.configured[new.id]
+                    ?? ServiceRegistration(instance.service, port: instance.port, id: new.id)
+                if old.text != new.text { notes.append("replaced \(old.text); to keep both, give each its own --id") }
+                if old.checks != new.checks, !old.checks.isEmpty { notes.append("replaced the checks of \(new.id)") }
+            }
+            guard let configured = table.configured[new.id], configured != new else { continue }
+            notes.append(Self.returns(configured.text))
+            let targets = table.settings.checks.filter { $0.service == new.id.lowercased() }.map(\.target)
+            guard configured.address == new.address || targets.allSatisfy({ $0.port == nil }) else {
+                let reason = "its check would test the old address; change both in the node's configuration"
+                throw GoferBrokeError(code: .invalidArgument, operation: "add \(new.id.quoted)", reason: reason)
+            }
+            for target in targets where configured.port != new.port {
+                let effect = target.port == configured.port ? "now tests port \(new.port)" : "is unchanged"
+                notes.append("the \(target.kind) check of \(new.id) \(effect)")
+            }
+        }
+        try self.monitor.add(registrations)
+        return await notes + self.store()
+    }
+
+    /// Takes some of ``instances``.
+    package func deregister(_ instances: [ServiceInstance]) async throws(GoferBrokeError) -> [String] {
+        let table = self.monitor.table
+        let tagged = table.tags.compactMap(ServiceTable.instance).map { ServiceRegistration($0.service, port: $0.port) }
+        let configured = instances.compactMap { instance in table.configured[instance.id] ?? tagged.first { $0.id == instance.id } }
+        try self.monitor.remove(instances)
+        return await configured.map { Self.returns($0.text) } + self.store()
+    }
+
+    /// Renews one TTL check of an instance, or all of them. Throws `notFound` if there is none.
+    package func report(_ health: ServiceInstance.Health, of id: String, check: String?, output: String) throws(GoferBrokeError) {
+        try self.monitor.report(health, of: id, check: check, output: output)
+    }
+
+    /// Begins or ends drains. It does not wait for other members.
+    package func drain(_ rules: [ServiceDrain], keepsNarrowerRules: Bool = false) async throws(GoferBrokeError) -> [String] {
+        try self.monitor.changeDrains(rules.map { keepsNarrowerRules ? .drainOnly($0) : .drain($0) })
+        return await self.store()
+    }
+
+    private static func returns(_ entry: String) -> String {
+        "\(entry) is in the node's configuration, so it returns at the next start"
+    }
+
     private func storeLater() {
-        guard let file = self.file, file.changes != self.monitor.table.changes else { return }
+        guard let file = self.file, file.changes != self.monitor.changes else { return }
         self.runtime.spawn { _ = await self.store() }
     }
 
     /// Returns a note if that failed. A full disk must not prevent a drain.
-    private func store() async -> String? {
+    private func store() async -> [String] {
         do {
-            try await self.file?.write { self.monitor.table.changes }
-            return nil
+            try await self.file?.write { self.monitor.changes }
+            return []
         } catch {
             self.node.logger.error("cannot store the changes of services", metadata: ["error": "\(error)"])
-            return "the change lasts only until the node restarts, because it could not be stored: \(error)"
+            return ["the change lasts only until the node restarts, because it could not be stored: \(error)"]
         }
-    }
-
-    private func answer(_ request: ServiceRequest, from sender: CallSender) async throws -> ServiceAnswer {
-        switch request.op {
-        case .output:
-            return ServiceAnswer(services: self.own(request.names).filter { $0.output != nil })
-        case .confirm:
-            while self.node.member(named: sender.name)?.services.contains(where: {
-                $0.health == .healthy && request.names.contains($0.service)
-            }) == true {
-                try await self.runtime.sleep(for: .milliseconds(20))
-            }
-            return ServiceAnswer()
-        case _ where !sender.name.utf8.elementsEqual(self.node.name.utf8) || sender.isQuery:
-            throw ClientFailure(.forbidden, "only this node's own clients can change its services")
-        case .outputs:
-            return try await self.outputs(of: request.names)
-        case .add, .remove, .drain, .resume:
-            return try await self.change(request)
-        }
-    }
-
-    private func change(_ request: ServiceRequest) async throws -> ServiceAnswer {
-        let ports = try? ServiceName.parse(request.ports.map { "\($0.key)=\($0.value)" })
-        guard let ports else { throw ClientFailure(.badRequest, "expected up to \(TagList.countMax) service names with their ports") }
-        var names = request.op == .add ? Array(ports.keys) : request.names
-        var notes: [String] = []
-        try self.monitor.change { table throws(GoferBrokeError) in
-            if names.isEmpty, request.op != .remove { names = Array(table.entries.keys) }
-            let known = table.entries.isEmpty ? "it has none" : "it has \(table.entries.keys.sorted().joined(separator: ", "))"
-            for name in Set(names).sorted() {
-                guard table.entries[name] != nil || ports[name] != nil else {
-                    let reason = "node \(self.node.name.quoted) has no such service; \(known)"
-                    throw GoferBrokeError(code: .notFound, operation: "\(request.op) \(name.quoted)", reason: reason)
-                }
-                if let port = table.settings.ports[name], request.op == .remove || (request.op == .add && ports[name] != port) {
-                    notes.append("\(name)=\(port) is in the node's configuration, so it returns at the next start")
-                }
-                switch request.op {
-                case .remove: table.remove(name)
-                case .drain: table.drain(name)
-                case .resume: table.resume(name)
-                default: if let port = ports[name] { table.add(name, port: port) }
-                }
-            }
-        }
-        guard !names.isEmpty else { return ServiceAnswer(notes: ["node \(self.node.name.quoted) has no services"]) }
-        if let note = await self.store() { notes.append(note) }
-        if request.op == .drain || request.op == .remove {
-            notes += try await self.awaitDNSServers(names)
-        } else {
-            let deadline = self.runtime.now + Self.firstCheckTime
-            while self.runtime.now < deadline, names.contains(where: { self.monitor.table.entries[$0]?.health == .starting }) {
-                try await self.runtime.sleep(for: .milliseconds(20))
-            }
-        }
-        return ServiceAnswer(services: self.own(names), notes: notes.isEmpty ? nil : notes)
-    }
-
-    /// This node's instances, with the latest output of those that fail.
-    private func own(_ names: [String]) -> [ServiceAnswer.Instance] {
-        let (instances, table) = (self.node.member(named: self.node.name)?.services ?? [], self.monitor.table)
-        return instances.filter { names.isEmpty || names.contains($0.service) }.map { instance in
-            var instance = instance
-            if instance.health == .failing, let entry = table.entries[instance.service] { instance.output = entry.lastOutput }
-            return ServiceAnswer.Instance(instance)
-        }
-    }
-
-    /// Only those members are asked, because others might run a catch-all script for the query.
-    private func awaitDNSServers(_ names: [String]) async throws -> [String] {
-        let servers = self.node.members(matching: .live).map(\.name).filter { self.node.fact(Self.dnsFact, of: $0) != nil }
-        let answers = try await self.ask(servers, ServiceRequest(op: .confirm, names: names), timeout: Self.confirmationTime)
-        let silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }
-        guard !silent.isEmpty else { return [] }
-        return ["these members have not confirmed, so their DNS may still list it: \(silent.prefix(10).joined(separator: ", "))"]
-    }
-
-    private func outputs(of names: [String]) async throws -> ServiceAnswer {
-        let failing = self.node.services().filter { $0.health == .failing && (names.isEmpty || names.contains($0.service)) }
-        let members = failing.prefix(Self.outputCountMax).map(\.node)
-        let answers = try await self.ask(members, ServiceRequest(op: .output, names: names), timeout: .seconds(1))
-        let instances = answers.flatMap { member, answer in answer.services.filter { $0.node == member } }
-        return ServiceAnswer(services: Array(instances.prefix(Self.outputCountMax)))
-    }
-
-    /// The answers by member, without those that failed.
-    private func ask(_ members: [String], _ request: ServiceRequest, timeout: Duration) async throws -> [String: ServiceAnswer] {
-        var answers: [String: ServiceAnswer] = [:]
-        let filter = MemberFilter(names: Set(members))
-        for try await answer in try self.node.query(ServiceRequest.key, ClientJSON.encode(request), to: filter, timeout: timeout) {
-            answers[answer.member] = try? ClientJSON.decode(ServiceAnswer.self, from: answer.result.get())
-        }
-        return answers
     }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The file `services` in the data directory: the line "goferbroke-services 1", and a StoredLine with ServiceChanges in JSON.
+// The file `services` in the data directory: the line "goferbroke-services VERSION", and a StoredLine with ServiceChanges in JSON.
 
 internal import Dispatch
 internal import GoferBroke
@@ -15,7 +15,8 @@ internal import GoferBrokeConfiguration
 
 /// Keeps what `gofer services` changed, so that a restart neither loses a service nor ends a drain.
 final class ServiceFile: Sendable {
-    private static let header = Array("goferbroke-services 1\n".utf8)
+    /// Room for the most instances of the largest size, even if JSON escapes every byte.
+    static let sizeMax = 128 << 20
 
     private let directory: String
     private let queue = DispatchQueue(label: "gofer.services")
@@ -26,10 +27,9 @@ final class ServiceFile: Sendable {
         let path = directory + "/services"
         var changes = ServiceChanges()
         if access(path, F_OK) == 0 {
-            guard let bytes = try? LocalConfigurationFileSystem().contents(of: path, limit: 1 << 16), bytes.starts(with: Self.header),
-                StoredLine.isIntact(bytes.dropFirst(Self.header.count).dropLast()),
-                let read = try? ClientJSON.decode(ServiceChanges.self, from: Array(bytes.dropFirst(Self.header.count))),
-                read.added.allSatisfy({ ServiceName.reasonToRefuse($0.key) == nil && $0.key == $0.key.lowercased() && $0.value > 0 })
+            guard let bytes = try? LocalConfigurationFileSystem().contents(of: path, limit: Self.sizeMax),
+                let read: ServiceChanges = Self.decode(bytes, after: Self.header(1)) ?? Self.decode(bytes, after: Self.header(2)),
+                read.isValid, bytes.starts(with: Self.header(read.version))
             else {
                 let advice = "delete it to start without the services that were added or drained at run time"
                 throw ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
@@ -37,6 +37,14 @@ final class ServiceFile: Sendable {
             changes = read
         }
         (self.directory, self.stored) = (directory, Mutex(changes))
+    }
+
+    private static func header(_ version: Int) -> [UInt8] { Array("goferbroke-services \(version)\n".utf8) }
+
+    /// Nil unless the header is followed by an intact line.
+    static func decode<Value: Decodable>(_ bytes: [UInt8], after header: [UInt8]) -> Value? {
+        guard bytes.starts(with: header), StoredLine.isIntact(bytes.dropFirst(header.count).dropLast()) else { return nil }
+        return try? ClientJSON.decode(Value.self, from: Array(bytes.dropFirst(header.count)))
     }
 
     var changes: ServiceChanges { self.stored.withLock { $0 } }
@@ -52,7 +60,7 @@ final class ServiceFile: Sendable {
                         try DurableFile.replace(
                             "services",
                             in: self.directory,
-                            with: Self.header + StoredLine.make(ClientJSON.encode(changes))
+                            with: Self.header(changes.version) + StoredLine.make(ClientJSON.encode(changes))
                         )
                         self.stored.withLock { $0 = changes }
                     }

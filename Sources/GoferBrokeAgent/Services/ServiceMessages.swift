@@ -2,10 +2,16 @@
 // The JSON of the request `gofer.services`.
 
 package import GoferBroke
+package import GoferBrokeConfiguration
 
 package struct ServiceRequest: Codable, Sendable {
     package enum Operation: String, Codable, Sendable {
         case add, remove, drain, resume
+        /// As `add`, with `instances`. Release 0.3 would ignore that field, but refuses this operation.
+        case register
+        case report
+        /// These two wait for the effect of a request that `member` has taken on the topic `gofer.drain`.
+        case awaitDrain, awaitResume
         /// Collects `output` from the members that have a failing instance.
         case outputs
         /// The latest outputs of this node's failing checks. Any member may ask.
@@ -14,12 +20,29 @@ package struct ServiceRequest: Codable, Sendable {
         case confirm
     }
 
+    package struct Report: Codable, Sendable {
+        var health: String
+        var check: String?
+        var output: String
+
+        package init(health: String, check: String?, output: String) {
+            (self.health, self.check, self.output) = (health, check, output)
+        }
+    }
+
+    /// The start of a note.
+    package static let unconfirmedNote = "these members have not confirmed, so their DNS may still list it: "
     package static let key = RequestKey<[UInt8], [UInt8]>("gofer.services")
 
     package var op: Operation
     /// For `drain`, `resume` and `outputs`, none means all.
     package var names: [String] = []
     package var ports: [String: UInt16] = [:]
+    package var instances: [ServiceRegistration]?
+    package var report: Report?
+    /// For `confirm`, these two take the place of the sender and of `names`.
+    package var member: String?
+    var ids: [String]?
 
     package init(op: Operation, names: [String] = [], ports: [String: UInt16] = [:]) {
         (self.op, self.names, self.ports) = (op, names, ports)

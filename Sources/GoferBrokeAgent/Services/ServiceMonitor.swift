@@ -1,192 +1,358 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs the checks of a node's own services, and keeps their tags up to date.
+// Announces the instances of a ServiceTable, runs their checks, and logs their health.
 
-package import GoferBroke
-package import GoferBrokeConfiguration
+internal import GoferBroke
+internal import GoferBrokeConfiguration
 internal import Logging
 
-/// Has a task only for each service that is being checked.
-package final class ServiceMonitor: Sendable {
-    /// What the checks of one service depend on. They start again when it changes.
-    private struct Plan: Equatable {
-        let settings: NodeConfiguration.Services
-        let checks: [ServiceCheck]
-        /// A reload reads the CA file again.
-        let reloadCount: Int
+/// Has a task for each running check. It leaves alone the instances that others announce on this node, except to drain them.
+final class ServiceMonitor: Sendable {
+    private struct Announced {
+        let registration: ServiceRegistration
+        /// Nil while it is not checked.
+        var tasks: [Task<Void, Never>]?
+        /// The latest of each check that did not pass. The catalog has only the first, because later ones would cause gossip.
+        var outputs: [String: String] = [:]
     }
 
     private struct State {
         var table: ServiceTable
-        var running: [String: (plan: Plan, task: Task<Void, Never>)] = [:]
-        var reloadCount = 0
+        /// These two are by id.
+        var announced: [String: Announced] = [:]
+        var logged: [String: ServiceInstance] = [:]
+        var changes = ServiceChanges()
+        var expiryWatch: Task<Void, Never>?
         var isLeaving = false
     }
 
-    let node: GossipNode
-    let runtime: any NodeRuntime
+    private let node: GossipNode
+    private let runtime: any NodeRuntime
+    /// The variables of `exec:` checks.
     private let environment: [String: String]
     private let state: Mutex<State>
 
-    /// - Parameters:
-    ///   - table: The node must have been opened with its tags.
-    ///   - environment: The variables of `exec:` checks.
-    package init(node: GossipNode, table: ServiceTable, environment: [String: String]) throws(GoferBrokeError) {
+    /// The node must not have joined yet.
+    init(node: GossipNode, configuration: NodeConfiguration, stored: ServiceChanges, environment: [String: String]) throws(GoferBrokeError)
+    {
+        try ServiceTable(configuration).validateFiles()
+        let handOver = HandOver.take(for: node)
+        let (changes, former) = (handOver?.changes ?? stored, handOver?.instances ?? [:])
+        let table = ServiceTable(configuration, added: changes.registrations)
         (self.node, self.runtime) = (node, try node.requireRuntime(for: "check services"))
         (self.environment, self.state) = (environment, Mutex(State(table: table)))
-        try self.validate(table.settings)
-        self.runtime.beforeLeaving { [weak self] in await self?.withdraw() }
-        self.state.withLock { self.schedule(&$0) }
+        try self.change { state throws(GoferBrokeError) in
+            for rule in changes.rules { try node.apply(.drain(rule)) }
+            if !table.tags.isEmpty { try node.changeTags(from: [:], to: table.tags) }
+            for (key, value) in handOver?.tags ?? [:] where (try? node.changeTags(from: [:], to: [key: value])) == nil {
+                node.logger.warning("no room for a service tag of the previous process", metadata: ["tag": "\(key)"])
+            }
+            try self.announce(table, &state, former: former)
+            let ids = Set(self.own().map(\.id))
+            let gone = former.filter { !ids.contains($0.key) }
+            for (id, instance) in gone {
+                // The members keep it until the grace ends, unless this process has a record of it.
+                var definition = ServiceDefinition(instance.service, port: max(instance.port, 1), id: id)
+                definition.checks = [ServiceInstance.Check(id: "removed")]
+                if (try? node.apply(.announce(definition))) != nil { try node.apply(.withdraw(id: id)) }
+            }
+            try self.forgetDrains(of: handOver == nil ? changes.rules.map(\.name) : gone.flatMap { [$0.key, $0.value.service] })
+            state.logged = Dictionary(self.own().map { ($0.id, $0) }) { $1 }
+        }
+        self.runtime.beforeLeaving { [weak self] in await self?.stop() }
     }
 
-    package var table: ServiceTable { self.state.withLock { $0.table } }
+    var table: ServiceTable { self.state.withLock { $0.table } }
+    var changes: ServiceChanges { self.state.withLock { $0.changes } }
+
+    /// All instances of this node, with the latest output of those that fail or warn.
+    var instances: [ServiceInstance] {
+        let announced = self.state.withLock { $0.announced }
+        return self.own().map { instance in
+            var instance = instance
+            if [.failing, .warning].contains(instance.health), let check = instance.checks.first(where: { $0.health == instance.health }) {
+                instance.output = announced[instance.id]?.outputs[check.id] ?? instance.output
+            }
+            return instance
+        }
+    }
+
+    private func own(service: String? = nil, id: String? = nil) -> [ServiceInstance] {
+        (try? self.node.instances(on: self.node.name, of: service, id: id)) ?? []
+    }
+
+    // MARK: Changes
 
     /// Applies a configuration that was read again. After an error the previous one stays in force.
-    package func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
-        try self.validate(configuration.services)
-        self.state.withLock { $0.reloadCount += 1 }
-        try self.change { $0.configure(configuration) }
+    func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
+        try self.change { state throws(GoferBrokeError) in
+            var table = state.table
+            table.configure(configuration)
+            try table.validateFiles()
+            try self.replaceTable(with: table, &state, former: Dictionary(self.own().map { ($0.id, HandOver.Instance($0)) }) { $1 })
+            // They start again with the new settings, and read the CA file again.
+            for id in Array(state.announced.keys) { Self.cancelChecks(of: id, &state) }
+        }
     }
 
-    /// Changes the table and the tags together, or neither.
-    package func change(_ body: (inout ServiceTable) throws(GoferBrokeError) -> Void) throws(GoferBrokeError) {
-        try self.state.withLock { state throws(GoferBrokeError) in
-            guard !state.isLeaving else {
-                throw GoferBrokeError(code: .closed, operation: "change services", reason: "the node is leaving")
-            }
-            let tags = self.ownTags
-            state.table.adopt(tags: tags)
+    /// Adds all or none.
+    func add(_ registrations: [ServiceRegistration]) throws(GoferBrokeError) {
+        try self.change { state throws(GoferBrokeError) in
             var table = state.table
-            try body(&table)
-            try self.publish(table, replacing: state.table, present: tags)
-            state.table = table
-            self.schedule(&state)
+            for registration in registrations { table.add(registration) }
+            try self.replaceTable(with: table, &state)
+        }
+    }
+
+    func remove(_ instances: [ServiceInstance]) throws(GoferBrokeError) {
+        try self.change { state throws(GoferBrokeError) in
+            var table = state.table
+            for instance in instances {
+                guard state.announced[instance.id] != nil || instance.flags.contains(.tag) else {
+                    let reason = "a program has announced it; drain it, or stop that program"
+                    throw GoferBrokeError(code: .invalidArgument, operation: "remove \(instance.id.quoted)", reason: reason)
+                }
+                table.remove(instance.id)
+            }
+            try self.replaceTable(with: table, &state)
+            try self.deleteTags(of: instances.map(\.id))
+        }
+    }
+
+    func changeDrains(_ changes: [ServiceChange]) throws(GoferBrokeError) {
+        try self.change { _ throws(GoferBrokeError) in
+            for change in changes { try self.node.apply(change) }
+        }
+    }
+
+    /// Only for TTL checks, because a client must not overrule a probe.
+    func report(_ health: ServiceInstance.Health, of id: String, check: String?, output: String) throws(GoferBrokeError) {
+        try self.state.withLock { state throws(GoferBrokeError) in
+            try Self.requireRunning(state)
+            let found = (state.announced[id] ?? state.announced[id.lowercased()])?.registration
+            guard let found, found.definition.checks.contains(where: { $0.timeToLive != nil && (check ?? $0.id) == $0.id }) else {
+                let reason = found == nil ? "this node has no instance with that id" : "it has no such TTL check"
+                throw GoferBrokeError(code: .notFound, operation: "report the health of \(id.quoted)", reason: reason)
+            }
+            try self.node.apply(.report(id: found.id, check: check, health: health, output: output))
+            self.log(self.own(service: found.service, id: found.id), &state)
+        }
+    }
+
+    /// Announces a restart. Nothing can be changed afterwards.
+    func handOver() throws {
+        try self.state.withLock { state in
+            try Self.requireRunning(state)
+            let (grace, own) = (state.table.settings.restartGrace, self.own())
+            guard grace > .zero else { return }
+            let deadline = CoreClock.nanoseconds + UInt64(Quantity.microseconds(grace)) * 1_000
+            try self.node.apply(.restart(grace: grace))
+            state.isLeaving = true
+            guard !own.isEmpty || state.changes != ServiceChanges() else { return }
+            let configured = state.table.tags.compactMap(ServiceTable.instance)
+            let ofClients = own.filter { instance in !configured.contains { $0.id == instance.id && $0.port == instance.port } }
+            let known = own.filter { state.announced[$0.id] != nil || $0.flags.contains(.tag) }.map { ($0.id, HandOver.Instance($0)) }
+            try HandOver(changes: state.changes, instances: Dictionary(known) { $1 }, tags: self.tags(of: ofClients), deadline: deadline)
+                .write(for: self.node)
         }
     }
 
     /// Stops the checks, and returns when their commands have ended.
-    package func stop() async {
+    func stop() async {
         let tasks = self.state.withLock { state in
             state.isLeaving = true
-            defer { state.running = [:] }
-            return state.running.values.map(\.task)
+            state.expiryWatch?.cancel()
+            return state.announced.values.flatMap { $0.tasks ?? [] }
         }
         for task in tasks { task.cancel() }
         for task in tasks { await task.value }
     }
 
-    private func withdraw() async {
-        self.state.withLock { state in
-            let tags = self.ownTags
-            state.table.adopt(tags: tags)
-            state.isLeaving = true
-            // Only a copy is drained, because the next process must not find this drain in the data directory.
-            var table = state.table
-            // Handlers of the leave may read a tag that the user has set.
-            for (name, entry) in table.entries where entry.origin != .tag { table.drain(name) }
-            // The leave withdraws them in any case.
-            try? self.publish(table, replacing: state.table, present: tags)
-        }
-        await self.stop()
+    private static func requireRunning(_ state: State) throws(GoferBrokeError) {
+        if state.isLeaving { throw GoferBrokeError(code: .closed, operation: "change services", reason: "the node is leaving") }
     }
 
-    // MARK: Tags
-
-    private var ownTags: [String: String] { self.node.member(named: self.node.name)?.tags ?? [:] }
-
-    private func publish(_ table: ServiceTable, replacing old: ServiceTable, present: [String: String]) throws(GoferBrokeError) {
-        // A tag that someone else set stays as it is, unless this change concerns it.
-        let names = Set(table.entries.keys).union(old.entries.keys).filter { name in
-            let (new, old) = (table.entries[name], old.entries[name])
-            return new?.origin != .tag || new?.health != old?.health || new?.port != old?.port
+    /// Runs `body`, and then brings the checks, the log and `changes` in line with the catalog.
+    private func change(_ body: (inout State) throws(GoferBrokeError) -> Void) throws(GoferBrokeError) {
+        try self.state.withLock { state throws(GoferBrokeError) in
+            try Self.requireRunning(state)
+            var failure: GoferBrokeError?
+            do throws(GoferBrokeError) { try body(&state) } catch { failure = error }
+            let own = self.own()
+            for instance in own { try self.schedule(instance, &state) }
+            for id in Set(state.logged.keys).subtracting(own.map(\.id)).sorted() {
+                self.node.logger.info("service is removed", metadata: state.logged.removeValue(forKey: id).map(Self.metadata))
+            }
+            self.log(own, &state)
+            let drained = own.filter { $0.health == .draining }.map(\.service)
+            state.changes = ServiceChanges(Array(state.table.added.values), rules: try self.node.serviceDrains(), drainedServices: drained)
+            if let failure { throw failure }
         }
-        let wanted = table.tags.filter { ServiceInstance.service(ofTag: $0.key).map(names.contains) == true }
-        let own = present.filter {
-            ServiceInstance(node: "", host: nil, key: $0.key, value: $0.value).map { names.contains($0.service) } == true
+    }
+
+    // MARK: The catalog
+
+    private func replaceTable(with table: ServiceTable, _ state: inout State, former: [String: HandOver.Instance] = [:])
+        throws(GoferBrokeError)
+    {
+        let (old, names) = (state.table, state.announced.flatMap { [$0.key, $0.value.registration.service] })
+        do throws(GoferBrokeError) {
+            try self.announce(table, &state, former: former)
+            if old.tags != table.tags {
+                try self.node.changeTags(from: old.tags, to: table.tags)
+                // The tag of a drained service has another key.
+                let kept = table.tags.compactMap(ServiceTable.instance).map(\.id)
+                try self.deleteTags(of: old.tags.compactMap(ServiceTable.instance).map(\.id).filter { !kept.contains($0) })
+            }
+        } catch {
+            try? self.announce(old, &state, former: former)
+            throw error
         }
-        if own != wanted { try self.node.changeTags(from: own, to: wanted) }
-        for name in names.sorted() {
-            let entry = table.entries[name]
-            guard entry?.health != old.entries[name]?.health || entry?.port != old.entries[name]?.port else { continue }
-            var metadata: Logger.Metadata = ["service": "\(name)"]
-            if let entry { metadata["port"] = "\(entry.port)" }
-            if let entry, entry.health == .failing { metadata["output"] = "\(entry.lastOutput)" }
-            let level: Logger.Level = entry?.health == .failing ? .warning : .info
-            self.node.logger.log(level: level, "service is \(entry?.health.rawValue ?? "removed")", metadata: metadata)
+        state.table = table
+        try self.forgetDrains(of: names)
+    }
+
+    private func announce(_ table: ServiceTable, _ state: inout State, former: [String: HandOver.Instance]) throws(GoferBrokeError) {
+        let wanted = table.registrations
+        guard wanted.count <= ServiceInstance.countMax else {
+            let reason = "a node may have at most \(ServiceInstance.countMax) instances, and this one would have \(wanted.count)"
+            throw GoferBrokeError(code: .invalidArgument, operation: "change services", reason: reason)
+        }
+        var unwanted = state.announced.keys.filter { wanted[$0] == nil }
+        func withdraw(_ id: String, _ state: inout State) throws(GoferBrokeError) {
+            try self.node.apply(.withdraw(id: id))
+            Self.cancelChecks(of: id, &state)
+            state.announced[id] = nil
+        }
+        // New instances come first while there is room, so that a service whose ids change has no gap.
+        for new in wanted.values.filter({ state.announced[$0.id]?.registration != $0 }).sorted(by: { $0.id < $1.id }) {
+            if state.announced.count == ServiceInstance.countMax, let id = unwanted.popLast() { try withdraw(id, &state) }
+            var definition = new.definition
+            former[new.id]?.pass(to: &definition)
+            try self.node.apply(.announce(definition))
+            Self.cancelChecks(of: new.id, &state)
+            state.announced[new.id] = Announced(registration: new)
+        }
+        for id in unwanted { try withdraw(id, &state) }
+    }
+
+    /// The tags that are the only description of these instances.
+    private func tags(of instances: [ServiceInstance]) -> [String: String] {
+        let ids = instances.filter { $0.flags.contains(.tag) }.map(\.id)
+        return self.node.member(named: self.node.name)?.tags.filter { ids.contains(ServiceTable.instance(ofTag: $0)?.id ?? "") } ?? [:]
+    }
+
+    private func deleteTags(of ids: [String]) throws(GoferBrokeError) {
+        let tags = self.tags(of: self.own().filter { ids.contains($0.id) })
+        if !tags.isEmpty { try self.node.changeTags(from: tags, to: [:]) }
+        try self.forgetDrains(of: ids)
+    }
+
+    /// A service or instance that is gone must not be drained when it returns one day.
+    private func forgetDrains(of names: [String]) throws(GoferBrokeError) {
+        let names = Set(names)
+        let rules = try self.node.serviceDrains().filter { $0.scope != .node && names.contains($0.name) }
+        let own = rules.isEmpty ? [] : self.own()
+        for rule in rules where !own.contains(where: { rule.name == (rule.scope == .service ? $0.service : $0.id) }) {
+            try self.node.apply(.drainOnly(ServiceDrain(rule.scope, name: rule.name, isDrained: false)))
+        }
+    }
+
+    // MARK: The log
+
+    private static func metadata(of instance: ServiceInstance) -> Logger.Metadata {
+        var metadata: Logger.Metadata = ["service": "\(instance.service)", "port": "\(instance.port)"]
+        if instance.id != instance.service { metadata["id"] = "\(instance.id)" }
+        return metadata
+    }
+
+    private func log(_ instances: [ServiceInstance], _ state: inout State, output: String? = nil) {
+        for instance in instances {
+            let old = state.logged.updateValue(instance, forKey: instance.id)
+            guard old?.health != instance.health || old?.port != instance.port else { continue }
+            var metadata = Self.metadata(of: instance)
+            let isBad = instance.health == .failing || instance.health == .warning
+            if isBad { metadata["output"] = "\(output ?? instance.output)" }
+            self.node.logger.log(level: isBad ? .warning : .info, "service is \(instance.health)", metadata: metadata)
+        }
+    }
+
+    /// The core ends a TTL by itself. The pause bounds the work in a busy cluster.
+    private func logExpiries() async {
+        let feed = self.node.catalog.changes()
+        while await feed?.next() != nil, (try? await self.runtime.sleep(for: .seconds(1))) != nil {
+            self.state.withLock { self.log(self.own(), &$0) }
         }
     }
 
     // MARK: Checks
 
-    private func validate(_ settings: NodeConfiguration.Services) throws(GoferBrokeError) {
-        for check in settings.checks {
-            _ = try CheckProbe(check, settings: settings, environment: self.environment, logger: self.node.logger)
+    private static func cancelChecks(of id: String, _ state: inout State) {
+        for task in state.announced[id]?.tasks ?? [] { task.cancel() }
+        state.announced[id]?.tasks = nil
+    }
+
+    /// A drained instance is not checked, because its server is expected to be down. Afterwards it must pass again.
+    private func schedule(_ instance: ServiceInstance, _ state: inout State) throws(GoferBrokeError) {
+        guard let announced = state.announced[instance.id], !instance.checks.isEmpty else { return }
+        let (registration, settings) = (announced.registration, state.table.settings)
+        let probes = zip(registration.checks, instance.checks).filter { $1.timeToLive == nil }
+        if probes.count < registration.checks.count, state.expiryWatch == nil {
+            state.expiryWatch = self.runtime.spawn { await self.logExpiries() }
+        }
+        let isDrained = instance.health == .draining
+        // At the end of a drain, the report begins the start-up grace again.
+        for (_, check) in probes where isDrained ? check.health != .starting : state.logged[instance.id]?.health == .draining {
+            try self.node.apply(.report(id: instance.id, check: check.id, health: .starting, output: ""))
+        }
+        if isDrained {
+            Self.cancelChecks(of: instance.id, &state)
+        } else if announced.tasks == nil {
+            state.announced[instance.id]?.tasks = probes.map { check, listed in
+                self.runtime.spawn { await self.run(check, id: listed.id, of: registration, settings: settings.applying(check)) }
+            }
         }
     }
 
-    /// A drained service is not checked, because its server is expected to be down.
-    private func schedule(_ state: inout State) {
-        var plans: [String: Plan] = [:]
-        for (name, entry) in state.table.entries where !entry.isDrained && entry.origin != .tag {
-            var settings = state.table.settings
-            (settings.ports, settings.checks) = ([name: entry.port], [])
-            let checks = state.table.checks(of: name)
-            if !checks.isEmpty { plans[name] = Plan(settings: settings, checks: checks, reloadCount: state.reloadCount) }
-        }
-        for (name, running) in state.running where plans[name] != running.plan {
-            running.task.cancel()
-            state.running[name] = nil
-        }
-        for (name, plan) in plans where state.running[name] == nil {
-            state.running[name] = (plan, self.runtime.spawn { await self.check(name, plan) })
-        }
-    }
-
-    private func check(_ name: String, _ plan: Plan) async {
-        var probes: [CheckProbe] = []
+    private func run(_ check: ServiceRegistration.Check, id: String, of instance: ServiceRegistration, settings: NodeConfiguration.Services)
+        async
+    {
+        var streak = CheckStreak(failures: settings.failures, successes: settings.successes)
+        var prepared: CheckProbe?
         while !Task.isCancelled {
             let start = self.runtime.now
+            let result: CheckResult
             do {
-                if probes.isEmpty {
-                    probes = try plan.checks.map { check throws(GoferBrokeError) in
-                        try CheckProbe(check, settings: plan.settings, environment: self.environment, logger: self.node.logger)
-                    }
-                }
-                self.record(await Self.run(probes), of: name)
+                let probe =
+                    try prepared
+                    ?? CheckProbe(check, of: instance, settings: settings, environment: self.environment, logger: self.node.logger)
+                prepared = probe
+                result = await probe.run()
             } catch {
-                self.record(CheckResult(passed: false, output: "\(error)"), of: name)
+                result = CheckResult(passed: false, output: "\(error)")
             }
-            try? await self.runtime.sleep(for: max(start + plan.settings.interval - self.runtime.now, .milliseconds(1)))
+            let warns = result.status != nil && result.status == check.warningStatus
+            let health: ServiceInstance.Health = warns ? .warning : result.passed ? .healthy : .failing
+            if streak.add(health) { self.record(health, output: health == .healthy ? nil : result.output, check: id, of: instance) }
+            try? await self.runtime.sleep(for: max(start + settings.interval - self.runtime.now, .milliseconds(1)))
         }
     }
 
-    /// All checks of a service must pass. The first that fails decides at once.
-    private static func run(_ probes: [CheckProbe]) async -> CheckResult {
-        await withTaskGroup(of: CheckResult.self) { group in
-            for probe in probes { group.addTask { await probe.run() } }
-            defer { group.cancelAll() }
-            return await group.first { !$0.passed } ?? CheckResult(passed: true, output: "")
-        }
-    }
-
-    private func record(_ result: CheckResult, of name: String) {
+    private func record(_ health: ServiceInstance.Health, output: String?, check: String, of instance: ServiceRegistration) {
         self.state.withLock { state in
             // Tasks are cancelled under this lock, so a result from before a drain never counts after it.
             guard !Task.isCancelled, !state.isLeaving else { return }
-            let tags = self.ownTags
-            state.table.adopt(tags: tags)
-            let old = state.table
-            state.table.record(result, of: name)
-            do {
-                try self.publish(state.table, replacing: old, present: tags)
+            state.announced[instance.id]?.outputs[check] = output
+            guard state.logged[instance.id]?.checks.first(where: { $0.id == check })?.health != health else { return }
+            do throws(GoferBrokeError) {
+                try self.node.apply(.report(id: instance.id, check: check, health: health, output: output ?? ""))
+                self.log(self.own(service: instance.service, id: instance.id), &state, output: output)
             } catch {
-                // The next result tries again. Deleting needs no room, so a failing service is at least withdrawn.
-                let offered = tags.filter { $0.key == ServiceInstance.offeredPrefix + name }
-                if state.table.entries[name]?.health != .healthy { try? self.node.changeTags(from: offered, to: [:]) }
+                guard error.code != .closed else { return }
                 self.runtime.report(
                     Problem.Code(rawValue: "service_unpublished"),
                     message: "cannot publish the health of a service",
-                    detail: "\(name): \(error)",
-                    advice: "delete tags that this node does not need",
+                    detail: "\(instance.id): \(error)",
+                    advice: "the next check tries again; see whether the node is overloaded or out of memory",
                     quietTime: state.table.settings.interval * 2 + state.table.settings.timeout
                 )
             }

@@ -103,10 +103,10 @@ extension ScriptHandler {
     }
 
     /// Splits a text that is nothing, one entry, or a list in square brackets.
-    static func texts(in text: String, example: String) throws(ValueProblem) -> [String] {
+    static func texts(in text: String, example: String, limits: ConfigurationLimits = .standard) throws(ValueProblem) -> [String] {
         let visible = text.unicodeScalars.filter { !$0.properties.isWhitespace }
         guard visible.first == "[", visible.last == "]" else { return visible.isEmpty ? [] : [text] }
-        let document = try? ConfigurationDocument.parse("List = \(text)".utf8, fileSystem: NoConfigurationFiles())
+        let document = try? ConfigurationDocument.parse("List = \(text)".utf8, fileSystem: NoConfigurationFiles(), limits: limits)
         guard document?.root.statements.count == 1, case .array(let elements) = document?.value(at: "List")?.content,
             elements.allSatisfy({ $0.text != nil })
         else { throw ValueProblem(code: .wrongType, expected: "a list such as \(example)", found: text.quotedForError) }

@@ -1,38 +1,104 @@
 // SPDX-License-Identifier: Apache-2.0
 // The value of the key Checks.
 
-/// A health check of one service. Its text is `NAME=URL` or `NAME=exec:COMMAND`.
+/// A health check of one instance. Its text is `ID=`, options such as `interval=5s`, and a URL, `exec:COMMAND` or `ttl:TIME`.
 package struct ServiceCheck: Sendable, Hashable {
-    package enum Target: Sendable, Hashable {
+    package enum Target: Codable, Sendable, Hashable {
         /// `path` starts with a slash and includes the query. An IPv6 host has no brackets.
         case http(host: String, port: UInt16, path: String, usesTLS: Bool)
         case tcp(host: String, port: UInt16)
         /// The text for `/bin/sh -c`.
         case exec(String)
+        /// The application reports the results.
+        case ttl(milliseconds: UInt32)
+
+        package var kind: String {
+            switch self {
+            case .http(_, _, _, let usesTLS): usesTLS ? "https" : "http"
+            case .tcp: "tcp"
+            case .exec: "exec"
+            case .ttl: "ttl"
+            }
+        }
+
+        /// The port that it connects to.
+        package var port: UInt16? {
+            get {
+                switch self {
+                case .http(_, let port, _, _), .tcp(_, let port): port
+                case .exec, .ttl: nil
+                }
+            }
+            set {
+                guard let port = newValue else { return }
+                if case .http(let host, _, let path, let tls) = self { self = .http(host: host, port: port, path: path, usesTLS: tls) }
+                if case .tcp(let host, _) = self { self = .tcp(host: host, port: port) }
+            }
+        }
     }
 
-    static let countMax = 64
-    private static let forms = "http://HOST:PORT/PATH, https://HOST:PORT/PATH, tcp://HOST:PORT or exec:COMMAND"
+    package static let listHint = "give several as a list in square brackets, or repeat --check"
+    static let countMax = 4_000
+    private static let forms = "http://HOST:PORT/PATH, https://HOST:PORT/PATH, tcp://HOST:PORT, exec:COMMAND or ttl:TIME"
 
-    /// In lower case.
+    /// The id of its instance, in lower case.
     package let service: String
     /// The check as it was written, with the name.
     package let text: String
-    package let target: Target
+    package let check: ServiceRegistration.Check
+
+    package var target: Target { check.target }
+
+    /// Reads a check without its name.
+    package static func parse(_ text: String) throws(ConfigurationError) -> [ServiceRegistration.Check] {
+        try NodeConfiguration().setting(key: "Checks", to: "check=" + text, isRunning: false).services.checks.map(\.check)
+    }
 
     /// Reads the text of the key `Checks`: nothing, one check, or a list in square brackets.
     static func list(_ text: String) throws(ValueProblem) -> [ServiceCheck] {
-        let texts = try ScriptHandler.texts(in: text, example: "[\"web=http://127.0.0.1:8000/health\", \"db=tcp://127.0.0.1:5432\"]")
+        let texts = try ServiceName.texts(in: text, example: "[\"web=http://127.0.0.1:8000/health\", \"db=tcp://127.0.0.1:5432\"]")
         guard texts.count <= countMax else {
             throw ValueProblem(code: .outOfRange, expected: "at most \(countMax) checks", found: "\(texts.count)")
         }
         return try texts.map { text throws(ValueProblem) in
             let (name, value) = try ServiceName.entry(text, form: "NAME=CHECK, such as web=http://127.0.0.1:8000/health")
-            return ServiceCheck(service: name, text: "\(name)=\(value)", target: try target(value))
+            guard !name.isEmpty else { throw ValueProblem(code: .wrongType, expected: "NAME=CHECK", found: text.quotedForError) }
+            return ServiceCheck(service: name.lowercased(), text: "\(name.lowercased())=\(value)", check: try .init(text: value))
         }
     }
 
-    private static func target(_ text: String) throws(ValueProblem) -> Target {
+    /// The words after the first that look like the start of a check.
+    private static func laterChecks(in text: String) -> [(name: String, isStatement: Bool)] {
+        let separators = ",;\n\t ".unicodeScalars
+        let scalars = text.unicodeScalars
+        return scalars.indices.filter { scalars[$0] == "=" }.compactMap { index in
+            let value = TagText.trimmed(String(scalars[index...].dropFirst().prefix(16))).lowercased()
+            let starts = ["http://", "https://", "tcp://", "exec:", "ttl:"] + ServiceRegistration.Check.options.map { $0 + "=" }
+            guard starts.contains(where: { value.hasPrefix($0) }) else { return nil }
+            let before = scalars[..<index].suffix(256).reversed().drop { $0 == " " }
+            let name = before.prefix { !separators.contains($0) }
+            guard let previous = before.dropFirst(name.count).first(where: { $0 != " " && $0 != "\t" }) else { return nil }
+            return (String(String.UnicodeScalarView(name.reversed())), previous == ";" || previous == "\n")
+        }
+    }
+
+    /// Another instance's check that has become part of this command. It is certain if the shell would assign an unused variable.
+    package func checkInCommand(ofOneOf ids: Set<String>) -> (id: String, isCertain: Bool)? {
+        guard case .exec(let command) = target else { return nil }
+        let uses = command.split(separator: "$").dropFirst().map { $0.drop { $0 == "{" } }
+        let found = Self.laterChecks(in: command).first { name, _ in
+            ids.contains(name.lowercased()) && !uses.contains { $0.hasPrefix(name) }
+        }
+        return found.map { ($0.name, $0.isStatement && ids.contains($0.name)) }
+    }
+
+    /// The command's last word, if it looks like an option of the check.
+    package var optionAfterCommand: String? {
+        guard case .exec(let command) = target, let word = command.split(separator: " ").last else { return nil }
+        return ServiceRegistration.Check.options.contains { word.hasPrefix($0 + "=") } ? String(word) : nil
+    }
+
+    static func target(_ text: String) throws(ValueProblem) -> Target {
         func refusal(_ expected: String, hint: String? = nil) -> ValueProblem {
             ValueProblem(code: .wrongType, expected: expected, found: text.quotedForError, hint: hint)
         }
@@ -44,6 +110,10 @@ package struct ServiceCheck: Sendable, Hashable {
             guard !rest.contains(where: { $0.isForbidden || $0 == "\r" }) else { throw refusal("a command without control characters") }
             return .exec(String(rest))
         }
+        guard !laterChecks(in: text).contains(where: { ServiceName.problem(with: $0.name) == nil }) else {
+            throw ValueProblem(code: .wrongType, expected: "one check", found: "several", hint: listHint)
+        }
+        if scheme == "ttl" { return .ttl(milliseconds: try ServiceRegistration.Check.milliseconds(String(rest), 50...86_400_000)) }
         guard ["http", "https", "tcp"].contains(scheme), rest.starts(with: "//".unicodeScalars) else { throw refusal(forms) }
         rest = rest.dropFirst(2).prefix { $0 != "#" }
         let authority = rest.prefix { $0 != "/" && $0 != "?" }
@@ -53,9 +123,6 @@ package struct ServiceCheck: Sendable, Hashable {
         }
         guard rest.allSatisfy({ (0x21...0x7E).contains($0.value) }) else {
             throw refusal("one URL of ASCII characters without spaces", hint: "write a space in a path as %20")
-        }
-        guard !String(rest).split(separator: ",").dropFirst().contains(where: { (try? list(String($0)))?.isEmpty == false }) else {
-            throw refusal("one check", hint: "give several as a list in square brackets, or repeat --check")
         }
         let hasPort = authority.contains(":") && authority.last != "]"
         let defaultPort = ["http": ":80", "https": ":443"][scheme] ?? ":"

@@ -15,11 +15,6 @@ package enum ServiceName {
         Endpoint.port(text).flatMap { $0 > 0 ? $0 : nil }
     }
 
-    /// Reads `NAME=PORT` entries, as the key `Services` does.
-    package static func parse(_ entries: [String]) throws(ConfigurationError) -> [String: UInt16] {
-        try NodeConfiguration().setting(key: "Services", to: ScriptHandler.joined(entries), isRunning: false).services.ports
-    }
-
     private static func isLabel(_ text: String) -> Bool {
         let hyphen = UInt8(ascii: "-")
         return !text.isEmpty && text.utf8.first != hyphen && text.utf8.last != hyphen
@@ -35,37 +30,23 @@ package enum ServiceName {
         return ValueProblem(code: .outOfRange, expected: expected, found: name.quotedForError)
     }
 
-    /// Splits `NAME=VALUE`, and returns the name in lower case.
+    /// Splits `NAME=VALUE`.
     static func entry(_ text: String, form: String) throws(ValueProblem) -> (name: String, value: String) {
         let parts = text.unicodeScalars.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map { String($0) }
         guard parts.count == 2, !parts[0].unicodeScalars.contains(":") else {
             throw ValueProblem(code: .wrongType, expected: form, found: text.quotedForError)
         }
-        let name = TagText.trimmed(parts[0])
-        if let problem = problem(with: name) { throw problem }
-        return (name.lowercased(), TagText.trimmed(parts[1]))
+        return (TagText.trimmed(parts[0]), TagText.trimmed(parts[1]))
     }
 
-    /// Reads entries that are separated by commas, or a list in square brackets.
-    static func ports(in text: String) throws(ValueProblem) -> [String: UInt16] {
-        var ports: [String: UInt16] = [:]
-        let entries = try ScriptHandler.texts(in: text, example: "[\"web=8000\", \"api=9000\"]").flatMap {
-            $0.unicodeScalars.split(separator: ",", omittingEmptySubsequences: $0.contains("=")).map { String($0) }
-        }
-        for entry in entries {
-            let (name, value) = try self.entry(entry, form: "NAME=PORT, such as web=8000")
-            guard let port = self.port(value) else {
-                throw ValueProblem(code: .outOfRange, expected: "a port from 1 to 65535 for \(name)", found: value.quotedForError)
-            }
-            if let other = ports.updateValue(port, forKey: name), other != port {
-                let hint = "a node has one instance of each service; use another name or another node"
-                throw ValueProblem(code: .outOfRange, expected: "one port for \(name)", found: "\(other) and \(port)", hint: hint)
-            }
-        }
-        guard ports.count <= TagList.countMax else {
-            throw ValueProblem(code: .outOfRange, expected: "at most \(TagList.countMax) services", found: "\(ports.count)")
-        }
-        return ports
+    /// The longest value of the keys `Services` and `Checks`.
+    static let textSizeMax = 1 << 20
+
+    /// Splits such a value. One element of a list may hold many entries.
+    static func texts(in text: String, example: String) throws(ValueProblem) -> [String] {
+        var limits = ConfigurationLimits()
+        (limits.stringSize, limits.documentSize) = (limits.totalSize, limits.totalSize)
+        return try ScriptHandler.texts(in: text, example: example, limits: limits)
     }
 
     /// In lower case, without dots at its ends. The limit leaves room for the labels in front of it.

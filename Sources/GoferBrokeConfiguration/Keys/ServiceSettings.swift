@@ -2,10 +2,10 @@
 // The keys for the services and health checks of `gofer node`.
 
 extension NodeConfiguration {
-    /// A node in an application ignores these. It publishes a service by setting its tag.
+    /// A node in an application ignores these. It announces its instances through the catalog.
     package struct Services: Sendable, Hashable {
-        /// By service name, in lower case.
-        package var ports: [String: UInt16] = [:]
+        /// Ordered by id, and without their checks.
+        package var instances: [ServiceRegistration] = []
         package var checks: [ServiceCheck] = []
         /// From the start of one run of a check to the start of the next.
         package var interval = Duration.seconds(2)
@@ -17,13 +17,14 @@ extension NodeConfiguration {
         /// Empty means the system's trust store.
         package var tlsCAFile = ""
         package var verifiesTLS = true
+        package var restartGrace = Duration.seconds(10)
 
         package init() {}
 
         // The texts are checked before they are set.
-        var portsText: String {
-            get { ports.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",") }
-            set { ports = (try? ServiceName.ports(in: newValue)) ?? [:] }
+        var instancesText: String {
+            get { instances.map(\.text).joined(separator: ",") }
+            set { instances = (try? ServiceRegistration.list(newValue)) ?? [] }
         }
 
         var checksText: String {
@@ -35,17 +36,17 @@ extension NodeConfiguration {
     static let serviceSettings: [Setting<NodeConfiguration>] = [
         .name(
             "Services",
-            \.services.portsText,
-            bytes: 0...4_096,
+            \.services.instancesText,
+            bytes: 0...ServiceName.textSizeMax,
             .live,
             "The services of this node as `NAME=PORT,NAME=PORT`, or as a block in a file; see [SERVICES.md](SERVICES.md)"
         ),
         .name(
             "Checks",
             \.services.checksText,
-            bytes: 0...65_536,
+            bytes: 0...ServiceName.textSizeMax,
             .live,
-            "One health check as `NAME=URL` or `NAME=exec:COMMAND`, or a list or block of up to 64"
+            "One health check as `ID=URL`, `ID=exec:COMMAND` or `ID=ttl:TIME`, or a list or block of up to 4000"
         ),
         .duration("CheckInterval", \.services.interval, checkTimes, .live, "Time between two runs of a check"),
         .duration("CheckTimeout", \.services.timeout, checkTimes, .live, "A check that takes longer has failed"),
@@ -59,6 +60,7 @@ extension NodeConfiguration {
             "A PEM file with the authorities that HTTPS checks trust, instead of the system's"
         ),
         .boolean("CheckVerifyTLS", \.services.verifiesTLS, .live, "Whether HTTPS checks verify the server's certificate"),
+        .duration("RestartGrace", \.services.restartGrace, .zero ... .seconds(300), .live, "How long instances stay offered after SIGUSR2"),
     ]
 
     private static let checkTimes = Duration.milliseconds(50) ... .seconds(3_600)
@@ -74,8 +76,8 @@ extension ConfigurationKey {
         var services = NodeConfiguration.Services()
         switch path {
         case "Services":
-            services.ports = try ServiceName.ports(in: text)
-            return try type.value(of: services.portsText)
+            services.instances = try ServiceRegistration.list(text)
+            return try type.value(of: services.instancesText)
         case "Checks":
             services.checks = try ServiceCheck.list(text)
             return try type.value(of: services.checksText)
@@ -88,9 +90,10 @@ extension ConfigurationKey {
     /// If a layer replaced the whole list, one `--check` would leave the file's other services unchecked.
     func serviceEntries(_ higher: String, over lower: String) -> String? {
         var services = NodeConfiguration.Services()
-        if path == "Services", let high = try? ServiceName.ports(in: higher), let low = try? ServiceName.ports(in: lower) {
-            services.ports = high.merging(low) { own, _ in own }
-            return services.portsText
+        if path == "Services", let high = try? ServiceRegistration.list(higher), let low = try? ServiceRegistration.list(lower) {
+            let ids = Set(high.map(\.id))
+            services.instances = high + low.filter { !ids.contains($0.id) }
+            return services.instancesText
         }
         guard path == "Checks", let high = try? ServiceCheck.list(higher), let low = try? ServiceCheck.list(lower) else { return nil }
         services.checks = high + low.filter { check in !high.contains { $0.service == check.service } }
@@ -105,7 +108,7 @@ extension ConfigurationKey {
         case .array(let elements): entries = elements.map { (nil, $0) }
         case .block(let block):
             for statement in block.statements {
-                if path == "Checks", case .array(let elements) = statement.value.content {
+                if case .array(let elements) = statement.value.content {
                     entries += elements.map { (statement.key, $0) }
                 } else {
                     entries.append((statement.key, statement.value))
@@ -114,11 +117,16 @@ extension ConfigurationKey {
         }
         let texts = try entries.map { name, value throws(ValueProblem) -> String in
             do throws(ValueProblem) {
-                guard let text = value.text else {
+                let entry: String
+                let prefix = name.map { $0 + "=" } ?? ""
+                switch value.content {
+                case .scalar(let scalar): entry = prefix + scalar.text
+                case .block(let block) where path == "Checks": entry = try prefix + ServiceRegistration.Check.text(of: block)
+                case .block(let block): entry = try ServiceRegistration.entry(name, block: block)
+                case .array:
                     let example = path == "Checks" ? "web = \"http://127.0.0.1:8000/health\"" : "web = 8000"
                     throw ValueProblem(code: .wrongType, expected: "entries such as \(example)", found: value.shown)
                 }
-                let entry = name.map { "\($0)=\(text)" } ?? text
                 _ = try self.value(of: ScriptHandler.joined([entry]))
                 return entry
             } catch {

@@ -52,6 +52,18 @@ public struct LocalConfigurationFileSystem: ConfigurationFileSystem {
         }
         return bytes
     }
+
+    /// The names in a folder that match a pattern with `*`, in order. Hidden files do not match.
+    func names(matching pattern: String, in folder: String) throws(ConfigurationFileError) -> [String] {
+        guard let stream = opendir(folder) else { throw ConfigurationFileError(String(cString: strerror(errno))) }
+        defer { closedir(stream) }
+        var names: [String] = []
+        while let entry = readdir(stream), let start = entry.pointer(to: \.d_name) {
+            let name = String(cString: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
+            if fnmatch(pattern, name, FNM_PERIOD) == 0 { names.append(name) }
+        }
+        return names.sorted()
+    }
 }
 
 /// A file system without files: every include is refused.

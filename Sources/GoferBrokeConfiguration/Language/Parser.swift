@@ -41,6 +41,37 @@ struct ParseSession {
     mutating func parseInclude(_ name: String, at position: SourcePosition, depth: Int, prefix: String) throws(ConfigurationError)
         -> ConfigurationBlock
     {
+        // A pattern counts once, so that a folder can have a file for each service.
+        includeCount += 1
+        var block = ConfigurationBlock()
+        for file in try files(named: name, at: position) {
+            for statement in try parseIncludedFile(file, at: position, depth: depth, prefix: prefix).statements {
+                try block.add(statement, prefix: prefix)
+            }
+        }
+        return block
+    }
+
+    /// Expands `*` in the last part of the name.
+    private func files(named name: String, at position: SourcePosition) throws(ConfigurationError) -> [String] {
+        let pattern = name.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
+        guard pattern.contains("*"), let disk = fileSystem as? LocalConfigurationFileSystem else { return [name] }
+        let folder = String(name.dropLast(pattern.count))
+        do {
+            return try disk.names(matching: String(pattern), in: joinedPath(folder + ".", from: position.file)).map { folder + $0 }
+        } catch {
+            throw ConfigurationError(
+                .file,
+                at: position,
+                expected: "a folder that can be read at \(folder.quotedForError)",
+                found: "\(error)"
+            )
+        }
+    }
+
+    private mutating func parseIncludedFile(_ name: String, at position: SourcePosition, depth: Int, prefix: String)
+        throws(ConfigurationError) -> ConfigurationBlock
+    {
         let path = joinedPath(name, from: position.file)
         let normal = normalPath(path)
         let story = (chain.map(\.name) + [path]).joined(separator: " -> ")
@@ -63,7 +94,6 @@ struct ParseSession {
                 hint: "include chain: \(story)"
             )
         }
-        includeCount += 1
         guard includeCount <= limits.includeCount else {
             throw ConfigurationError(
                 .limit,

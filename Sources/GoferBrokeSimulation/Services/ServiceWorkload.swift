@@ -178,9 +178,9 @@ final class ServiceWorkload {
 
     private func setTag(_ service: String, port: UInt16?, at host: ServiceHost) {
         self.call("tag \(service)=\(port ?? 0)", at: host) { engine, now in
-            if let port { return try engine.setTag(ServiceInstance.offeredPrefix + service, to: "\(port)", now: now) }
+            if let port { return try engine.setTag("service." + service, to: "\(port)", now: now) }
             // A drain renames the tag.
-            for key in [ServiceInstance.offeredPrefix + service, ServiceInstance.offlinePrefix + service]
+            for key in ["service." + service, "offline." + service]
             where engine.shownMember(host.place.name)?.tags[key] != nil {
                 try engine.deleteTag(key, now: now)
             }

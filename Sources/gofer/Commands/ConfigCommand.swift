@@ -4,6 +4,7 @@
 internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeAgent
+internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// `gofer config`
@@ -122,6 +123,7 @@ struct ConfigurationCheck: Codable {
     static func report(file: String, document: String?, environment: [String: String]) throws(CommandFailure) -> ConfigurationCheck {
         let stated = try self.kind(document)
         let standardInput = file == "-" ? try Console.read(limit: ConfigurationLimits.standard.documentSize) : []
+        let node: ParsedConfiguration<NodeConfiguration>
         do {
             // Read once: a pipe has nothing to say the second time.
             let tree =
@@ -132,13 +134,32 @@ struct ConfigurationCheck: Codable {
             case .cluster:
                 let parsed = try ClusterConfiguration.read(tree)
                 return ConfigurationCheck(file: file, document: "cluster", keys: parsed.givenKeys, warnings: parsed.warnings)
-            case .node:
-                let parsed = try NodeConfiguration.read(tree)
-                return ConfigurationCheck(file: file, document: "node", keys: parsed.givenKeys, warnings: parsed.warnings)
+            case .node: node = try NodeConfiguration.read(tree)
             }
         } catch {
             throw CommandFailure(error)
         }
+        let warnings = try node.warnings + self.checkStart(with: node.configuration, file: file)
+        return ConfigurationCheck(file: file, document: "node", keys: node.givenKeys, warnings: warnings)
+    }
+
+    /// Makes the checks of a starting node. What flags or late credentials may still supply is only a warning.
+    private static func checkStart(with configuration: NodeConfiguration, file: String) throws(CommandFailure) -> [String] {
+        let table = ServiceTable(configuration)
+        var warnings: [String]
+        do { try table.validateFiles() } catch { throw CommandFailure(.configuration, .configuration, "\(file.shown()): \(error)") }
+        do {
+            warnings = try table.validate()
+        } catch {
+            guard table.configured.isEmpty else {
+                throw CommandFailure(.configuration, .configuration, "\(file.shown()): \(error.message)")
+            }
+            warnings = [error.message]
+        }
+        do { _ = try SecurityOptions(configuration).check() } catch {
+            warnings.append("a node would not start with this file alone: \(error)")
+        }
+        return warnings
     }
 
     private static func kind(_ document: String?) throws(CommandFailure) -> ConfigurationDocumentKind? {

@@ -33,7 +33,7 @@
             // Initialized here, because a signal handler must not do that.
             self.child.store(0, ordering: .sequentiallyConsistent)
             self.pending.store(0, ordering: .sequentiallyConsistent)
-            for number in [SIGTERM, SIGINT, SIGQUIT] { self.startForwarding(number) }
+            for number in [SIGTERM, SIGINT, SIGQUIT, SIGUSR2] { self.startForwarding(number) }
             // The child inherits this, so a SIGHUP cannot kill a node that has not installed its handler yet.
             signal(SIGHUP, SIG_IGN)
             // The watchdog of process 1 is the child's to feed. Without the variable, it applies to any process.

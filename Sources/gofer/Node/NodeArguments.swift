@@ -45,6 +45,22 @@ enum NodeArguments {
         return result
     }
 
+    /// Warns of options that take one value, but that people repeat in order to get both.
+    static func warnings(_ arguments: [String]) -> [String] {
+        var values: [String: Set<String>] = [:]
+        for (argument, next) in zip(arguments, arguments.dropFirst() + [""]) {
+            guard let (name, attached) = self.option(argument) else { continue }
+            if name.hasPrefix("check-") || ["config", "http", "dns-domain"].contains(name) {
+                values[name, default: []].insert(attached ?? next)
+            }
+        }
+        return values.filter { $0.value.count > 1 }.keys.sorted().map { name in
+            let advice = ", for all checks; give a check its own as --check 'NAME=\(name.dropFirst("check-".count))=VALUE CHECK'"
+            return "--\(name) is repeated, and only its last value counts"
+                + (name.hasPrefix("check-") && name != "check-tls-ca" ? advice : "")
+        }
+    }
+
     /// The documented name of the option that an argument spells, and the value after its `=`.
     private static func option(_ argument: String) -> (name: String, value: String?)? {
         let dashes = argument.utf8.prefix { $0 == UInt8(ascii: "-") }.count

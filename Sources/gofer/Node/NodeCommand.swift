@@ -29,7 +29,7 @@ struct NodeCommand: AsyncParsableCommand {
             docs/CONFIGURATION.md lists every setting.
 
             SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files and the \
-            credentials. \
+            credentials. SIGUSR2 is for a restart: the node exits, and its services stay offered for RestartGrace. \
             The exit status is 1 if changes could not be written to the data directory.
 
             Examples:
@@ -193,7 +193,9 @@ struct NodeCommand: AsyncParsableCommand {
         let managerVariables = ServiceManager.takeVariables(from: &inherited)
         let environment = inherited
         let settings = try NodeSettings.load(flags, environment: environment)
+        let warnings = NodeArguments.warnings(CommandLine.arguments) + settings.warnings
         if self.showConfig {
+            for warning in warnings where !self.json { Console.complain("warning: \(warning.shown())") }
             let effective = EffectiveConfiguration(settings)
             try Console.write(self.json ? ShownJSON.line(try ClientJSON.encode(effective)) + "\n" : effective.text(for: Terminal.current()))
             return
@@ -203,7 +205,7 @@ struct NodeCommand: AsyncParsableCommand {
         let sink = LogSink(settings.node.configuration)
         defer { sink.flush() }
         let logger = sink.logger(label: "gofer")
-        for warning in settings.warnings {
+        for warning in warnings {
             logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         let tracing = OTLPTracing.bootstrap(environment: environment, logger: logger)
@@ -366,7 +368,7 @@ private enum EarlySignals {
         // Made here, since a handler must not make anything.
         self.stop.store(0, ordering: .relaxed)
         self.reload.store(false, ordering: .relaxed)
-        for number in [SIGTERM, SIGINT] {
+        for number in [SIGTERM, SIGINT, SIGUSR2] {
             signal(number) { number in
                 if EarlySignals.stop.exchange(number, ordering: .relaxed) != 0 { _exit(128 + number) }
             }
@@ -396,7 +398,7 @@ extension NodeSettings {
     }
 }
 
-/// Reads the configuration again at each SIGHUP, applies what can change, and says what can't.
+/// Reads the configuration again at each SIGHUP, applies what can change, and says what can't. It also takes SIGUSR2.
 struct ReloadService: Service {
     let settings: NodeSettings
     let node: GossipNode
@@ -409,10 +411,16 @@ struct ReloadService: Service {
     /// Lasts until the group shuts down.
     func run() async throws {
         var current = self.settings
-        let signals = await UnixSignalsSequence(trapping: .sighup)
+        let signals = await UnixSignalsSequence(trapping: .sighup, .sigusr2)
         // The group traps its own before it runs anybody.
         EarlySignals.raiseAgain()
-        for await _ in signals.cancelOnGracefulShutdown() {
+        for await signal in signals.cancelOnGracefulShutdown() {
+            if signal == .sigusr2 {
+                self.services?.handOver()
+                // The rest is an ordinary stop.
+                kill(getpid(), SIGTERM)
+                continue
+            }
             self.manager?.beginReload()
             defer { self.manager?.endReload() }
             do {
@@ -476,7 +484,9 @@ struct ReloadService: Service {
                 from: ServiceTable.otherTags(old.node.configuration),
                 to: ServiceTable.otherTags(new.node.configuration)
             )
-        case .services, .checks, .checkInterval, .checkTimeout, .checkFailures, .checkSuccesses, .checkCAFile, .checkVerifyTLS: break
+        case .services, .checks, .checkInterval, .checkTimeout, .checkFailures, .checkSuccesses, .checkCAFile, .checkVerifyTLS,
+            .restartGrace:
+            break
         case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
         case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
         case nil where key.isSecurity: break

@@ -12,11 +12,16 @@ struct NodeServiceOptions: ParsableArguments {
         var value: String
     }
 
-    @Option(help: ArgumentHelp("A service on this node's address. Can be repeated. See docs/SERVICES.md.", valueName: "name=port"))
+    @Option(
+        help: ArgumentHelp(
+            "A service instance, such as web=8000 or 'web=10.0.3.7:8000 id=web-2'. Can be repeated. See docs/SERVICES.md.",
+            valueName: "name=port"
+        )
+    )
     var service: [String] = []
     @Option(
         help: ArgumentHelp(
-            "A health check of a service: an http://, https:// or tcp:// URL, or exec:COMMAND. Can be repeated.",
+            "A health check of an instance: an http://, https:// or tcp:// URL, exec:COMMAND or ttl:TIME. Can be repeated.",
             valueName: "name=check"
         )
     )

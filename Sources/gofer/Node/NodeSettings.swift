@@ -131,7 +131,7 @@ struct NodeSettings: Sendable {
     ) throws(CommandFailure) -> NodeSettings {
         let nodeValues = try flags.nodeValues()
         let clusterValues = try flags.clusterValues()
-        let settings: NodeSettings
+        var settings: NodeSettings
         do {
             let cluster = try ConfigurationLayers<ClusterConfiguration>(
                 flags: clusterValues,
@@ -150,7 +150,7 @@ struct NodeSettings: Sendable {
         } catch {
             throw CommandFailure(error)
         }
-        do { try NodeServices.validate(settings.node.configuration) } catch { throw CommandFailure(error) }
+        do { settings.warnings += try ServiceTable(settings.node.configuration).validate() } catch { throw CommandFailure(error) }
         return settings
     }
 
@@ -189,6 +189,7 @@ enum LiveKey: String, CaseIterable {
     case checkSuccesses = "CheckSuccesses"
     case checkCAFile = "CheckCAFile"
     case checkVerifyTLS = "CheckVerifyTLS"
+    case restartGrace = "RestartGrace"
 }
 
 /// What reading the configuration again brought.

@@ -46,9 +46,9 @@ public struct ServiceDefinition: Sendable, Hashable {
 }
 
 /// A rule that takes instances of a node out of service. The narrowest rule that matches an instance decides.
-package struct ServiceDrain: Sendable, Hashable {
+package struct ServiceDrain: Codable, Sendable, Hashable {
     /// The raw values are those of `GB_DRAIN_…`.
-    package enum Scope: UInt8, Sendable {
+    package enum Scope: UInt8, Codable, Sendable {
         case node, service, instance
         /// The node if the name is empty, else a service that it has, else an id. Otherwise the change throws `notFound`.
         case named

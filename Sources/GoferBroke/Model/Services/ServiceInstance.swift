@@ -134,27 +134,4 @@ public struct ServiceInstance: Sendable, Hashable {
         hasher.combine(self.node)
         hasher.combine(self.id)
     }
-
-    package static let offeredPrefix = "service."
-    package static let offlinePrefix = "offline."
-
-    /// The service that a tag key names, in lower case.
-    package static func service(ofTag key: String) -> String? {
-        guard key.utf8.starts(with: self.offeredPrefix.utf8) || key.utf8.starts(with: self.offlinePrefix.utf8) else { return nil }
-        let name = String(decoding: key.utf8.dropFirst(self.offeredPrefix.utf8.count), as: UTF8.self)
-        return ServiceName.reasonToRefuse(name) == nil ? name.lowercased() : nil
-    }
-
-    /// Nil unless the tag describes an instance.
-    package init?(node: String, host: String?, key: String, value: String) {
-        let words = value.unicodeScalars.split(separator: " ", maxSplits: 2).map { String($0) }
-        guard let service = Self.service(ofTag: key), let port = words.first.flatMap(ServiceName.port) else { return nil }
-        self.init(service: service, node: node, host: host, port: port)
-        if key.utf8.starts(with: Self.offeredPrefix.utf8) {
-            guard words.count == 1 else { return nil }
-        } else {
-            guard words.count > 1, [.starting, .failing, .draining].contains(Health(rawValue: words[1])) else { return nil }
-            (self.health, self.output) = (Health(rawValue: words[1]), words.count > 2 ? words[2] : "")
-        }
-    }
 }

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// The settings that one check may have for itself.
+
+extension ServiceRegistration.Check {
+    static let options = ["interval", "timeout", "grace", "failures", "successes", "warn"]
+    private static let times: ClosedRange<UInt32> = 50...3_600_000
+    private static let counts = 1...100
+
+    /// Options come before the target. They may also follow it, unless it is a command.
+    init(text: String) throws(ValueProblem) {
+        func isOption(_ word: Substring) -> Bool { word.first { !$0.isLetter } == "=" && !word.contains(":") }
+        var words = text.split(whereSeparator: \.isWhitespace)[...]
+        var given: [Substring] = []
+        while words.count > 1, words.first.map(isOption) == true { given.append(words.removeFirst()) }
+        let isCommand = words.first?.lowercased().hasPrefix("exec:") == true
+        while !isCommand, words.count > 1, words.last.map(isOption) == true { given.append(words.removeLast()) }
+        self.init(
+            try ServiceCheck.target(String(text[(words.first?.startIndex ?? text.endIndex)..<(words.last?.endIndex ?? text.endIndex)]))
+        )
+        let known = Self.options.filter { target.kind == "ttl" ? $0 == "grace" : target.kind != "tcp" || $0 != "warn" }
+        var unused = Set(known)
+        for option in given {
+            let (key, value) = try ServiceName.entry(String(option), form: "OPTION=VALUE")
+            switch unused.remove(key.lowercased()) {
+            case "interval": intervalMilliseconds = try Self.milliseconds(value, Self.times)
+            case "timeout": timeoutMilliseconds = try Self.milliseconds(value, Self.times)
+            case "grace": graceMilliseconds = try Self.milliseconds(value, 0...Self.times.upperBound)
+            case "failures": failures = try Self.number(value, Self.counts)
+            case "successes": successes = try Self.number(value, Self.counts)
+            case "warn": warningStatus = try Self.number(value, isCommand ? 1...255 : 200...599)
+            default:
+                let expected = "the options of \(target.kind) checks, each once (\(known.joined(separator: ", ")))"
+                throw ValueProblem(code: .wrongType, expected: expected, found: String(option).quotedForError)
+            }
+        }
+    }
+
+    static func milliseconds(_ text: String, _ range: ClosedRange<UInt32>) throws(ValueProblem) -> UInt32 {
+        let type = ConfigurationValueType.duration(
+            .milliseconds(range.lowerBound) ... .milliseconds(range.upperBound),
+            bareMilliseconds: false
+        )
+        guard case .duration(let time) = try type.value(of: text) else {
+            throw ValueProblem(code: .wrongType, expected: type.expectation, found: text.quotedForError)
+        }
+        return UInt32(clamping: Quantity.microseconds(time) / 1_000)
+    }
+
+    private static func number(_ text: String, _ range: ClosedRange<Int>) throws(ValueProblem) -> Int {
+        if let number = Quantity.integer(text), range.contains(number) { return number }
+        throw ValueProblem(
+            code: .outOfRange,
+            expected: "a number from \(range.lowerBound) to \(range.upperBound)",
+            found: text.quotedForError
+        )
+    }
+
+    /// The text for a file's `{ Check = …, Interval = … }`.
+    static func text(of block: ConfigurationBlock) throws(ValueProblem) -> String {
+        let given = block.statements.filter { $0.key.foldedName != "check" }
+        guard let target = block.value(spelledLike: "Check")?.text, given.count == block.statements.count - 1 else {
+            throw ValueProblem(code: .wrongType, expected: "one Check = \"…\" in the block", found: "none or several")
+        }
+        return given.map { "\($0.key.foldedName)=\(($0.value.text ?? "").filter { !$0.isWhitespace }) " }.joined() + target
+    }
+
+    /// For a check that was not read from the configuration.
+    package var reasonToRefuseFromClient: String? {
+        if case .exec = target { return "only the node's configuration can have a command as a check" }
+        if case .http(let host, _, let path, _) = target,
+            !path.hasPrefix("/") || !(host + path).utf8.allSatisfy({ (0x21...0x7E).contains($0) })
+        {
+            return "expected a URL of ASCII characters without spaces"
+        }
+        guard [intervalMilliseconds, timeoutMilliseconds].compactMap({ $0 }).allSatisfy({ Self.times.contains($0) }) else {
+            return "a check's interval and timeout must be from 50ms to 1h"
+        }
+        return [failures, successes].compactMap { $0 }.allSatisfy { Self.counts.contains($0) } ? nil : "a threshold must be from 1 to 100"
+    }
+}
+
+extension NodeConfiguration.Services {
+    /// These settings, with the check's own in place of the defaults.
+    package func applying(_ check: ServiceRegistration.Check) -> Self {
+        var settings = self
+        settings.interval = check.intervalMilliseconds.map { .milliseconds($0) } ?? interval
+        settings.timeout = check.timeoutMilliseconds.map { .milliseconds($0) } ?? timeout
+        (settings.failures, settings.successes) = (check.failures ?? failures, check.successes ?? successes)
+        return settings
+    }
+}

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer services add, remove, drain, resume and report
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeAgent
+internal import GoferBrokeConfiguration
+
+extension ServicesCommand {
+    struct Add: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add",
+            abstract: "Adds service instances to a node, or replaces those with the same ids.",
+            discussion: """
+                A name is a DNS label: at most 56 letters, digits and inner hyphens. Checks other than --ttl come only from \
+                the node's configuration.
+
+                Examples:
+
+                  gofer services add web=8000 api=9000
+                  gofer services add web=10.0.3.7:8000 --id web-2 --tag canary
+                  gofer services add worker=7000 --ttl 30s
+                """
+        )
+
+        @Argument(help: ArgumentHelp("The instances to add, as NAME=PORT or NAME=HOST:PORT.", valueName: "name=port")) var services:
+            [String]
+        @Option(help: "Tells the instances of a service on one node apart (default: the service's name).") var id: [String] = []
+        @Option(help: "A tag of the instance. Can be repeated.") var tag: [String] = []
+        @Option(help: ArgumentHelp("Metadata of the instance. Can be repeated.", valueName: "key=value")) var meta: [String] = []
+        @Option(help: ArgumentHelp("Its share of requests (default: 1).", valueName: "n")) var weight: [String] = []
+        @Option(help: ArgumentHelp("Offers it only for this long after each gofer services report.", valueName: "time")) var ttl: [String] =
+            []
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let given = [("id=", self.id), ("tag=", self.tag), ("meta.", self.meta), ("weight=", self.weight)]
+            let options = ServiceRegistration.text(ofOptions: given.flatMap { key, values in values.map { key + $0 } })
+            var instances: [ServiceRegistration]
+            do throws(ConfigurationError) {
+                instances = try ServiceRegistration.parse(self.services.map { $0 + options })
+                for time in self.ttl where !instances.isEmpty { instances[0].checks += try ServiceCheck.parse("ttl:" + time) }
+            } catch {
+                throw CommandFailure.usage(error.cause)
+            }
+            guard !instances.isEmpty else { throw CommandFailure.usage("expected NAME=PORT, such as web=8000") }
+            guard instances.count == 1 || (options.isEmpty && self.ttl.isEmpty) else {
+                throw CommandFailure.usage("--id, --tag, --meta, --weight and --ttl describe one instance; add the others separately")
+            }
+            var request = ServiceRequest(op: .add, ports: Dictionary(instances.map { ($0.id, $0.port) }) { $1 })
+            if !instances.allSatisfy(\.isSimple) { (request.op, request.ports, request.instances) = (.register, [:], instances) }
+            try ServicesCommand.change(request, through: self.client)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "remove",
+            abstract: "Removes services from a node.",
+            discussion: """
+                If the node lacks one of them, nothing is changed and the exit status is 2. A service of the node's configuration \
+                returns at the next start.
+
+                Examples:
+
+                  gofer services remove web
+                """
+        )
+
+        @Argument(help: ArgumentHelp("The services or ids to remove.", valueName: "name")) var names: [String]
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            try ServicesCommand.change(ServiceRequest(op: .remove, names: self.names), through: self.client)
+        }
+    }
+
+    struct Drain: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "drain",
+            abstract: "Stops offering a node's services, without stopping them.",
+            discussion: """
+                It returns when the DNS server of every member has the change, or after 3 s with a note. Proxies keep sending \
+                requests until their next lookup, so wait for that before you stop the server. A drain of the whole node also \
+                covers instances that are added later.
+
+                Examples:
+
+                  gofer services drain web --node web-1
+                  gofer services drain --node web-1
+                """
+        )
+
+        @Argument(help: ArgumentHelp("The services or ids to drain (default: all of the node).", valueName: "name")) var names: [String] =
+            []
+        @Option(help: ArgumentHelp("Change this member instead, which must embed the library.", valueName: "name")) var member: String?
+        @Flag(help: "Exit with status 75 if a DNS server has not confirmed.") var strict = false
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            let answer = try ServicesCommand.change(ServiceRequest(op: .drain, names: self.names), of: self.member, through: self.client)
+            if self.strict, answer.notes?.contains(where: { $0.hasPrefix(ServiceRequest.unconfirmedNote) }) == true {
+                throw CommandFailure(.temporary, .timedOut, "the drain is in force, but not every DNS server has confirmed it")
+            }
+        }
+    }
+
+    struct Resume: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "resume",
+            abstract: "Offers drained services again, once their checks pass.",
+            discussion: """
+                It waits up to 5 s for the checks. The exit status is 75 if a service is not healthy by then; it stays resumed, \
+                and the command can be repeated.
+
+                Examples:
+
+                  gofer services resume web --node web-1
+                """
+        )
+
+        @Argument(help: ArgumentHelp("The services or ids to resume (default: all of the node).", valueName: "name")) var names: [String] =
+            []
+        @Option(help: ArgumentHelp("Change this member instead, which must embed the library.", valueName: "name")) var member: String?
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            try ServicesCommand.change(ServiceRequest(op: .resume, names: self.names), of: self.member, through: self.client)
+        }
+    }
+
+    struct Report: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "report",
+            abstract: "Reports the health of an instance that has a TTL check, and renews the TTL.",
+            discussion: """
+                The exit status is 2 if the node has no such instance or check.
+
+                Examples:
+
+                  gofer services report worker
+                  gofer services report worker failing --output "queue is full"
+                """
+        )
+        private static let states = ["healthy", "warning", "starting", "failing"]
+
+        @Argument(help: "The instance's id, which by default is the name of its service.") var id: String
+        @Argument(help: "healthy, warning, starting or failing.", completion: .list(Self.states)) var health = "healthy"
+        @Option(help: ArgumentHelp("The cause, which all members can read.", valueName: "text")) var output: String?
+        @Option(help: ArgumentHelp("One of several TTL checks: ttl, ttl-2 and so on (default: all).", valueName: "id")) var check: String?
+        @OptionGroup var client: ClientOptions
+
+        func run() throws {
+            guard Self.states.contains(self.health.lowercased()) else {
+                throw CommandFailure.usage("expected healthy, warning, starting or failing, found \(self.health.quoted)")
+            }
+            var request = ServiceRequest(op: .report, names: [self.id])
+            request.report = ServiceRequest.Report(health: self.health.lowercased(), check: self.check, output: self.output ?? "")
+            try ServicesCommand.change(request, through: self.client)
+        }
+    }
+
+    @discardableResult
+    private static func change(_ request: ServiceRequest, of member: String? = nil, through client: ClientOptions) throws -> ServiceAnswer {
+        // An unset shell variable must not drain the whole node.
+        guard !request.names.contains(""), member != "" else { throw CommandFailure.usage("expected a name, found an empty value") }
+        let answer = try member.map { try self.askApplication($0, request, through: client) } ?? self.askNode(request, through: client)
+        try self.print(answer, for: client)
+        // A rolling restart must not go on to the next machine.
+        if request.op == .resume, let instance = answer.services.first(where: { !ServiceInstance.Health(rawValue: $0.health).isOffered }) {
+            throw CommandFailure(.temporary, .timedOut, "\(instance.service.quoted) is resumed, but is still \(instance.health.shown())")
+        }
+        return answer
+    }
+
+    private static func askNode(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
+        do {
+            return try self.ask(request, through: client)
+        } catch let error as CommandFailure {
+            switch (error.failure.code, request.op) {
+            case (.noHandler, .drain), (.noHandler, .resume): return try self.askApplication(nil, request, through: client)
+            case (.notFound, .drain), (.notFound, .resume), (.notFound, .remove):
+                // Release 0.3 expects names in lower case.
+                let names = request.names.map { $0.lowercased() }
+                guard names != request.names else { throw error }
+                return try self.ask(ServiceRequest(op: request.op, names: names), through: client)
+            case (.badRequest, .register) where error.failure.message.hasSuffix("not valid JSON"),
+                (.badRequest, .report) where error.failure.message.hasSuffix("not valid JSON"):
+                throw NodeSession.oldRelease(try client.session().node, lacks: "instances with options", code: .badRequest)
+            default: throw error
+            }
+        }
+    }
+
+    /// Drains or resumes through the topic that the library serves. Nil means the node that the client is connected to.
+    private static func askApplication(_ member: String?, _ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer
+    {
+        var message = ClientRequestMessage(.request)
+        let session = try client.session(forCall: &message)
+        guard member != session.node else { return try self.askNode(request, through: client) }
+        let member = member ?? session.node
+        (message.name, message.node) = (ServiceInstance.drainTopic, member)
+        for text in request.names.isEmpty ? ["\(request.op)"] : request.names.map({ "\(request.op) \($0)" }) {
+            message.payload = ClientPayload(Array(text.utf8))
+            do {
+                _ = try session.ask(message, ReplyAnswer.self)
+            } catch {
+                switch error.failure.code {
+                case .noHandler:
+                    let advice = "it is an older release; run the command on that node, or change its tag service.NAME with gofer tags"
+                    throw CommandFailure(.failed, .noHandler, "node \(member.quoted) does not manage services by request: \(advice)")
+                case .handlerFailed:
+                    let cause = "it has no such instance, or it is a gofer node, which only its own clients can change (use --node)"
+                    throw CommandFailure(.failed, .handlerFailed, "node \(member.quoted) refused \(text.quoted): \(cause)")
+                default: throw error
+                }
+            }
+        }
+        var wait = ServiceRequest(op: request.op == .drain ? .awaitDrain : .awaitResume, names: request.names)
+        wait.member = member
+        let note = request.op == .drain ? ServiceRequest.unconfirmedNote + "all" : "the instances are resumed, but may not be healthy yet"
+        return (try? self.ask(wait, through: client)) ?? ServiceAnswer(notes: [note + "; to wait, use --member on a gofer node"])
+    }
+}
