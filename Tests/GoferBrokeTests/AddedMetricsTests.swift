@@ -33,19 +33,6 @@ import Testing
         #expect(self.text == "")
     }
 
-    @Test func theBoundOmitsTheZerosOfServicesFirst() {
-        let members = (0..<300).map { number in
-            var member = Member(name: "n\(number)", generation: 1)
-            member.tags = ["offline.s\(number)": "80 failing"]
-            return member
-        }
-        let text = self.added.text(after: [], including: [MetricFamily(servicesOf: members)])
-        let lines = String(decoding: text, as: UTF8.self).split(separator: "\n")
-        #expect(lines.count == 2 + AddedMetrics.seriesCountMax)
-        #expect(lines.count { $0.hasPrefix(#"goferbroke_service_instances{health="healthy""#) && $0.hasSuffix(" 0") } == 300)
-        #expect(lines.count { $0.hasPrefix(#"goferbroke_service_instances{health="failing""#) && $0.hasSuffix(" 1") } == 300)
-    }
-
     @Test func theNumberOfSeriesIsBounded() {
         self.add("many", .gauge, (0..<2_000).map { .init(1, labels: ["number": "\($0)"]) })
         #expect(self.text.split(separator: "\n").count == 2 + AddedMetrics.seriesCountMax)

@@ -196,7 +196,8 @@ static gb_err read_all(gb_node *node, gb_readings *r)
     }
     qsort(r->loop.peers, r->loop.peer_count, sizeof *r->loop.peers, compare_peers);
     read_published(node, r);
-    return read_problems(node, r);
+    gb_err err = gb_node_list_instances(node, (gb_slice){0}, gb_count_instance, &r->instances);
+    return err == GB_OK && r->instances.err == GB_OK ? read_problems(node, r) : GB_ENOMEM;
 }
 
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
@@ -210,6 +211,7 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
         return GB_ENOMEM;
     }
     gb_buf_init(&r->problems, node->allocator, GB_MIB);
+    gb_buf_init(&r->instances, node->allocator, GB_MIB);
     gb_err err = read_all(node, r);
     if (err == GB_OK) {
         if (host != NULL) {
@@ -227,6 +229,7 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
         err = text.size > capacity ? GB_ETOOBIG : GB_OK;
     }
     gb_buf_deinit(&r->problems);
+    gb_buf_deinit(&r->instances);
     gb_free(node->allocator, r);
     return err;
 }

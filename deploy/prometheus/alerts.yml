@@ -43,7 +43,7 @@ groups:
 
       # With `max`, one node that is cut off does not raise it. A service whose last instance was removed or has left has no series.
       - alert: GoferBrokeServiceDown
-        expr: max by (job, cluster, service) (goferbroke_service_instances{job="goferbroke", health="healthy"}) == 0
+        expr: max by (job, cluster, service) (goferbroke_service_instances{job="goferbroke", health=~"healthy|warning"}) == 0
         for: 1m
         labels:
           severity: critical

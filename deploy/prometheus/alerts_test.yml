@@ -245,6 +245,10 @@ tests:
         values: 0 0 0
       - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="b", service="db", health="healthy"}
         values: 1 1 1
+      - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="a", service="mail", health="healthy"}
+        values: 0 0 0
+      - series: goferbroke_service_instances{job="goferbroke", cluster="shop", instance="a", service="mail", health="warning"}
+        values: 1 1 1
     alert_rule_test:
       - {alertname: GoferBrokeServiceDown, eval_time: 1m}
       - alertname: GoferBrokeServiceDown

@@ -42,8 +42,8 @@ extension NodeHandle {
             is_serving: isServing,
             handlers_running: UInt32(clamping: runningHandlerCount)
         )
-        // Enough for the most links with the longest names, because a second call could wait again.
-        var capacity = 128 << 10
+        // Enough for the most links and services with the longest names, because a second call could wait again.
+        var capacity = 256 << 10
         return try self.withNode(operation) { node throws(GoferBrokeError) in
             while true {
                 let buffer = UnsafeMutablePointer<CChar>.allocate(capacity: capacity)

@@ -38,8 +38,7 @@ extension GossipNode {
             }
             return self.metrics.added.text(after: [], including: down)
         }
-        // `members` would wait for the failure detector, and a scrape must also work while that hangs.
-        return own + self.metrics.added.text(after: own, including: [MetricFamily(servicesOf: self.handle.membersWithTags())])
+        return own + self.metrics.added.text(after: own)
     }
 
     /// Whether `host` stands only for loopback addresses. It resolves a name, so it may block.

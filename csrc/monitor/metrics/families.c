@@ -353,6 +353,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
     }
     expose_calls(text, &r->loop.counts, &r->loop.handlers);
     expose_shared(text, &r->loop.shared);
+    gb_expose_instances(text, &r->instances);
     if (r->has_storage) {
         expose_storage(text, r);
     }

@@ -12,6 +12,7 @@
 #include "monitor/metrics/disk.h"
 #include "monitor/metrics/exposition.h"
 #include "monitor/metrics/health.h"
+#include "monitor/metrics/instances.h"
 
 typedef struct gb_peer_reading {
     gb_link_health health;
@@ -36,7 +37,8 @@ typedef struct gb_readings {
     bool is_responsive;
     bool is_serving;
     bool has_storage;
-    gb_buf problems; /* filled by gb_readings_count_problem */
+    gb_buf problems;  /* filled by gb_readings_count_problem */
+    gb_buf instances; /* filled by gb_count_instance */
     gb_engine_stats stats;
     gb_network_status network;
     gb_security_status security;

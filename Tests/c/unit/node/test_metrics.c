@@ -84,6 +84,44 @@ GB_TEST(metrics, buckets_are_cumulative)
                                 "x_bucket{le=\"+Inf\"} 3\nx_sum 62.5\nx_count 3\n"));
 }
 
+/* Each service has two instances in this state. */
+static const char *full_instance_series(gb_test *t, int service_count, uint8_t health)
+{
+    gb_buf counts;
+    gb_buf_init(&counts, t->allocator, GB_MIB);
+    bool wants_more = true;
+    for (int i = 0; wants_more && i < 2 * service_count; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "s%d", i / 2);
+        wants_more =
+            gb_count_instance(&counts, &(gb_instance){.service = S(name), .health = health});
+    }
+    expect_ok(counts.err);
+    static char out[128 * 1024];
+    gb_exposition text = {.out = out, .capacity = sizeof out - 1, .prefix = "goferbroke_"};
+    gb_expose_instances(&text, &counts);
+    gb_buf_deinit(&counts);
+    out[text.size] = '\0';
+    size_t lines = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        lines += out[i] == '\n';
+    }
+    expect_uint(lines, 2 + 1024);
+    return out;
+}
+
+GB_TEST(metrics, the_bound_omits_the_zeros_of_services_first)
+{
+    const char *text = full_instance_series(t, 300, GB_HEALTH_FAILING);
+    expect_series(text, "service_instances{health=\"healthy\",service=\"s299\"}", 0);
+    expect_series(text, "service_instances{health=\"failing\",service=\"s299\"}", 2);
+    text = full_instance_series(t, 20000, GB_HEALTH_HEALTHY);
+    expect_series(text, "service_instances{health=\"healthy\",service=\"s1023\"}", 2);
+    text = full_instance_series(t, 600, GB_HEALTH_WARNING);
+    expect_series(text, "service_instances{health=\"warning\",service=\"s511\"}", 2);
+    expect_null(strstr(text, "s512"));
+}
+
 GB_TEST(metrics, a_small_buffer_learns_the_size)
 {
     kit k;
