@@ -162,6 +162,7 @@ void goferbrokeVisitRecord(uintptr_t visitor, gb_record *record);
 void goferbrokeVisitMember(uintptr_t visitor, gb_member *member);
 void goferbrokeVisitProblem(uintptr_t visitor, gb_problem *problem);
 void goferbrokeVisitShared(uintptr_t visitor, gb_shared_value *value);
+void goferbrokeVisitInstance(uintptr_t visitor, gb_instance *instance);
 
 static inline bool bridge_visit_record(void *visitor, const gb_record *record)
 {
@@ -185,6 +186,20 @@ static inline bool bridge_visit_shared(void *visitor, const gb_shared_value *val
 {
     goferbrokeVisitShared(*(uintptr_t *)visitor, (gb_shared_value *)value);
     return true;
+}
+
+static inline bool bridge_visit_instance(void *visitor, const gb_instance *instance)
+{
+    goferbrokeVisitInstance(*(uintptr_t *)visitor, (gb_instance *)instance);
+    return true;
+}
+
+static inline gb_err bridge_instances(gb_node *node, _GoString_ service, bool is_pick,
+                                      uintptr_t visitor)
+{
+    gb_slice name = bridge_slice(service);
+    return is_pick ? gb_node_pick_instance(node, name, bridge_visit_instance, &visitor)
+                   : gb_node_list_instances(node, name, bridge_visit_instance, &visitor);
 }
 
 static inline bool bridge_list_shared(gb_node *node, _GoString_ group, uintptr_t visitor)

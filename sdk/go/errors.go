@@ -24,10 +24,10 @@ const (
 	ErrGroup         Code = C.GB_EGROUP                // a key group is empty, too long or reserved
 	ErrKeySize       Code = C.GB_EKEY_SIZE             // a key is too long
 	ErrValueSize     Code = C.GB_EVALUE_SIZE           // a value or payload is too large
-	ErrTooManyKeys   Code = C.GB_EKEYS                 // a limit of keys, tags or shared values is reached
+	ErrTooManyKeys   Code = C.GB_EKEYS                 // a limit of keys, tags, instances or shared values is reached
 	ErrType          Code = C.GB_ETYPE                 // the value has another or an unsupported type
-	ErrNotFound      Code = C.GB_ENOTFOUND             // there is no such key or tag
-	ErrNotSynced     Code = C.GB_EAGAIN                // shared values may be missing, because the node is not synced yet
+	ErrNotFound      Code = C.GB_ENOTFOUND             // there is no such key, tag or instance
+	ErrNotSynced     Code = C.GB_EAGAIN                // shared values or instances may be missing, because the node is not synced yet
 	ErrFull          Code = C.GB_EFULL                 // a queue is full; try again later
 	ErrTimeout       Code = C.GB_ETIMEDOUT             // no answer in time; the handler may have run
 	ErrUnknownMember Code = C.GB_EUNKNOWN_NODE         // there is no such member

@@ -69,7 +69,8 @@ type Node struct {
 	listeners   map[*queue[Event]]struct{}
 	watchers    map[*watcher]struct{}
 
-	sharedWatchers map[*sharedWatcher]struct{}
+	sharedWatchers  map[*sharedWatcher]struct{}
+	serviceWatchers map[serviceWatcher]struct{}
 }
 
 // Start opens a node and begins to join its cluster. It does not wait for that; see WaitSynced.
@@ -104,7 +105,8 @@ func Start(config Config) (*Node, error) {
 		listeners:    map[*queue[Event]]struct{}{},
 		watchers:     map[*watcher]struct{}{},
 
-		sharedWatchers: map[*sharedWatcher]struct{}{},
+		sharedWatchers:  map[*sharedWatcher]struct{}{},
+		serviceWatchers: map[serviceWatcher]struct{}{},
 	}
 	n.life, n.endLife = context.WithCancel(context.Background())
 	n.problemReports = reportProblems(config.OnProblem)

@@ -60,6 +60,8 @@ func (n *Node) dispatch(e *C.gb_event) {
 		n.dispatchDelta(e)
 	case C.GB_EVENT_SHARED:
 		n.dispatchShared(e)
+	case C.GB_EVENT_SERVICE:
+		n.wakeServiceWatchers(goString(e.text))
 	case C.GB_EVENT_CALL:
 		n.dispatchRequest(e)
 	case C.GB_EVENT_CALL_CANCELLED:
@@ -95,5 +97,6 @@ func (n *Node) applyEvent(event Event) {
 		n.end(event.Err, closedError("leave"))
 	case EventLagged:
 		n.resetWatchers()
+		n.wakeServiceWatchers("")
 	}
 }

@@ -26,3 +26,8 @@ func goferbrokeVisitShared(visitor C.uintptr_t, value *C.gb_shared_value) {
 func goferbrokeVisitProblem(visitor C.uintptr_t, problem *C.gb_problem) {
 	cgo.Handle(visitor).Value().(func(*C.gb_problem))(problem)
 }
+
+//export goferbrokeVisitInstance
+func goferbrokeVisitInstance(visitor C.uintptr_t, instance *C.gb_instance) {
+	cgo.Handle(visitor).Value().(func(*C.gb_instance))(instance)
+}

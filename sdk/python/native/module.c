@@ -79,6 +79,7 @@ PyMODINIT_FUNC PyInit__native(void)
     PyObject *type = module == NULL ? NULL : PyType_FromSpec(&handle_spec);
     if (type == NULL || !add_methods(type, value_methods) || !add_methods(type, call_methods) ||
         !add_methods(type, monitoring_methods) || !add_methods(type, shared_methods) ||
+        !add_methods(type, service_methods) ||
         PyModule_AddFunctions(module, placement_functions) != 0 ||
         PyModule_AddObjectRef(module, "Handle", type) != 0 ||
         PyModule_AddStringConstant(module, "VERSION", gb_version_string()) != 0) {

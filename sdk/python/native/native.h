@@ -56,6 +56,6 @@ PyObject *to_shared_key(const gb_event *event);
 
 /* The methods of Handle, by file, and the functions of placement.c. */
 extern PyMethodDef handle_methods[], value_methods[], call_methods[], monitoring_methods[];
-extern PyMethodDef shared_methods[], placement_functions[];
+extern PyMethodDef shared_methods[], service_methods[], placement_functions[];
 
 #endif

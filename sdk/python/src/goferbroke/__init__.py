@@ -25,6 +25,7 @@ from ._errors import (
     UnknownMemberError,
     WrongTypeError,
 )
+from ._instances import Check, Health, Instance, ServiceDefinition
 from ._monitoring import METRICS_CONTENT_TYPE, Problem, Severity, Statistics
 from ._types import (
     TLS,
@@ -64,6 +65,7 @@ else:
     from ._asyncio import AsyncNode
     from ._base import BaseNode
     from ._blocking import Node
+    from ._catalog import ServiceWatch
     from ._placement import ShardTable
     from ._shared import SharedWatch
 
@@ -74,11 +76,14 @@ __all__ = [
     "BaseNode",
     "CallError",
     "Change",
+    "Check",
     "ClosedError",
     "Entry",
     "Error",
     "HandlerError",
+    "Health",
     "IncompleteError",
+    "Instance",
     "InvalidArgumentError",
     "Lagged",
     "LimitError",
@@ -97,6 +102,8 @@ __all__ = [
     "Report",
     "Request",
     "SecurityError",
+    "ServiceDefinition",
+    "ServiceWatch",
     "Severity",
     "ShardTable",
     "SharedChange",

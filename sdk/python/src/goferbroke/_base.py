@@ -11,9 +11,11 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from ._calls import Calls
+from ._catalog import ServiceBuffer, ServiceWatch, definition_fields, health_number, instance_of, name_or_all
 from ._closing import Closer, Steps
-from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, UnknownMemberError, error_for
+from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
 from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
+from ._instances import Health, Instance, ServiceDefinition
 from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, shared_watch_bit, watch_bit
 from ._placement import ShardTable
@@ -22,7 +24,7 @@ from ._serving import Server
 from ._shared import RawShared, SharedBuffer, SharedWatch, list_shared, name_bytes, not_synced
 from ._threads import interruptibly, start_handle
 from ._types import TLS, Change, Entry, Lagged, Member, MemberChange, MemberEvent, Path, SharedEntry, Status, UserEvent
-from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ttl_ms
+from ._values import Payload, Value, ValueType, decode, encode, pairs_of, ticks, ttl_ms
 from ._waiting import Buffer, Outcome, Stream
 
 T = TypeVar("T")
@@ -80,8 +82,8 @@ class BaseNode:
         self._lock = threading.RLock()
         self._stop_error: Error | None = None
         # By event kind; each buffer has its watch bits. Only its stream keeps a buffer alive.
-        self._buffers: dict[int, dict[weakref.ref[Buffer[Any] | SharedBuffer], int]] = {
-            kind: {} for kind in (Kind.DELTA, Kind.SHARED, Kind.MEMBER, Kind.USER)
+        self._buffers: dict[int, dict[weakref.ref[Buffer[Any] | SharedBuffer | ServiceBuffer], int]] = {
+            kind: {} for kind in (Kind.DELTA, Kind.SHARED, Kind.SERVICE, Kind.MEMBER, Kind.USER)
         }
         self._joined: Outcome[None] = Outcome("the node has not joined a cluster yet")
         self._left: Outcome[bool] = Outcome("the node has not left yet")
@@ -203,6 +205,57 @@ class BaseNode:
             raise not_synced("list shared values")
         return [shared.entry() for shared in sorted(found)]
 
+    # Services
+
+    def announce(self, definition: ServiceDefinition) -> None:
+        """Adds an instance to this node, or atomically replaces the one with the same id. It lasts until withdraw() or the node's end.
+
+        If the address and port stay the same, so do the states of its checks. Announcing never ends a drain.
+        InvalidArgumentError names the field or its limit. Beyond 1,000 instances it raises LimitError.
+        """
+        self._handle.announce(*definition_fields(definition))
+
+    def withdraw(self, id: str) -> None:
+        """Removes an instance of this node. Raises NotFoundError."""
+        self._handle.withdraw(id)
+
+    def report_health(self, id: str, health: Health | str = Health.HEALTHY, output: str = "", *, check: str | None = None) -> None:
+        """Reports an instance of this node, or one of its checks, as healthy, warning, starting or failing, and renews its TTL.
+
+        Only a change of state causes gossip. All members can read the first 200 bytes of `output`. Raises NotFoundError.
+        """
+        self._handle.report_health(id, check or "", health_number(health), output)
+
+    def drain_services(self, name: str | None = None) -> None:
+        """Stops offering a service or an instance of this node, or all of them, including later ones. Raises NotFoundError."""
+        self._handle.drain_services(name_or_all(name), True)
+
+    def resume_services(self, name: str | None = None) -> None:
+        """Undoes drain_services()."""
+        self._handle.drain_services(name_or_all(name), False)
+
+    def announce_restart(self, grace: float = 10) -> None:
+        """For a node whose instances outlive its process; call it just before closing.
+
+        The members keep each instance as it is for `grace` seconds, at most 300, or until a new process with this name announces it.
+        """
+        self._handle.announce_restart(ticks("grace", grace, 1000, 300))
+
+    def instances(self, service: str | None = None) -> list[Instance]:
+        """Lists instances in any state, by service, member and id. Some may be missing until the node is synced."""
+        return list(map(instance_of, self._handle.instances(name_or_all(service), False)))
+
+    def pick(self, service: str) -> Instance:
+        """Returns an offered instance, chosen at random by weight, from this node's zone if that has one.
+
+        Raises NotFoundError if there is none, or NotSyncedError if the node cannot know that yet.
+        """
+        try:
+            return instance_of(self._handle.instances(service, True)[0])
+        except (NotFoundError, NotSyncedError) as error:
+            cause = "the node is not synced yet; see wait_synced()" if error.code == EAGAIN else "the service has no healthy instance"
+            raise error_for(error.code, cause, about=f"pick an instance of {service!r}") from None
+
     # Members
 
     def members(self) -> list[Member]:
@@ -280,6 +333,11 @@ class BaseNode:
         source = SharedBuffer(self._handle, group, key, buffer)
         return SharedWatch(source, self._subscribe(Kind.SHARED, source, shared_watch_bit()), self._check_blocking)
 
+    def watch_service(self, service: str | None = None) -> ServiceWatch:
+        """Streams the result of instances() now, and again after each change. A slow reader skips to the newest list."""
+        source = ServiceBuffer(self._handle, service)
+        return ServiceWatch(source, self._subscribe(Kind.SERVICE, source, 0), self._check_blocking)
+
     def member_events(self, *, buffer: int = 1024) -> Stream[MemberEvent]:
         """Streams later changes of members. To miss nothing, call this first and then members()."""
         return self._stream(Kind.MEMBER, Buffer(buffer, lambda _: True))
@@ -296,7 +354,7 @@ class BaseNode:
     def _stream(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
         return Stream(buffer, self._subscribe(kind, buffer, bits), self._check_blocking)
 
-    def _subscribe(self, kind: Kind, buffer: Buffer[Any] | SharedBuffer, bits: int) -> Callable[[], None]:
+    def _subscribe(self, kind: Kind, buffer: Buffer[Any] | SharedBuffer | ServiceBuffer, bits: int) -> Callable[[], None]:
         """Returns the function that ends the subscription."""
         reference = weakref.ref(buffer)
 
@@ -357,6 +415,8 @@ class BaseNode:
                 self._on_delta(event)
             case Kind.SHARED:
                 self._publish(Kind.SHARED, event.shared)
+            case Kind.SERVICE:
+                self._publish(Kind.SERVICE, event.text)
             case Kind.ANSWER | Kind.CALL_DONE:
                 self._calls.on_event(event)
             case Kind.CALL:

@@ -56,7 +56,7 @@ class RejectedError(ClosedError):
 
 
 class NotFoundError(Error, LookupError):
-    """There is no such key."""
+    """There is no such key or service instance."""
 
 
 class UnknownMemberError(NotFoundError):
@@ -64,7 +64,7 @@ class UnknownMemberError(NotFoundError):
 
 
 class NotSyncedError(Error):
-    """The node has not joined or is not synced yet, so it cannot tell which shared values are set. See wait_synced()."""
+    """The node has not joined or is not synced yet, so it cannot tell which shared values or instances exist. See wait_synced()."""
 
 
 class LimitError(Error):

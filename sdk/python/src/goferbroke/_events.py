@@ -31,6 +31,7 @@ class Kind(enum.IntEnum):
     ANSWER = 53
     CALL_DONE = 54
     SHARED = 65
+    SERVICE = 67
     PROBLEM = 70
 
 
