@@ -35,7 +35,7 @@ install_python_package() {
 
 # The Go driver is the one program of the gate that compiles the module's copy of the core. -O0 halves the time for that.
 build_drivers() {
-    gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/conformance/drivers/c/driver.c \
+    gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/conformance/drivers/c/*.c \
         -L "$LD_LIBRARY_PATH" -lgoferbroke -o "$sdk_scratch/c-driver" &&
         GOFLAGS='' CGO_CFLAGS=-O0 go_in Tests/conformance/drivers/go build -race -buildvcs=false -o "$sdk_scratch/go-driver"
 }

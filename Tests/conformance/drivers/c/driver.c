@@ -4,6 +4,9 @@
  * It has one thread and no timer, so an idle driver costs only what the library costs. */
 #include <goferbroke/goferbroke.h>
 
+#include "services.h"
+#include "words.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -13,11 +16,10 @@
 #include <unistd.h>
 
 #define LINE_SIZE_MAX ((size_t)4 << 20)
-#define WORDS_MAX 8
+#define WORDS_MAX 14
 #define OPEN_MAX 16
 #define LONG_TIMEOUT_US UINT64_C(30000000)
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
-#define TEXT(slice) (int)(slice).len, (const char *)(slice).base
 
 /* In the order of their numbers. */
 static const char *const types[] = {"string", "bytes",   "int",   "int8",   "int64",
@@ -39,44 +41,7 @@ static struct open_call {
     uint8_t kind;
 } open_calls[OPEN_MAX];
 
-static void require(bool condition, const char *failure)
-{
-    if (!condition) {
-        (void)fprintf(stderr, "%s\n", failure);
-        exit(1);
-    }
-}
-
-static bool is(gb_slice slice, const char *text)
-{
-    return slice.len == strlen(text) && (slice.len == 0 || !memcmp(slice.base, text, slice.len));
-}
-
 /* ---- Words ----------------------------------------------------------------------------------- */
-
-static uint64_t number(const char *word)
-{
-    return strtoull(word, NULL, 10);
-}
-
-/* Decodes in place, and appends a NUL. */
-static gb_slice from_hex(char *word)
-{
-    size_t size = strlen(word) / 2;
-    for (size_t i = 0; i < size; i++) {
-        char digits[] = {word[2 * i], word[2 * i + 1], 0};
-        word[i] = (char)strtoul(digits, NULL, 16);
-    }
-    word[size] = 0;
-    return gb_slice_make(word, size);
-}
-
-static void put_hex(gb_slice bytes)
-{
-    for (size_t i = 0; i < bytes.len; i++) {
-        printf("%02x", ((const unsigned char *)bytes.base)[i]);
-    }
-}
 
 static void end_with_hex(gb_slice bytes)
 {
@@ -620,6 +585,10 @@ static void on_line(char *line)
         gb_err_info info = {0};
         gb_err err = perform_shared(command, verb, word + 2, &info);
         finish_with(command, err, gb_slice_from_str(info.text));
+    } else if (strncmp(word[1], "service-", strlen("service-")) == 0) {
+        gb_err_info info = {0};
+        gb_err err = perform_service(node, command, verb, word + 2, &info);
+        finish_with(command, err, gb_slice_from_str(info.text));
     } else {
         finish(command, perform(command, verb, word + 2));
     }
@@ -661,8 +630,12 @@ static void on_event(const gb_event *event)
     case GB_EVENT_SHARED:
         on_shared(event);
         break;
+    case GB_EVENT_SERVICE:
+        report_instances(node);
+        break;
     case GB_EVENT_LAGGED:
         printf("* lagged\n");
+        report_instances(node);
         gb_node_members(node, report_records_of, NULL);
         break;
     case GB_EVENT_CALL:

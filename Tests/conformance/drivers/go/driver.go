@@ -308,7 +308,7 @@ func perform(verb string, word []string, item func(...any)) error {
 	case "metrics":
 		item("text", toHex(must(node.Metrics())))
 	default:
-		log.Fatalf("unknown verb %q", verb)
+		return performService(verb, word, item)
 	}
 	return nil
 }

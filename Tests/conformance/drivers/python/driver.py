@@ -85,6 +85,8 @@ def report(items):
                 say("* member", item.change.name.lower(), *member_words(item.member))
             case goferbroke.UserEvent():
                 say("* user", item.sender, item.topic, item.payload.hex())
+            case list():
+                say("* instances", *(f"{instance.id}={instance.health}" for instance in item))
             case goferbroke.SharedChange(value=None):
                 say("* shared-deleted", item.key)
             case goferbroke.SharedChange():
@@ -135,6 +137,48 @@ def call(node, words, timeout):
     return []
 
 
+def definition(service, port, id, address, weight, warning_weight, ttl, tags, metadata, check, check_ttl, grace):
+    return goferbroke.ServiceDefinition(
+        service, int(port), id=id or None, address=address or None, weight=int(weight), warning_weight=int(warning_weight) or None,
+        ttl=int(ttl) / 1000 or None, tags=tags.split(",") if tags else [],
+        metadata=dict(pair.split("=") for pair in metadata.split(",") if pair),
+        checks=[goferbroke.Check(check, ttl=int(check_ttl) / 1000 or None, grace=int(grace) / 1000)] if check else [],
+    )
+
+
+def instance_words(found):
+    return (
+        found.service, found.member, found.id, found.host_port, found.health, to_word(found.output), found.zone, found.weight,
+        found.warning_weight, *found.tags, *map("=".join, found.metadata.items()),
+        *(f"{check.id}:{check.health}:{round((check.ttl or 0) * 1000)}:{round(check.grace * 1000)}" for check in found.checks),
+    )
+
+
+def perform_service(node, words):
+    match words:
+        case ["service-announce", *fields]:
+            node.announce(definition(*fields))
+        case ["service-withdraw", id]:
+            node.withdraw(id)
+        case ["service-report", id, check, health, output]:
+            node.report_health(id, health, bytes.fromhex(output).decode(), check=check or None)
+        case ["service-drain", name]:
+            node.drain_services(name or None)
+        case ["service-resume", name]:
+            node.resume_services(name or None)
+        case ["service-restart", grace]:
+            node.announce_restart(int(grace) / 1000)
+        case ["service-list", service]:
+            return map(instance_words, node.instances(service or None))
+        case ["service-pick", service]:
+            return [instance_words(node.pick(service))]
+        case ["service-watch", service]:
+            spawn(report, node.watch_service(service))
+        case _:
+            raise ValueError(f"unknown command {words}")
+    return []
+
+
 def perform(node, words):
     """Returns the items of the answer."""
     match words:
@@ -165,6 +209,8 @@ def perform(node, words):
             spawn(report, node.watch_shared(group))
         case ["shared-flush"]:
             node.flush_shared()
+        case [verb, *_] if verb.startswith("service-"):
+            return perform_service(node, words)
         case ["members"]:
             return map(member_words, node.members())
         case ["tag", key, value]:

@@ -148,6 +148,8 @@ final class Driver: Sendable {
             }
         case "shared-flush":
             try await self.node.shared.sync()
+        case _ where verb.hasPrefix("service-"):
+            return try await self.node.catalog.perform(verb, word)
         case "members":
             return self.node.members.map(words(of:))
         case "tag":
