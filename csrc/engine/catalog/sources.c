@@ -22,7 +22,7 @@ typedef struct standing {
     bool is_elsewhere; /* its loopback addresses are useless here */
 } standing;
 
-typedef struct gb_source {
+typedef struct gb_catalog_source {
     gb_table by_id;
     gb_record *origin;
     uint64_t generation;
@@ -35,12 +35,12 @@ typedef struct gb_source {
     gb_time_us due_at;
     standing standing;
     bool is_here;
-} gb_source;
+} gb_catalog_source;
 
 /* One look at a member. */
 typedef struct source_pass {
     gb_engine *e;
-    gb_source *source;
+    gb_catalog_source *source;
     const gb_participant *p;
     gb_service_tags tags;
     gb_err err;
@@ -70,7 +70,7 @@ static const gb_service_tag *tag_for(const source_pass *pass, gb_slice id)
 static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *in,
                           gb_record *record)
 {
-    gb_source *source = pass->source;
+    gb_catalog_source *source = pass->source;
     gb_listed wanted = {.record = record,
                         .origin = source->origin,
                         .generation = source->generation,
@@ -94,7 +94,7 @@ static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *
 /* `id` may point into the listed instance, which this can free. */
 static void derive(source_pass *pass, gb_slice id)
 {
-    gb_source *source = pass->source;
+    gb_catalog_source *source = pass->source;
     gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
     gb_record *record = NULL;
     const gb_service_tag *tag = NULL;
@@ -139,7 +139,8 @@ static const gb_record *first_after(const gb_participant *p, gb_lane lane, uint6
     return first;
 }
 
-static gb_err derive_changes(gb_engine *e, gb_source *source, const gb_participant *p, bool is_all)
+static gb_err derive_changes(gb_engine *e, gb_catalog_source *source, const gb_participant *p,
+                             bool is_all)
 {
     source_pass pass = {.e = e, .source = source, .p = p};
     gb_service_tags_read(p, &pass.tags);
@@ -208,7 +209,7 @@ static gb_time_us if_ahead(const gb_engine *e, gb_time_us at)
     return at > e->now ? at : GB_NO_TIME;
 }
 
-static standing judge_member(gb_engine *e, gb_source *source, const gb_peer *peer)
+static standing judge_member(gb_engine *e, gb_catalog_source *source, const gb_peer *peer)
 {
     const gb_participant *p = peer_participant(e, peer);
     standing s = {.has_record = p->is_self || peer->has_record,
@@ -233,7 +234,8 @@ static standing judge_member(gb_engine *e, gb_source *source, const gb_peer *pee
     return s;
 }
 
-static gb_err locate_member(gb_engine *e, gb_source *source, const gb_peer *peer, bool *has_moved)
+static gb_err locate_member(gb_engine *e, gb_catalog_source *source, const gb_peer *peer,
+                            bool *has_moved)
 {
     gb_catalog *c = gb_catalog_of(e);
     bool is_self = peer_is_self(e, peer);
@@ -254,7 +256,7 @@ static gb_err locate_member(gb_engine *e, gb_source *source, const gb_peer *peer
     return GB_OK;
 }
 
-static void free_source(gb_engine *e, gb_source *source)
+static void free_source(gb_engine *e, gb_catalog_source *source)
 {
     if (source != NULL) {
         gb_table_deinit(&source->by_id, e->allocator);
@@ -265,8 +267,8 @@ static void free_source(gb_engine *e, gb_source *source)
 
 static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
 {
-    gb_source **place = &gb_catalog_of(e)->sources[slot];
-    gb_source *source = *place;
+    gb_catalog_source **place = &gb_catalog_of(e)->sources[slot];
+    gb_catalog_source *source = *place;
     const gb_peer *peer = peer_at(e, slot);
     bool is_member = peer != NULL && peer->is_announced;
     if (source != NULL && (!is_member || source->origin == NULL ||
@@ -321,7 +323,7 @@ static bool reserve_sources(gb_engine *e, gb_catalog *c)
         if (sources == NULL) {
             return false;
         }
-        c->sources = (gb_source **)sources;
+        c->sources = (gb_catalog_source **)sources;
     }
     while (c->source_count < e->members.peer_count) {
         c->sources[c->source_count++] = NULL;

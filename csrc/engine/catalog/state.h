@@ -31,7 +31,7 @@ typedef struct gb_catalog {
     _Atomic uint64_t revision;
     gb_list changed; /* services that await their event */
     /* sources.c */
-    struct gb_source **sources; /* by slot */
+    struct gb_catalog_source **sources; /* by slot */
     uint32_t source_count;
     gb_time_us sources_at;
     bool spans_hosts; /* a member has had an address that is not loopback */
