@@ -91,7 +91,7 @@ need_packages() {
     [ ${#missing[@]} -gt 0 ] || return 0
     say "installing system packages with apt-get: ${missing[*]}"
     # Debian would start these as unauthenticated servers on all addresses. The tests need only the programs.
-    for package in serf prometheus haproxy nginx; do
+    for package in serf prometheus haproxy nginx caddy unbound; do
         [[ " ${missing[*]/nginx-light/nginx} " == *" $package "* && -d /run/systemd/system ]] || continue
         # nginx-light may be missing where nginx itself is installed and in use.
         ! has_package "$package" || continue

@@ -3,6 +3,7 @@
 
 import os
 import pathlib
+import re
 import select
 import shutil
 import signal
@@ -231,6 +232,59 @@ class LifeTests(Case):
         authority = [("shop.internal.", 7, "SOA", "ns.shop.internal. hostmaster.shop.internal. 1 3600 600 86400 7")]
         self.assertEqual(dig(port, "db.service.shop.internal").authority, authority)
         self.assertEqual([dig(port, name).status for name in (WEB, "internal")], ["REFUSED", "REFUSED"])
+
+    def test_a_file_sets_the_times_to_live_and_more_addresses(self):
+        settings = 'DNSAddresses = "127.0.0.2:0"\nDNSTimeToLive = 15\nDNSNegativeTimeToLive = 1\n'
+        port = serving(self.place.found("a", "--config", self.place.file("node.conf", settings)), "127.0.0.2")
+        self.assertEqual(dig(port, "a.node.gofer", server="127.0.0.2").answer, [("a.node.gofer.", 15, "A", "127.0.0.1")])
+        authority = [("gofer.", 1, "SOA", "ns.gofer. hostmaster.gofer. 1 3600 600 86400 1")]
+        for question in ([WEB], ["a.node.gofer", "AAAA"]):
+            self.assertEqual(dig(port, *question, server="127.0.0.2").authority, authority)
+
+    def test_wrong_settings_are_named(self):
+        cases = {"DNS = 8600": "did you mean DNSPort?", "DNSNegativeTimeToLive = 500ms": "whole seconds", 'DNSAddresses = "::1"': "[IPV6]:PORT"}
+        for line, words in cases.items():
+            self.assert_exit(self.place.gofer("node", "--show-config", "--config", self.place.file("node.conf", line)), 78, words)
+
+    def test_each_address_after_the_last_off_listens_once(self):
+        flags = [word for address in ("127.0.0.3:0", "off", "0", "127.0.0.2:0", "127.0.0.1:0") for word in ("--dns", address)]
+        node = self.place.found("a", *flags)
+        ports = [address.split(":") for address in node.expect(r"node started.* dns=(\S+)")[1][1].split(",")]
+        self.assertEqual([host for host, _ in ports], ["127.0.0.1", "127.0.0.2"])
+        serving(node, "127.0.0.2")
+        for host, port in ports:
+            for transport in ("+notcp", "+tcp"):
+                self.assertEqual(dig(port, "a.node.gofer", transport, server=host).data, ["127.0.0.1"])
+
+    def test_instances_with_tags_weights_and_own_addresses_through_an_announced_restart(self):
+        first = self.place.found("a", "--dns", "0", "--dns-max-addresses", "1")
+        flags = ("--service", "web=80", "--service", "web=127.0.3.7:81 id=second tag=v2 weight=3")
+        other = self.place.join("b", first, arguments=flags, host="127.0.0.2")
+        port = serving(first)
+        records = ["1 1 80 b.node.gofer.", "1 3 81 7f000307.addr.gofer."]
+        wait_until(lambda: dig(port, WEB, "SRV").data == records, lambda: dig(port, WEB, "SRV"))
+        self.assertEqual(len(dig(port, WEB).answer), 1)
+        self.assertEqual(dig(port, f"v2.{WEB}", "SRV").data, records[1:])
+        other.send(signal.SIGUSR2)
+        first.expect("member left")
+        self.assertEqual([dig(port, record.split()[3]).data for record in records], [["127.0.0.2"], ["127.0.3.7"]])
+        self.assertEqual(dig(port, WEB, "SRV").data, records)
+
+    def test_the_records_of_a_query_take_no_memory(self):
+        node = self.place.found("a", "--dns", "0")
+        udp = connect(self, serving(node), socket.SOCK_DGRAM)
+
+        def peak_kilobytes():
+            return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{node.popen.pid}/status").read_text())[1])
+
+        # An additional TXT record of 4,000 empty strings.
+        message = bytearray(query("a.node.gofer") + struct.pack("!BHHIH", 0, 16, 1, 0, 4000) + bytes(4000))
+        message[11] = 1
+        before = peak_kilobytes()
+        for sent, expected in ((message, (1, 0, 1)), (message[:-1], (1, 1, 0))):
+            udp.send(sent)
+            self.assertEqual(summary(udp.recv(512)), expected)
+        self.assertLess(peak_kilobytes() - before, 4096)
 
     def test_a_member_that_advertises_a_host_name(self):
         # Only the system's resolver takes this for 127.0.0.5, and it needs no name server for it.

@@ -11,6 +11,7 @@ import signal
 import unittest
 
 from client import Client
+from dns_support import dig, serving
 from http_support import HTTP, fetch
 from rolling import RollingCase
 from support import GOFER, Case, interrupt, wait_until
@@ -150,3 +151,22 @@ class SharedValueUpgradeTests(Case):
         self.upgrade(self.names, stored=self.names)
         self.roll(self.names, self.released)
         self.roll(self.names, GOFER)
+
+
+@unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class MixedDNSTests(Case):
+    def test_each_release_answers_for_the_services_of_the_other(self):
+        old = self.place.found("old", "--dns", "0", "--service", "web=81", executable=os.path.abspath(SHARED_VALUES_GOFER))
+        new = self.place.join("new", old, arguments=("--dns", "0", "--service", "web=82", "--check", "web=exec:true"), host="127.0.0.2")
+        ports = [serving(old), serving(new)]
+        records = {new: "1 1 82 new.node.gofer.", old: "1 1 81 old.node.gofer."}
+
+        def answers(kind):
+            return [dig(port, "web.service.gofer", kind).data for port in ports]
+
+        for drained, other in ((new, old), (old, new)):
+            wait_until(lambda: answers("A") == [["127.0.0.1", "127.0.0.2"]] * 2, lambda: answers("A"))
+            self.assertEqual(answers("SRV"), [sorted(records.values())] * 2)
+            self.assert_exit(drained.ask("services", "drain"), 0)
+            wait_until(lambda kept=records[other]: answers("SRV") == [[kept]] * 2, lambda: answers("SRV"))
+            self.assert_exit(drained.ask("services", "resume"), 0)

@@ -145,6 +145,23 @@ class HTTPTests(Checks):
         self.expect({f"s{i}": (f"http://127.0.0.1:{server.port}{path}", PASSES) for i, path in enumerate(paths)})
         self.assertEqual(set(server.requests), {(path, f"127.0.0.1:{server.port}") for path in paths})
 
+    def test_the_status_line_decides_whatever_the_headers_are(self):
+        server, ok = self.serve(), b"HTTP/1.1 200 OK\r\n"
+        answers = {
+            "folded": (ok + b"Policy: a;\r\n  b\r\n\r\n", PASSES),
+            "line-feeds": (b"HTTP/1.1 200 OK\n\nok\n", PASSES),
+            "lengths": (ok + b"Content-Length: 2\r\n" * 2 + b"\r\nok", PASSES),
+            "odd-names": (ok + b"Two Words : \x01\xff\r\nno colon\r\n\r\n", PASSES),
+            "bad-chunk": (ok + b"Transfer-Encoding: chunked\r\n\r\nzz", PASSES),
+            "status-only": (b"HTTP/1.0 200\n", PASSES),
+            "down": (b"HTTP/1.1 503 No\nContent-Length: 1\ntransfer-encoding: chunked\n\n4\r\ndown\r\n0\r\n\r\n", "HTTP status 503: down"),
+            "long-status": (b"HTTP/1.1 2000 OK\r\n\r\n", "the answer of"),
+            "hints-only": (b"HTTP/1.1 103 Early Hints\r\n\r\n", f"127.0.0.1:{server.port} closed the connection"),
+        }
+        server.answers = {f"/{name}": answer for name, (answer, _) in answers.items()} | {"/?q=%7Ba%20b%7D": response(200)}
+        cases = {name: (f"http://127.0.0.1:{server.port}/{name}", result) for name, (_, result) in answers.items()}
+        self.expect(cases | {"braces": (f"http://127.0.0.1:{server.port}/?q={{a%20b}}", PASSES)})
+
     def test_a_failure_names_its_cause(self):
         server, closed = self.serve(), self.closed_port()
         address = f"127.0.0.1:{server.port}"

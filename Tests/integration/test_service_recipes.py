@@ -131,10 +131,12 @@ class ExampleTests(Isolated):
 class Recipes(Isolated):
     """Three web servers, each with a node that checks it, and a fourth node that serves DNS."""
 
+    dns_flags = ()
+
     def setUp(self):
         super().setUp()
         self.place.detect_only_crashes()
-        self.dns = self.place.found("proxy", "--dns", "8600")
+        self.dns = self.place.found("proxy", "--dns", "8600", *self.dns_flags)
         self.servers = {address: self.serve(address) for address in ADDRESSES}
         self.nodes = {address: self.join(address) for address in ADDRESSES}
         for node in (self.dns, *self.nodes.values()):
@@ -145,14 +147,17 @@ class Recipes(Isolated):
         flags = ["--service", "web=8000", "--check", f"web=http://{address}:8000/health"]
         return self.place.join(f"web-{address[-1]}", self.dns, arguments=flags, host=address)
 
+    def offered(self, **resolver):
+        return dig(NAME, **resolver)
+
     def await_answer(self, addresses, **resolver):
-        wait_until(lambda: dig(NAME, **resolver) == set(addresses), lambda: f"the answer is {addresses}, not {dig(NAME, **resolver)}")
+        wait_until(lambda: self.offered(**resolver) == set(addresses), lambda: f"the answer is {addresses}, not {self.offered(**resolver)}")
 
     def assert_follows_a_drain(self, **resolver):
         self.await_answer(ADDRESSES, **resolver)
         self.assertEqual({record.split()[2] for record in dig("_web._tcp.service.gofer", "SRV", **resolver)}, {"8000"})
         self.assert_exit(self.nodes[ADDRESSES[0]].ask("services", "drain"), 0)
-        self.assertEqual(dig(NAME, **resolver), set(ADDRESSES[1:]))
+        self.assertEqual(self.offered(**resolver), set(ADDRESSES[1:]))
 
 
 class ProxyChecks:
@@ -234,6 +239,13 @@ class NginxTests(ProxyChecks, Recipes):
         return self.place.run([self.program("nginx"), "-e", "stderr", "-c", path])
 
 
+class CaddyTests(ProxyChecks, Recipes):
+    def start_proxy(self):
+        path = self.place.file("Caddyfile", "{\nadmin off\n}\n" + recipe("Caddy"))
+        folders = [f"{name}={self.place.folder}" for name in ("XDG_CONFIG_HOME", "XDG_DATA_HOME")]
+        return self.place.run(["env", *folders, self.program("caddy"), "run", "--config", path, "--adapter", "caddyfile"])
+
+
 class FailureTests(Recipes):
     """The times are printed. ServiceTableTests.swift checks how many failed checks take an instance out."""
 
@@ -263,6 +275,23 @@ class FailureTests(Recipes):
 
 
 class ResolverTests(Recipes):
+    dns_flags = ("--dns-max-addresses", "1")
+
+    def offered(self, **resolver):
+        """The addresses of many answers, each of which has one at most."""
+        answers = [dig(NAME, **resolver) for _ in range(30)]
+        return set().union(*answers) if all(len(answer) <= 1 for answer in answers) else answers
+
+    def test_unbound(self):
+        # With a trust anchor for the root, as in Debian's configuration, unbound rejects an unsigned domain.
+        lines = ["interface: 127.0.0.2", 'username: ""', 'chroot: ""', 'pidfile: ""', "use-syslog: no", "private-address: 127.0.0.0/8"]
+        lines.append(f'trust-anchor: ". DS 20326 8 2 {"0" * 64}"')
+        # This keeps other queries away from the root servers.
+        lines += ["forward-zone:", 'name: "."', "forward-addr: 127.0.0.1@8601"]
+        path = self.place.file("unbound.conf", "\n".join(["server:", *lines, recipe("unbound")]))
+        self.place.run([self.program("unbound"), "-d", "-c", path]).expect("start of service")
+        self.assert_follows_a_drain(server="127.0.0.2", port=53)
+
     def dnsmasq(self, address, *lines):
         path = self.place.file("dnsmasq.conf", "\n".join(["no-resolv", "no-hosts", "bind-interfaces", f"listen-address={address}", *lines]))
         self.place.run([self.program("dnsmasq"), "--no-daemon", f"--conf-file={path}"]).expect("started")

@@ -55,7 +55,7 @@ stage_hosts() {
 # Routers, NAT and DNS in network namespaces. These tests mostly wait, so each class runs in a process of its own, all at once.
 # Classes named Slow… run only in a long run.
 stage_networks() {
-    local module class lane lanes=(test_dns) process processes=() lane_logs=() status=0 tries=2 seconds=240
+    local module class lane lanes=(test_dns test_dns_hosts) process processes=() lane_logs=() status=0 tries=2 seconds=240
     [ "$is_long" = no ] || tries=20 seconds=900
     for module in test_nat test_network_faults test_networks; do
         for class in $(sed -n 's/^class \(.*Tests\)(.*/\1/p' "Tests/integration/$module.py"); do
@@ -88,6 +88,7 @@ stage_large-cluster() { integration_tests test_large_cluster; }
 # The recipes of docs/SERVICES.md with real proxies and resolvers. Only in a long run.
 stage_service-recipes() {
     local unpacked=$c_scratch/systemd-resolved package
+    need_packages "${log:?}" caddy unbound
     # Installing systemd-resolved would replace this machine's resolver, so it is only unpacked.
     if [ ! -x "$unpacked/lib/systemd/systemd-resolved" ] && command -v apt-get >/dev/null; then
         mkdir -p "$unpacked" && (cd "$unpacked" && apt-get download -q libsystemd-shared systemd-resolved) || return 1
