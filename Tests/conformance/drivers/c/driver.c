@@ -631,11 +631,11 @@ static void on_event(const gb_event *event)
         on_shared(event);
         break;
     case GB_EVENT_SERVICE:
-        report_instances(node);
+        report_instances(node, event->text);
         break;
     case GB_EVENT_LAGGED:
         printf("* lagged\n");
-        report_instances(node);
+        report_instances(node, (gb_slice){0});
         gb_node_members(node, report_records_of, NULL);
         break;
     case GB_EVENT_CALL:

@@ -4,6 +4,7 @@
 
 #include "words.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 
 /* More than the library allows. */
@@ -80,11 +81,12 @@ static bool put_health(void *user, const gb_instance *in)
     return true;
 }
 
-void report_instances(gb_node *node)
+void report_instances(gb_node *node, gb_slice changed)
 {
     gb_slice service = gb_slice_from_str(watched);
     uint64_t revision = gb_node_service_revision(node, service);
-    if (service.len > 0 && revision != reported_revision) {
+    if (service.len > 0 && (changed.len == 0 || is(changed, watched)) &&
+        revision != reported_revision) {
         reported_revision = revision;
         printf("* instances");
         require(gb_node_list_instances(node, service, put_health, NULL) == GB_OK, "cannot list");
@@ -123,7 +125,9 @@ gb_err perform_service(gb_node *node, unsigned long command, gb_slice verb, char
         return gb_node_pick_instance(node, name, put_instance, &command);
     }
     require(is(verb, "service-watch"), "unknown verb");
-    (void)snprintf(watched, sizeof watched, "%s", word[0]);
-    report_instances(node);
+    for (size_t i = 0; i < name.len && i + 1 < sizeof watched; i++) {
+        watched[i] = (char)tolower(name.base[i]);
+    }
+    report_instances(node, (gb_slice){0});
     return GB_OK;
 }

@@ -7,7 +7,7 @@
 
 gb_err perform_service(gb_node *node, unsigned long command, gb_slice verb, char **word,
                        gb_err_info *info);
-/* Prints the watched service, if it has changed. */
-void report_instances(gb_node *node);
+/* Prints the watched service, if it has changed. An empty `changed` means any service. */
+void report_instances(gb_node *node, gb_slice changed);
 
 #endif
