@@ -352,7 +352,7 @@ final class SharedChecker {
         let purged = process.knowledge.purged.map { (deletion: self.writes[$0.key - 1], seen: $0.value) }
         let later = purged.filter { $0.deletion.key == value.key && $0.deletion.rank > value.rank }
         guard later.contains(where: { $0.deletion.rank >= floor.rank }),
-            later.allSatisfy({ !$0.seen.contains(value.number) })
+            later.allSatisfy({ !$0.seen.contains(value.number) || self.followsPurge(value, of: $0.deletion) })
         else { return false }
         let isConcurrent = !later.contains { $0.deletion.predecessors.contains(value.number) }
         guard isConcurrent || process.knowledge.wasIncomplete else { return false }
