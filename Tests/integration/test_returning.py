@@ -106,6 +106,6 @@ class ForeignDirectory(Case):
         production, staging, moved = self.move_without_values(is_staging_paused=True)
         wait_until(lambda: value(moved) == "production", "the node has moved")
         staging.send(signal.SIGCONT)
-        self.place.stream(staging, "join", moved.address)
+        self.place.stream(staging, "join", moved.address).expect("another cluster's data directory")
         staging.expect("foreign_data_directory")
         self.assertEqual([value(node) for node in (production, staging, moved)], ["production", "staging", "production"])

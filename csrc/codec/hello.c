@@ -13,6 +13,7 @@
 #define IDENTITY_NEW 0x08u
 #define IDENTITY_TO_KNOWN_SEED 0x10u
 #define IDENTITY_TENTATIVE 0x20u
+#define IDENTITY_MOVED 0x40u
 
 /* A client may leave out cluster and name: it asks whoever answers at that door. */
 static bool name_is_valid(const gb_hello *hello, gb_slice name)
@@ -163,6 +164,7 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     unsigned flags =
         (identity->is_guarded ? IDENTITY_GUARDED : 0) | (identity->is_new ? IDENTITY_NEW : 0);
     flags |= identity->is_tentative ? IDENTITY_TENTATIVE : 0;
+    flags |= identity->has_moved ? IDENTITY_MOVED : 0;
     if (identity->is_to_seed) {
         flags |= has_former ? IDENTITY_GUARDED_TO_SEED : IDENTITY_TO_SEED;
         flags |= identity->is_to_known_seed ? IDENTITY_TO_KNOWN_SEED : 0;
@@ -201,6 +203,7 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
     result.is_to_known_seed = (flags & IDENTITY_TO_KNOWN_SEED) != 0;
     result.is_guarded = (flags & IDENTITY_GUARDED) != 0;
     result.is_tentative = (flags & IDENTITY_TENTATIVE) != 0;
+    result.has_moved = (flags & IDENTITY_MOVED) != 0;
     result.is_new = (flags & IDENTITY_NEW) != 0;
     gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);
     result.expected = gb_read_bytes(&reader, GB_NAME_SIZE_MAX, GB_EMALFORMED);

@@ -22,7 +22,8 @@ typedef struct gb_identity {
     bool is_guarded;
     /* The sender's ids come from a data directory, and it has seen no values of their cluster. */
     bool is_tentative;
-    bool is_new; /* the sender's cluster is just forming, or has no shared values */
+    bool has_moved; /* the sender has replaced such ids with those of another cluster */
+    bool is_new;    /* the sender's cluster is just forming, or has no shared values */
     gb_cluster_ids ids;
     gb_slice expected; /* HELLO: the name of the member that the sender looks for; may be empty */
     gb_slice former;   /* if guarded or tentative, and to a seed: be32 hashes of former members */

@@ -29,6 +29,7 @@
 #define ENGINE_BUFFERS_KEPT 16u
 /* The value of the membership lane in which a node publishes the cluster ids that it has merged. */
 #define ENGINE_IDS_GROUP "cluster"
+#define ENGINE_ABANDONED_IDS_KEY "abandoned"
 #define ENGINE_IDS_KEY "ids"
 #define ENGINE_FORMER_MAX 64u
 
@@ -182,10 +183,11 @@ struct gb_engine {
     /* session/identity.c, directory_guard.c */
     struct {
         gb_cluster_ids ids;
-        gb_cluster_ids abandoned; /* the restored ids, after a move to another cluster */
+        gb_cluster_ids abandoned; /* the former ids of members that have moved here */
         gb_time_us stays_until;   /* until then the node waits for its former cluster's values */
         bool was_restored;        /* the data directory had ids */
         bool has_old_ids;         /* it had, or the first ids came from a tentative member */
+        bool has_moved;           /* see gb_identity */
         bool has_directory;
         bool has_stored_values; /* it had shared values, with or without ids */
         bool is_guarded;        /* by stored values or by a member; see gb_guard_is_on */

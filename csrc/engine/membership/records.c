@@ -145,24 +145,40 @@ static void on_tag(gb_engine *e, gb_peer *peer)
     }
 }
 
-void gb_records_abandon_ids(gb_engine *e, const gb_cluster_ids *theirs)
+/* A node that moves brings records of its former cluster, so a list counts only if it has one of
+ * this node's ids. A full list may have dropped that id. Returns whether the ids changed. */
+static bool merge_related_ids(gb_engine *e, const gb_record *record)
 {
-    if (e->identity.has_old_ids && !e->identity.is_guarded && e->identity.abandoned.count == 0 &&
-        theirs->count > 0 && !gb_cluster_ids_intersect(&e->identity.ids, theirs)) {
-        e->identity.abandoned = e->identity.ids;
-        e->identity.ids = (gb_cluster_ids){0};
-        e->identity.former_count = 0;
-    }
+    gb_cluster_ids *ours = &e->identity.ids;
+    gb_cluster_ids ids;
+    return record != NULL && gb_cluster_ids_decode(gb_record_value(record), &ids) &&
+           (ours->count == 0 || ids.count == GB_CLUSTER_IDS_MAX ||
+            gb_cluster_ids_intersect(ours, &ids)) &&
+           gb_cluster_ids_merge(ours, &ids);
 }
 
 static void on_cluster_ids(gb_engine *e, const gb_record *record)
 {
+    if ((e->features & GB_FEATURE_CLUSTER_ID) == 0) {
+        return;
+    }
+    gb_slice key = gb_record_key(record);
     gb_cluster_ids ids;
-    if ((e->features & GB_FEATURE_CLUSTER_ID) != 0 &&
-        gb_slice_equal(gb_record_key(record), gb_slice_from_str(ENGINE_IDS_KEY)) &&
+    if (gb_slice_equal(key, gb_slice_from_str(ENGINE_ABANDONED_IDS_KEY)) &&
         gb_cluster_ids_decode(gb_record_value(record), &ids)) {
-        gb_records_abandon_ids(e, &ids);
-        (void)gb_cluster_ids_merge(&e->identity.ids, &ids);
+        (void)gb_cluster_ids_merge(&e->identity.abandoned, &ids);
+    }
+    bool has_changed =
+        gb_slice_equal(key, gb_slice_from_str(ENGINE_IDS_KEY)) && merge_related_ids(e, record);
+    /* Lists that arrived earlier may count now. */
+    while (has_changed) {
+        has_changed = false;
+        for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+            const gb_participant *p = gb_map_at(e->map, slot);
+            has_changed |=
+                p != NULL && merge_related_ids(e, gb_map_get(p, GB_LANE_MEMBERSHIP,
+                                                             gb_record_group(record), key));
+        }
     }
 }
 

@@ -183,6 +183,13 @@ static void revive(gb_engine *e)
     }
 }
 
+/* Such a member may have gone, or be in another cluster. Only a dial finds the cause. */
+static bool is_in_doubt(const gb_peer *peer)
+{
+    return peer->link == NULL &&
+           (!peer->has_record || peer->is_link_lost || peer->dial_failures > 0);
+}
+
 /* A seed that is given to a member leads to another part of the cluster, as a rule: it is tried at
  * once, and from then on with the others. */
 static gb_time_us dial_new_seeds(gb_engine *e)
@@ -192,7 +199,8 @@ static gb_time_us dial_new_seeds(gb_engine *e)
         if (!seed->is_new) {
             continue;
         }
-        bool is_needless = seed->is_self || seed->link != 0 || is_known_address(e, seed);
+        bool is_needless = seed->is_self || seed->link != 0 ||
+                           (is_known_address(e, seed) && !is_in_doubt(peer_at(e, seed->slot)));
         if (!is_needless && e->table.dial_count >= GB_SEED_DIALS_MAX) {
             return e->now + ENGINE_DIAL_BACKOFF_MIN; /* neighbours and probes are dialled too */
         }

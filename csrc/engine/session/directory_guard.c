@@ -7,7 +7,6 @@
 
 #include "engine/core/addresses.h"
 #include "engine/core/peer.h"
-#include "engine/membership/records.h"
 #include "engine/shared/values.h"
 #include "platform/bytes.h"
 #include "platform/hash.h"
@@ -79,13 +78,23 @@ bool gb_guard_may_move(const gb_engine *e)
     return gb_guard_is_tentative(e) && e->now >= e->identity.stays_until && !awaits_values(e);
 }
 
-void gb_guard_meet(gb_engine *e, const gb_identity *theirs)
+bool gb_guard_may_follow(const gb_engine *e)
+{
+    return !e->identity.has_moved && !gb_guard_is_on(e) &&
+           (e->identity.has_old_ids ? !awaits_values(e) : gb_guard_is_new(e));
+}
+
+bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs)
 {
     /* A group without values that dials this node joins this node's cluster instead. */
-    if (gb_guard_is_tentative(e) &&
-        (!theirs->is_to_seed || theirs->is_guarded || !theirs->is_new)) {
-        gb_records_abandon_ids(e, &theirs->ids);
-    }
+    bool joins_us =
+        theirs->is_to_seed && theirs->is_new && !theirs->is_guarded && !theirs->has_moved;
+    return gb_guard_is_tentative(e) && !e->identity.has_moved && !joins_us &&
+           theirs->ids.count > 0 && !gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids);
+}
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs)
+{
     if (e->identity.ids.count == 0 && theirs->is_tentative) {
         e->identity.has_old_ids = true;
         e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;

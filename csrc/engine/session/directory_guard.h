@@ -19,6 +19,10 @@ bool gb_guard_is_on(const gb_engine *e);
 bool gb_guard_is_tentative(const gb_engine *e);
 /* Whether it is tentative, and has waited long enough for those values. */
 bool gb_guard_may_move(const gb_engine *e);
+/* Whether this node may follow a member that has moved to another cluster. */
+bool gb_guard_may_follow(const gb_engine *e);
+/* Whether accepting this member moves this node to another cluster. */
+bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs);
 /* Call for a member that was accepted, before its ids are merged. */
 void gb_guard_meet(gb_engine *e, const gb_identity *theirs);
 /* The field gb_identity.former, in `memory`. */

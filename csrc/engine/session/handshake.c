@@ -171,7 +171,7 @@ static void accept_member(gb_engine *e, gb_link *link, const gb_hello *hello,
         reject(e, link, GB_EREJECTED_FULL, 0, "member table is full (MaxNumberOfNodes)");
         return;
     }
-    identity_merge(e, identity);
+    identity_merge(e, link, identity);
     if (!send_welcome(e, link, hello)) {
         return;
     }
@@ -264,7 +264,11 @@ static void welcome_held(gb_engine *e, gb_link *link)
         reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_DIRECTORY_TEXT);
         return;
     }
-    identity_merge(e, &identity);
+    if (identity.has_moved && identity_refuses_hello(e, link->handshake.held, &identity)) {
+        reject(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_CLUSTER_TEXT);
+        return;
+    }
+    identity_merge(e, link, &identity);
     if (send_welcome(e, link, link->handshake.held)) {
         link->state = LINK_WELCOMED;
         link->opened_at = e->now;
@@ -656,7 +660,7 @@ void handshake_welcome(gb_engine *e, gb_link *link, const gb_frame *frame)
         fail_unlearned(e, link, &hello);
         return;
     }
-    identity_merge(e, &identity);
+    identity_merge(e, link, &identity);
     peer_hello(e, peer, &hello);
     link_established(e, link, peer, &hello);
 }

@@ -5,6 +5,7 @@
  * cluster gets no answer that could stop it or change its generation. */
 #include "engine/session/identity.h"
 
+#include "codec/frame.h"
 #include "engine/core/context.h"
 #include "engine/core/peer.h"
 #include "engine/membership/self.h"
@@ -68,6 +69,7 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
     gb_identity ours = {.ids = e->identity.ids,
                         .is_guarded = gb_guard_is_on(e),
                         .is_tentative = gb_guard_is_tentative(e),
+                        .has_moved = e->identity.has_moved,
                         .is_new = gb_guard_is_new(e)};
     uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
@@ -82,7 +84,8 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
             ours.is_tentative = false;
             ours.ids.count = 0;
         }
-        if (ours.is_to_seed && (ours.is_guarded || ours.is_tentative)) {
+        /* After a move, the members that it misses may be those of its former cluster. */
+        if (ours.is_to_seed && !ours.has_moved && (ours.is_guarded || ours.is_tentative)) {
             ours.former = gb_guard_former_members(e, former);
         }
         const gb_peer *expected = link->dial.expected_slot == UINT64_MAX
@@ -111,15 +114,44 @@ static const gb_peer *peer_named(const gb_engine *e, gb_slice name)
     return p == NULL ? NULL : peer_at(e, p->slot);
 }
 
-/* A process whose node record we hold is a member, even if a merge of ids has not reached it. */
+static bool has_other_ids(const gb_engine *e, const gb_identity *theirs)
+{
+    return e->identity.ids.count > 0 && theirs->ids.count > 0 &&
+           !gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids);
+}
+
+/* Whether the peer is in a cluster from which a member has moved to this one. */
+static bool is_left_behind(const gb_engine *e, const gb_identity *theirs)
+{
+    return has_other_ids(e, theirs) &&
+           gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids);
+}
+
+/* Whether a move separates this node from a peer with other ids, and neither can follow. */
+static bool stays_apart(const gb_engine *e, const gb_identity *theirs)
+{
+    if (theirs->has_moved) {
+        return !gb_guard_may_follow(e);
+    }
+    return is_left_behind(e, theirs) &&
+           (theirs->is_guarded || !(theirs->is_new || theirs->is_tentative));
+}
+
+/* A process whose node record we hold is a member, even if a merge of ids has not reached it.
+ * But a node that moves leaves its record behind, and brings the records of its former members. */
 static bool is_foreign(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    if (e->identity.ids.count == 0 || theirs->ids.count == 0 ||
-        gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids)) {
+    if (!has_other_ids(e, theirs)) {
         return false;
     }
     const gb_peer *peer = peer_named(e, hello->name);
-    return peer == NULL || !peer->has_record || peer->instance != hello->instance;
+    if (peer == NULL || !peer->has_record || peer->instance != hello->instance) {
+        return true;
+    }
+    /* Those records may reach a seed before the abandoned ids do. */
+    bool offers_directory =
+        theirs->is_to_seed && !theirs->has_moved && (theirs->is_guarded || theirs->is_tentative);
+    return offers_directory || stays_apart(e, theirs);
 }
 
 /* A node that is still joining belongs to the cluster of its seeds, unless they have gone. */
@@ -194,6 +226,10 @@ void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice)
 bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_hello *hello,
                               const gb_identity *theirs)
 {
+    /* An acceptor that follows has taken this node's ids before it answers. */
+    if (link->purpose != PURPOSE_PROBE && is_left_behind(e, theirs)) {
+        return true;
+    }
     if (!is_foreign(e, hello, theirs)) {
         return false;
     }
@@ -207,27 +243,64 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_
     }
     /* A refusal is evidence of a crash, so a member whose record is still to come is accepted. */
     const gb_peer *peer = peer_named(e, hello->name);
-    return peer == NULL || peer->generation != hello->generation ||
+    return stays_apart(e, theirs) || peer == NULL || peer->generation != hello->generation ||
            (peer->instance != 0 && peer->instance != hello->instance);
 }
 
-void identity_merge(gb_engine *e, const gb_identity *theirs)
+static void publish_ids(gb_engine *e, const char *key, const gb_cluster_ids *ids)
 {
-    if (!theirs->is_present) {
+    uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
+    if (self_publish_kept(e) == GB_OK) {
+        (void)self_set(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_IDS_GROUP),
+                       gb_slice_from_str(key), GB_VALUE_BYTES, gb_cluster_ids_encode(ids, memory),
+                       0);
+    }
+}
+
+/* Any member may be reaching the former cluster right now, so each must decide in a new handshake
+ * whether it follows. */
+static void abandon_cluster(gb_engine *e, const gb_link *kept)
+{
+    const gb_notice notice = {.text = gb_slice_from_str("moved to another cluster")};
+    ENGINE_EACH_LINK(e, link)
+    {
+        bool is_admitted =
+            link->state == LINK_HELD || link->state == LINK_WELCOMED || link->state == LINK_OPEN;
+        if (link == kept || link->role == GB_ROLE_CLIENT || !is_admitted) {
+            continue;
+        }
+        if (link_is_member(link)) {
+            (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice);
+        }
+        link_doom(link, GB_CLOSE_BY_US);
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        e->join.seeds[i].met_generation = 0; /* it led to the former cluster */
+    }
+    publish_ids(e, ENGINE_ABANDONED_IDS_KEY, &e->identity.ids);
+    (void)gb_cluster_ids_merge(&e->identity.abandoned, &e->identity.ids);
+    e->identity.ids = (gb_cluster_ids){0};
+    e->identity.former_count = 0;
+    e->identity.has_moved = true;
+}
+
+void identity_merge(gb_engine *e, const gb_link *link, const gb_identity *theirs)
+{
+    /* A dialler that was left behind decides when it gets the WELCOME. */
+    if (!theirs->is_present || is_left_behind(e, theirs)) {
         return;
     }
     gb_cluster_ids *ids = &e->identity.ids;
     bool had_ids = ids->count > 0;
+    if (gb_guard_is_move(e, theirs)) {
+        abandon_cluster(e, link);
+    }
     gb_guard_meet(e, theirs);
     e->identity.has_joined_values = had_ids ? e->identity.has_joined_values : !theirs->is_new;
     if (!had_ids && theirs->ids.count == 0) {
         *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1}; /* the instance is random */
-    } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids &&
-               self_publish_kept(e) == GB_OK) {
+    } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids) {
         /* If this fails, the ids still spread with each later handshake. */
-        uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
-        (void)self_set(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_IDS_GROUP),
-                       gb_slice_from_str(ENGINE_IDS_KEY), GB_VALUE_BYTES,
-                       gb_cluster_ids_encode(ids, memory), 0);
+        publish_ids(e, ENGINE_IDS_KEY, ids);
     }
 }

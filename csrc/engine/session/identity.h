@@ -38,7 +38,8 @@ void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice);
 bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_hello *hello,
                               const gb_identity *theirs);
 
-/* Takes over the ids of a member that was accepted. Creates an id if neither side has one. */
-void identity_merge(gb_engine *e, const gb_identity *theirs);
+/* Takes over the ids of a member that was accepted. Creates an id if neither side has one.
+ * If this node moves to another cluster, it closes its links to members, except `link`. */
+void identity_merge(gb_engine *e, const gb_link *link, const gb_identity *theirs);
 
 #endif

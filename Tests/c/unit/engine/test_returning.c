@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Nodes that come back: a restarted only seed, and data directories of this or another cluster. */
-#include "world.h"
+#include "watcher.h"
 
 #include <goferbroke/cluster_config.h>
 #include <goferbroke/shared.h>
@@ -491,6 +491,108 @@ GB_TEST(returning, a_directory_without_values_moves_if_its_cluster_is_gone_or_ha
         world_run(w, 4 * WORLD_S);
         expect_uint(world_live_members(w, 0), is_gone ? 3 : 4);
         expect_false(reports_foreign(w, 0) || reports_foreign(w, 2));
+        world_close(w);
+    }
+}
+
+/* The detector needs this to remove a member that is now in the other cluster. */
+static void expect_probes_to_find_only_members(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    world_node *node = &w->nodes[index];
+    for (uint32_t i = 0; i < w->options.node_count; i++) {
+        gb_member member;
+        if (i == index || !gb_engine_member(node->engine, TEXT(w->nodes[i].name), &member) ||
+            member.status != GB_STATUS_ALIVE) {
+            continue;
+        }
+        watcher_act(node, GB_ACT_PROBE, w->nodes[i].name, 0);
+        world_flush(w, index);
+        world_run(w, WORLD_S);
+        expect_true((node->last_outcome == GB_PROBE_OTHER_IDENTITY) != share_an_id(w, index, i));
+    }
+}
+
+enum { RACE_THREE = 1, RACE_ONE_SEED = 2, RACE_MERGED = 4, RACE_KIND_COUNT = 8 };
+
+/* Nodes 0 and 1 are production, and 2 and 3 staging. The others are tentative and linked. Node 4
+ * is sent to production, and `offset_ms` later the last node can reach staging. */
+static void race(gb_test *t, uint32_t kind, int offset_ms)
+{
+    uint32_t count = (kind & RACE_THREE) != 0 ? 7 : 6;
+    world *w = world_open(t, &(world_options){.node_count = count,
+                                              .cluster = "default",
+                                              .latency_us = 50 * WORLD_MS,
+                                              .jitter_us = 10 * WORLD_MS,
+                                              .has_detector = true});
+    form(w, 0, 2, "production");
+    if ((kind & RACE_MERGED) != 0) {
+        form(w, 2, 2, NULL); /* a merge leaves records with staging's ids */
+        form(w, 4, count - 4, "staging");
+        add_seed(w, 4, 2);
+        world_run(w, 4 * WORLD_S);
+    } else {
+        form(w, 2, count - 2, "staging");
+    }
+    const directory stored = {.ids = gb_engine_ids_to_store(w->nodes[2].engine)};
+    for (uint32_t i = 4; i < count; i++) {
+        expect_true(leave(w, i));
+    }
+    w->nodes[2].part = w->nodes[3].part = 1;
+    for (uint32_t i = 4; i < count; i++) {
+        start(w, i, count - 1, &stored);
+    }
+    for (int ms = -5000; ms <= 1000; ms += 50) {
+        for (uint32_t i = 4; ms == 0 && i < ((kind & RACE_ONE_SEED) != 0 ? 5 : count); i++) {
+            add_seed(w, i, 0);
+        }
+        if (ms == offset_ms) {
+            w->nodes[2].part = w->nodes[3].part = 0;
+            add_seed(w, count - 1, 2);
+        }
+        world_run(w, 50 * WORLD_MS);
+    }
+    world_run(w, 30 * WORLD_S);
+    expect_false(share_an_id(w, 0, 2));
+    for (uint32_t i = 0; i < count; i++) {
+        expect_true(has(w, i, share_an_id(w, 0, i) ? "production" : "staging"));
+    }
+    expect_probes_to_find_only_members(w, 1);
+    expect_probes_to_find_only_members(w, 3);
+    world_close(w);
+}
+
+GB_TEST(returning, linked_directories_do_not_connect_two_clusters_that_they_reach_together)
+{
+    for (uint32_t kind = 0; kind < RACE_KIND_COUNT; kind++) {
+        for (int offset_ms = -300; offset_ms <= 600; offset_ms += 50) {
+            race(t, kind, offset_ms);
+        }
+    }
+}
+
+GB_TEST(returning, a_whole_group_without_values_follows_the_member_that_moves)
+{
+    enum { COUNT = 24 };
+    for (uint32_t step = 1; step <= 2; step++) {
+        world *w = world_open(t, &(world_options){.node_count = COUNT,
+                                                  .cluster = "default",
+                                                  .has_detector = true,
+                                                  .on_event = watcher_on_event});
+        form(w, 0, 2, "production");
+        form(w, 2, COUNT - 2, NULL);
+        for (uint32_t i = 2; i < COUNT; i += step) {
+            restart_without_values(w, i, 2, i == 3 ? 4 : 3);
+            world_run(w, WORLD_S);
+        }
+        world_run(w, 10 * WORLD_S);
+        add_seed(w, 4, 0);
+        world_run(w, 4 * WORLD_S);
+        for (uint32_t i = 0; i < COUNT; i++) {
+            expect_true(has(w, i, "production"));
+            expect_false(reports_foreign(w, i));
+            expect_uint(world_live_members(w, i), COUNT);
+        }
         world_close(w);
     }
 }
