@@ -242,7 +242,8 @@ class LifeTests(Case):
             self.assertEqual(dig(port, *question, server="127.0.0.2").authority, authority)
 
     def test_wrong_settings_are_named(self):
-        cases = {"DNS = 8600": "did you mean DNSPort?", "DNSNegativeTimeToLive = 500ms": "whole seconds", 'DNSAddresses = "::1"': "[IPV6]:PORT"}
+        cases = {"DNS = 8600": "did you mean DNSPort?", "DNSNegativeTimeToLive = 500ms": "whole seconds"}
+        cases['DNSAddresses = "::1"'] = "[IPV6]:PORT"
         for line, words in cases.items():
             self.assert_exit(self.place.gofer("node", "--show-config", "--config", self.place.file("node.conf", line)), 78, words)
 
