@@ -46,6 +46,11 @@ gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count
 gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
 gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
 
+/* As gb_node_check_token, but also for a scoped token. `flags` gets GB_CLIENT_…, and `scope` gets
+ * the token's rules with a NUL. */
+bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
+                           char scope[GB_CLIENT_SCOPE_SIZE_MAX]);
+
 #define GB_BRIDGE_CLUSTER_ID_SIZE 17
 /* Writes the id of an unnamed cluster as 16 hexadecimal digits. It is as recent as the statistics.
  * False in a named cluster, and until the node has met a member. */

@@ -143,6 +143,12 @@ enum {
 /* gb_event.flags of GB_EVENT_CLIENT_REQUEST. The host must refuse a request that changes anything.
  */
 #define GB_CLIENT_IS_READ_ONLY 0x01u
+/* The host must allow only what the rules in `text` list, which single spaces separate. See
+ * gb_security_options.enforces_scopes and docs/SECURITY.md. */
+#define GB_CLIENT_IS_SCOPED 0x02u
+/* The host must refuse administrative requests. See gb_security_options.socket_group_id. */
+#define GB_CLIENT_IS_APPLICATION 0x04u
+#define GB_CLIENT_SCOPE_SIZE_MAX 2048 /* of those rules, with a NUL */
 
 /* gb_event.change of GB_EVENT_MEMBER */
 enum {

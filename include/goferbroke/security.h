@@ -97,6 +97,12 @@ typedef struct gb_security_options {
     uint32_t handshake_count_max;             /* default 256, at most 4,096 */
     uint32_t handshake_count_per_address_max; /* default 64, at most 4,096 */
     uint64_t handshake_timeout_us;            /* default 5 s, 100 ms to 5 min */
+
+    /* Members of this group may use the Unix socket, with GB_CLIENT_IS_APPLICATION. 0: no group. */
+    uint32_t socket_group_id;
+    /* Nonzero if the host obeys GB_CLIENT_IS_SCOPED. Only then may a line of `client_tokens` have
+     * rules in place of a role. gb_node_check_token refuses such a token. */
+    uint32_t enforces_scopes;
 } gb_security_options;
 
 /* The caller sets `size`, and the library fills that many bytes. May grow at the end. Texts are
