@@ -32,4 +32,30 @@ private func findings(_ states: [String]) throws -> [Finding] {
     ]) func aServiceWithoutAHealthyInstanceIsReportedWithTheCause(states: [String], expected: String) throws {
         #expect(try findings(states).map { "\($0.severity) \($0.code): \($0.details.joined())" } == [expected])
     }
+
+    @Test func aWarningIsNoFindingButAnotherHostsLoopbackAddressIs() throws {
+        var patient = try Patient()
+        patient.instances = [
+            ServiceInstance(service: "db", node: "b", host: "127.0.0.1", port: 5_432, health: .unreachable),
+            ServiceInstance(service: "web", node: "a", host: nil, port: 80, health: .warning),
+            ServiceInstance(service: "web", node: "b", host: nil, port: 80, health: .failing),
+        ]
+        #expect(patient.findings == [Finding.instanceUnreachable.about(["b"], "db on b has the address 127.0.0.1:5432")])
+    }
+
+    @Test func aMemberIsExcusedDuringItsAnnouncedRestart() throws {
+        var patient = try Patient()
+        patient.members.members[1].status = "dead"
+        patient.instances = [ServiceInstance(service: "web", node: "b", host: nil, port: 80)]
+        #expect(patient.findings.contains { $0.code == "member_dead" })
+        patient.instances?[0].flags = .restarting
+        #expect(!patient.findings.contains { $0.code == "member_dead" })
+    }
+
+    @Test func aMistypedTagIsFoundOnAMemberThatDoesNotReportIt() throws {
+        var patient = try Patient()
+        patient.members.members[1].tags = ["service.billing": "10.0.0.2:9001", "service.owner": "shop"]
+        #expect(patient.findings.map { [$0.code] + $0.nodes } == [["service_tag_invalid", "b"]])
+        #expect(patient.findings.first?.summary.contains("service.billing=10.0.0.2:9001") == true)
+    }
 }

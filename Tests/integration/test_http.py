@@ -358,6 +358,11 @@ class Description(HTTPCase):
         ask("tags_delete", keys=["a"])
         ask("tags_set", tags={"service.web": "80", "offline.db": "5432 failing refused"})
         self.assertEqual(len(check("services", fetch(node, "/v1/services").json)["services"]), 2)
+        ask("services", name="web")
+        changes = self.stream("/v1/services_watch?name=web")[1]
+        check("services_watch", next(changes), next(changes))
+        ask("tags_delete", keys=["service.web"])
+        self.assertEqual(check("services_watch", next(changes))["event"], "deleted")
         ask("event", name="deploy", payload={"base64": "/w=="})
         for verb, fields in [("request", {"node": "n1"}), ("query", {})]:
             caller = send(node, f"/v1/{verb}", {"name": "job", **fields}, token=WRITER)

@@ -99,14 +99,15 @@ class PageTests(BrowserCase):
         self.open(node)
         page.expect("#verdict", "Healthy")
         self.assertEqual(page.texts("#services-card"), [])
-        self.assertNotIn("v1/services", page.run("return performance.getEntriesByType('resource').map(e => e.name).join()"))
         other = self.place.join("n2", node, arguments=("--tag", "service.web=8002"))
         self.assert_exit(node.ask("tags", "set", f"offline.web=8001 failing <img src=x>{SCRIPT}"), 0)
         page.expect("#service-counts", "web: 1 of 2 healthy")
         host = node.address.rpartition(":")[0]
-        rows = ["web", "n1", f"{host}:8001", "failing", f"<img src=x>{SCRIPT}", "web", "n2", f"{host}:8002", "healthy", ""]
+        rows = ["web", "n1", f"{host}:8001", "failing", f"<img src=x>{SCRIPT}", "web", "n2", f"{host}:8002", "healthyno known check", ""]
         self.assertEqual(page.texts("#instances td"), rows)
-        page.expect("#verdict", "Healthy")
+        page.expect("#health.warning", "The service web has 1 failing instance")
+        self.assertEqual(page.texts("#service-counts .warning"), ["1 of 2 healthy"])
+        self.assertEqual(page.texts("#members .tag"), [])
         other.kill()
         page.expect("#problems", "The service web has no healthy instance")
         page.type("#instance-search", "dead")
@@ -115,6 +116,33 @@ class PageTests(BrowserCase):
         self.assert_exit(node.ask("tags", "delete", "offline.web"), 0)
         page.expect("#verdict", "Healthy")
         self.assertEqual(page.texts("#services-card"), [])
+        self.assertEqual(page.console(), [])
+
+    def test_checks_drains_and_flags_are_shown_at_any_width(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP, "--service", "web=8000,db=192.0.2.7:5432", "--check", "web=exec:true")
+        self.assert_exit(node.ask("shared", "set", "flags", "old", "on"), 0)
+        self.open(node)
+        page.expect("#shared-values", "old")
+        self.assert_exit(node.ask("shared", "set", "flags", "checkout", "off", "--ttl", "1h"), 0)
+        self.assert_exit(node.ask("shared", "delete", "flags", "old"), 0)
+        page.expect("#verdict", "Healthy")
+        page.expect("#instances tr:not(.unchecked)", "exec check")
+        page.expect("#instances .unchecked", "192.0.2.7:5432")
+        for command, event in [("drain", "on n1 is draining"), ("resume", "on n1 was resumed and is healthy")]:
+            self.assert_exit(node.ask("services", command), 0)
+            page.expect("#events", event)
+        page.expect("#events", "n1 set the shared value flags checkout to off")
+        page.expect("#events", "The shared value flags old was deleted or expired")
+        self.assertNotIn("was updated", page.texts("#events")[0])
+        page.expect("#shared-values", "expires")
+        self.assert_exit(node.ask("tags", "set", "offline.api=9000 failing " + "x" * 150, "long=" + "y" * 200), 0)
+        page.expect("#instances", "xxx")
+        self.addCleanup(page.set_width, 0)
+        for width in (1400, 390):
+            page.set_width(width)
+            too_wide = "[...document.querySelectorAll('html, .scroll')].filter(e => e.scrollWidth > e.clientWidth).length"
+            self.assertEqual(page.run(f"return [innerWidth, {too_wide}]"), [width, 0])
         self.assertEqual(page.console(), [])
 
     def test_shared_values_appear_with_the_first_one_and_stay_text(self):
