@@ -5,7 +5,7 @@ extension GossipNode {
     /// The service instances of the cluster.
     public var catalog: ServiceCatalog { ServiceCatalog(self) }
 
-    /// Whether the grace of ``ServiceCatalog/announceRestart(grace:)`` is running. The names are those of `GB_CATALOG_RESTART`.
+    /// Whether this process has announced a restart. It reads the fact `GB_CATALOG_RESTART`.
     package var hasAnnouncedRestart: Bool {
         self.handle.value(lane: .membership, group: "catalog", key: "restart", type: .string, from: self.name) != nil
     }
