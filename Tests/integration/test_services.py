@@ -67,9 +67,10 @@ class CommandTests(ServiceCase):
             with self.subTest(arguments):
                 self.assert_exit(self.place.gofer("node", "--show-config", *arguments), code, words)
 
-    def test_a_node_with_the_most_services_can_still_drain(self):
+    def test_a_node_with_the_most_tags_can_still_drain(self):
         a = self.place.found("a", "--service", ",".join(f"s{n}=80" for n in range(32)))
-        self.assert_exit(a.ask("services", "add", "more=80"), 1, "32 tags")
+        self.assert_exit(a.ask("services", "add", "more=80"), 0)
+        self.assert_exit(a.ask("services", "remove", "more"), 0)
         self.assert_exit(a.ask("services", "drain"), 0)
         self.assertEqual(health(a), {(f"s{n}", "a"): (80, "draining") for n in range(32)})
 
@@ -133,6 +134,7 @@ class HealthTests(ServiceCase):
         self.assertEqual(b.text.count("service is healthy"), 1)
         a.send(signal.SIGSTOP)
         self.assert_exit(b.ask("services", "drain"), 0, "have not confirmed")
+        self.assert_exit(b.ask("services", "drain", "--strict"), 75, "have not confirmed")
 
 
 class RestartTests(ServiceCase):
