@@ -84,6 +84,13 @@ extension NodeConfiguration {
             .live,
             "Names or ids of up to 64 users who may use the Unix socket, in addition to root and the node's user"
         ),
+        .name(
+            "ClientSocketGroup",
+            \.clientSocketGroup,
+            bytes: 0...255,
+            .live,
+            "Name or id of a group whose members may use the Unix socket for values, services and calls"
+        ),
         .choice("TLS.Mode", \.tls.mode, .live, "How the gossip port uses TLS; auto means require with credentials and off without"),
         file("TLS.ClusterKeyFile", \.tls.clusterKeyFile, "File with shared keys from `gofer keygen`; the first is used for dialling"),
         file("TLS.CAFile", \.tls.caFile, "PEM file with the trusted CAs"),

@@ -98,6 +98,8 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var clientTokenFile = ""
     /// More users who may use the Unix socket: names or numeric ids, separated by commas or spaces.
     public var clientSocketUsers = ""
+    /// The name or id of a group whose members may use the Unix socket for values, services and calls; empty for none.
+    public var clientSocketGroup = ""
     /// `Internal.CACertFilePath`, which is used if `tls.caFile` is empty.
     public var fallbackCAFile = ""
     /// `Internal.CertFilePath`, which is used if `tls.certificateFile` is empty.

@@ -217,7 +217,7 @@ struct ClientDoorTests {
         ]
         #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {
-            self.door.handle(.request(ClientRequest(link: 1, requestID: UInt32(index + 1), payload: Array(text.utf8), isReadOnly: true)))
+            self.door.handle(.request(ClientRequest(link: 1, requestID: UInt32(index + 1), payload: Array(text.utf8), access: .readOnly)))
         }
         let sent = await self.node.sent(changes.count + 2)
         #expect(sent.prefix(changes.count).allSatisfy { $0.text.contains(#""code":"forbidden""#) })
@@ -236,7 +236,7 @@ struct ClientDoorTests {
         let payload = try ClientBinaryMessage.payload(["verb": "file_read"], bytes: [0x21])
         self.door.handle(.request(ClientRequest(link: 1, requestID: 1, payload: payload)))
         self.ask(2, #"{"verb":"members"}"#)
-        self.door.handle(.request(ClientRequest(link: 1, requestID: 3, payload: payload, isReadOnly: true)))
+        self.door.handle(.request(ClientRequest(link: 1, requestID: 3, payload: payload, access: .readOnly)))
         let sent = await self.node.sent(3)
         #expect(sent.map(\.requestID) == [1, 2, 3])
         #expect(sent[0].text == #"{"verb":"file_read"}!"#)

@@ -191,6 +191,7 @@ struct KeyConsumerTests {
         "node Internal.DisableInternalGossipSystemUpdate": facts,
         "node ClientTokenFile": security,
         "node ClientSocketUsers": security,
+        "node ClientSocketGroup": security,
         "node TLS.Mode": security,
         "node TLS.ClusterKeyFile": security,
         "node TLS.CAFile": security,

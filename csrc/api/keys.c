@@ -117,6 +117,7 @@ static const struct {
     {"DNSMaxAddresses", NULL},
     {"ClientTokenFile", NULL},
     {"ClientSocketUsers", NULL},
+    {"ClientSocketGroup", NULL},
     {"Internal.LogOutput", NULL},
     {"Internal.DisableStartupMessage", NULL},
     {"Internal.DisableInternalGossipSystemUpdate", NULL},

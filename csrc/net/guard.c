@@ -279,5 +279,6 @@ void gb_guard_free(gb_guard *guard)
 {
     gb_tls_close(guard->session);
     gb_out_deinit(&guard->early);
+    gb_free(guard->conn->set->allocator, guard->scope);
     gb_free(guard->conn->set->allocator, guard);
 }

@@ -41,7 +41,7 @@ typedef struct gb_guard {
     uint8_t bucket;     /* a hash of it */
 
     /* What the peer claimed, to be checked again after a reload: a member's name or a token. */
-    gb_access access; /* of a client */
+    char *scope; /* the rules of a scoped token, owned; otherwise NULL */
     uint8_t claim_size;
     uint8_t claim[GB_NAME_SIZE_MAX];
 } gb_guard;

@@ -42,7 +42,10 @@ static bool listener_oust_silent(const gb_node *node, const gb_listener *listene
         bool is_silent =
             conn->role == GB_ROLE_CLIENT && ((conn->state == GB_CONN_OPEN && !conn->has_output) ||
                                              gb_guard_is_unauthenticated(conn->guard));
-        if (is_silent && (listener->is_local || conn->uv.handle.type == UV_TCP)) {
+        /* Any user may be able to connect to the Unix socket. */
+        bool is_refused =
+            conn->role == GB_ROLE_CLIENT && conn->state == GB_CONN_DRAINING && !conn->is_authorized;
+        if ((is_silent || is_refused) && (listener->is_local || conn->uv.handle.type == UV_TCP)) {
             gb_conn_lost(conn, GB_CLOSE_BY_US, 0);
             return true;
         }

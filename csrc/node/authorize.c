@@ -2,9 +2,12 @@
 /* authorize.c: decides whether a connection's credentials allow what its HELLO claims. */
 #include "node/authorize.h"
 
+#include <goferbroke_bridge.h>
+
 #include "engine/driver.h"
 #include "net/guard.h"
 #include "node/security.h"
+#include "platform/alloc.h"
 #include "runtime/loop/os.h"
 
 #include <stdio.h>
@@ -76,10 +79,24 @@ static gb_err check_client(const gb_conn *conn, gb_slice token, gb_access *acces
 
 /* ---- The Unix socket ------------------------------------------------------------------------- */
 
-static bool read_peer_user(const gb_conn *conn, uid_t *out)
+/* The inode must match, or a user could put a file of their own at the path. */
+static bool stat_own_socket(const gb_node *node, struct stat *file)
 {
-    uv_os_fd_t fd;
-    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_os_peer_user(fd, out) == 0;
+    return node->socket_path != NULL && lstat(node->socket_path, file) == 0 &&
+           S_ISSOCK(file->st_mode) && file->st_ino == node->socket_inode &&
+           (uint64_t)file->st_dev == node->socket_device;
+}
+
+void gb_node_update_socket_mode(gb_node *node)
+{
+    const gb_security_policy *policy = gb_security_get_policy(node->net.security);
+    bool is_shared = policy->socket_user_count > 0 || policy->socket_group_id != 0;
+    struct stat file;
+    /* A mode that the operator has set stays until the need for one changes. */
+    if (is_shared != node->is_socket_shared && stat_own_socket(node, &file) &&
+        chmod(node->socket_path, is_shared ? 0666 : 0600) == 0) {
+        node->is_socket_shared = is_shared;
+    }
 }
 
 static bool user_is_allowed(const gb_node *node, uid_t user)
@@ -93,25 +110,31 @@ static bool user_is_allowed(const gb_node *node, uid_t user)
             return true;
         }
     }
-    /* The inode must match, or a user could put a file of their own at the path. */
     struct stat file;
-    return lstat(node->socket_path, &file) == 0 && S_ISSOCK(file.st_mode) && file.st_uid == user &&
-           file.st_ino == node->socket_inode && (uint64_t)file.st_dev == node->socket_device;
+    return stat_own_socket(node, &file) && file.st_uid == user;
 }
 
-static gb_err check_local_client(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)
+static gb_err check_local_client(const gb_node *node, const gb_conn *conn, gb_access *access,
+                                 gb_tls_failure *failure)
 {
     uid_t user;
-    if (!read_peer_user(conn, &user)) {
+    uv_os_fd_t fd;
+    if (uv_fileno(&conn->uv.handle, &fd) != 0 || gb_os_peer_user(fd, &user) != 0) {
         return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the user id cannot be read");
     }
     if (user_is_allowed(node, user)) {
         return GB_OK;
     }
-    char text[128];
+    gid_t group = gb_security_get_policy(node->net.security)->socket_group_id;
+    if (group != 0 && gb_os_peer_has_group(fd, group)) {
+        *access = GB_ACCESS_APPLICATION;
+        return GB_OK;
+    }
+    char text[160];
     (void)snprintf(text, sizeof text,
-                   "user id %u may not use the client socket; add it to ClientSocketUsers",
-                   (unsigned)user);
+                   "user id %u may not use the client socket; add it to %sClientSocketUsers",
+                   (unsigned)user,
+                   group != 0 ? "the group that ClientSocketGroup names, or to " : "");
     return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, text);
 }
 
@@ -125,7 +148,7 @@ static gb_err check(const gb_node *node, const gb_conn *conn, gb_slice claim, gb
         return check_member(conn, claim, failure);
     }
     return conn->uv.handle.type == UV_TCP ? check_client(conn, claim, access, failure)
-                                          : check_local_client(node, conn, failure);
+                                          : check_local_client(node, conn, access, failure);
 }
 
 static void report(gb_node *node, const gb_conn *conn, const gb_tls_failure *failure)
@@ -143,6 +166,59 @@ static void report(gb_node *node, const gb_conn *conn, const gb_tls_failure *fai
     gb_node_report_refusal(node, &refusal);
 }
 
+static uint8_t client_flags_of(gb_access access)
+{
+    switch (access) {
+    case GB_ACCESS_READ_WRITE:
+        return 0;
+    case GB_ACCESS_READ_ONLY:
+        return GB_CLIENT_IS_READ_ONLY;
+    case GB_ACCESS_APPLICATION:
+        return GB_CLIENT_IS_APPLICATION;
+    case GB_ACCESS_SCOPED:
+    case GB_ACCESS_NONE:
+        break;
+    }
+    return GB_CLIENT_IS_SCOPED;
+}
+
+static gb_err keep_scope(const gb_conn *conn, gb_slice token, gb_tls_failure *failure)
+{
+    if (conn->guard == NULL) {
+        return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT,
+                    "the tokens have changed; connect again");
+    }
+    const char *scope = gb_security_token_scope(conn->set->security, token);
+    size_t size = strlen(scope) + 1;
+    gb_free(conn->set->allocator, conn->guard->scope);
+    conn->guard->scope = gb_alloc_zeroed(conn->set->allocator, size);
+    if (conn->guard->scope == NULL) {
+        return fail(failure, GB_ENOMEM, GB_REFUSAL_LIMIT, "out of memory");
+    }
+    memcpy(conn->guard->scope, scope, size);
+    return GB_OK;
+}
+
+gb_slice gb_node_client_scope(gb_node *node, uint64_t link)
+{
+    const gb_conn *conn = gb_conn_find(&node->net, link);
+    bool has_scope = conn != NULL && conn->guard != NULL && conn->guard->scope != NULL;
+    return gb_slice_from_str(has_scope ? conn->guard->scope : "");
+}
+
+bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
+                           char scope[GB_CLIENT_SCOPE_SIZE_MAX])
+{
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    gb_access access = gb_security_check_token(state.security, token);
+    (void)snprintf(scope, GB_CLIENT_SCOPE_SIZE_MAX, "%s",
+                   gb_security_token_scope(state.security, token));
+    gb_security_release(state.security);
+    *flags = client_flags_of(access);
+    return access != GB_ACCESS_NONE;
+}
+
 static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
 {
     gb_node *node = user;
@@ -152,16 +228,19 @@ static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
     gb_access access;
     gb_tls_failure failure;
     gb_err err = check(node, conn, said, &access, &failure);
+    if (err == GB_OK && access == GB_ACCESS_SCOPED) {
+        err = keep_scope(conn, said, &failure);
+    }
     if (err != GB_OK) {
         report(node, conn, &failure);
         (void)snprintf(out->text, sizeof out->text, "%s", failure.text);
         return err;
     }
-    out->client_flags = access == GB_ACCESS_READ_ONLY ? GB_CLIENT_IS_READ_ONLY : 0;
+    out->client_flags = client_flags_of(access);
+    conn->access = (uint8_t)access;
     gb_guard *guard = conn->guard;
     if (guard != NULL) {
         GB_ASSERT(said.len <= sizeof guard->claim);
-        guard->access = access;
         guard->claim_size = (uint8_t)said.len;
         if (said.len > 0) {
             memcpy(guard->claim, said.base, said.len);
@@ -198,8 +277,12 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
         guard == NULL ? gb_slice_make(NULL, 0) : gb_slice_make(guard->claim, guard->claim_size);
     gb_access access;
     gb_err err = check(node, conn, claim, &access, failure);
-    if (err == GB_OK && access != (guard == NULL ? GB_ACCESS_READ_WRITE : guard->access)) {
+    if (err == GB_OK && conn->is_authorized && access != conn->access) {
         return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the client's role has changed");
+    }
+    if (err == GB_OK && guard != NULL && guard->scope != NULL &&
+        strcmp(guard->scope, gb_security_token_scope(security, claim)) != 0) {
+        return fail(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the token's rules have changed");
     }
     return err;
 }

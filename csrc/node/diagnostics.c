@@ -81,5 +81,5 @@ bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
     gb_access access = gb_security_check_token(state.security, token);
     gb_security_release(state.security);
     *is_read_only = access != GB_ACCESS_READ_WRITE;
-    return access != GB_ACCESS_NONE;
+    return access == GB_ACCESS_READ_ONLY || access == GB_ACCESS_READ_WRITE;
 }

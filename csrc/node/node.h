@@ -230,6 +230,7 @@ struct gb_node {
                       */
     uint64_t socket_device;
     uint64_t socket_inode;
+    bool is_socket_shared;     /* see gb_node_update_socket_mode */
     mode_t socket_folder_mode; /* 0: the folder belongs to another user, and is not restored */
     char bound_host[64];       /* numeric: what `listen_host` meant */
     char client_host[64];      /* numeric, of the client port */

@@ -118,6 +118,7 @@ void gb_node_apply_security(gb_node *node)
     gb_node_check_security(node, &state.error);
     if (is_new) {
         close_forbidden(node);
+        gb_node_update_socket_mode(node);
         publish_status(node);
     }
 }
@@ -149,6 +150,7 @@ gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_e
 void gb_node_secure_engine(gb_node *node)
 {
     gb_node_install_authorizer(node);
+    gb_node_update_socket_mode(node);
     publish_status(node);
 }
 

@@ -7,6 +7,7 @@
 #include "net/dialer.h"
 #include "node/addresses.h"
 #include "node/admission.h"
+#include "node/authorize.h"
 #include "node/calls.h"
 #include "node/client_answers.h"
 #include "node/cluster_config.h"
@@ -231,6 +232,8 @@ static void node_keep_socket(gb_node *node, gb_time_us now)
                            &node->socket_inode, &info) != GB_OK) {
             return; /* the door stays as it is: others may still see it, as outside of a chroot */
         }
+        node->is_socket_shared = false;
+        gb_node_update_socket_mode(node);
     }
     if (door->has_handle) {
         gb_listener_stop(door); /* ends in a later turn */
@@ -355,6 +358,12 @@ static void node_observe(gb_node *node, const gb_event *event)
 /* Put it into the queue, if the host wants it. `*close_link`: a client that cannot be served. */
 static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *close_link)
 {
+    gb_event scoped;
+    if (event->kind == GB_EVENT_CLIENT_REQUEST && (event->flags & GB_CLIENT_IS_SCOPED) != 0) {
+        scoped = *event;
+        scoped.text = gb_node_client_scope(node, event->link);
+        event = &scoped;
+    }
     if (event->kind == GB_EVENT_CLIENT_CLOSED) {
         gb_node_forget_client(node, event->link);
     } else if (event->kind == GB_EVENT_CLIENT_REQUEST || event->kind == GB_EVENT_CLIENT_CANCEL) {

@@ -147,6 +147,8 @@ static void fill_policy(const gb_security_options *o, gb_security_policy *p)
             or_default(o->handshake_count_per_address_max, HANDSHAKE_COUNT_PER_ADDRESS_DEFAULT),
         .handshake_timeout_us =
             or_default((uint32_t)o->handshake_timeout_us, HANDSHAKE_TIMEOUT_DEFAULT_US),
+        .enforces_scopes = o->enforces_scopes != 0,
+        .socket_group_id = o->socket_group_id,
         .socket_user_count = o->socket_user_count,
     };
     p->mode =
@@ -200,6 +202,7 @@ bool gb_policy_equal(const gb_security_policy *a, const gb_security_policy *b)
            a->handshake_count_max == b->handshake_count_max &&
            a->handshake_count_per_address_max == b->handshake_count_per_address_max &&
            a->handshake_timeout_us == b->handshake_timeout_us &&
+           a->enforces_scopes == b->enforces_scopes && a->socket_group_id == b->socket_group_id &&
            a->socket_user_count == b->socket_user_count &&
            memcmp(a->socket_user_ids, b->socket_user_ids, sizeof a->socket_user_ids) == 0;
 }

@@ -116,6 +116,16 @@ static bool is_generated_key(gb_slice word)
     return is_key;
 }
 
+static bool has_rules(gb_slice rest)
+{
+    for (gb_slice word = gb_text_take_word(&rest); word.len > 0; word = gb_text_take_word(&rest)) {
+        if (gb_text_contains(word, ":")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_token_origin origin,
                           gb_token *out, gb_err_info *info)
 {
@@ -133,6 +143,11 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
             "line %u begins with a role; write the token first, and its role on the same line",
             number);
     }
+    if (gb_token_mentions_rule(word)) {
+        return gb_err_info_set(
+            info, GB_ETLS, 0,
+            "line %u needs a token, then a space, then all of its rules on the same line", number);
+    }
     if (word.len < GB_TOKEN_SIZE_MIN || word.len > GB_TOKEN_SIZE_MAX) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "the token on line %u must have %d to %d characters; make one with "
@@ -143,6 +158,14 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     const char *mistake = is_key ? NULL : gb_token_find_mistake(word);
     if (mistake != NULL) {
         return gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
+    }
+    memcpy(out->bytes, word.base, word.len);
+    out->len = (uint8_t)word.len;
+    if (has_rules(rest)) {
+        out->access = GB_ACCESS_SCOPED;
+        mistake = gb_token_read_scope(rest, out->scope);
+        return mistake == NULL ? GB_OK
+                               : gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
     }
     gb_slice role = gb_text_take_word(&rest);
     bool is_read_only = gb_text_equal_folded(role, "read-only");
@@ -162,8 +185,6 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
                                "role (read-write or read-only); if not, begin it with #",
                                number);
     }
-    memcpy(out->bytes, word.base, word.len);
-    out->len = (uint8_t)word.len;
     out->access = is_read_only ? GB_ACCESS_READ_ONLY : GB_ACCESS_READ_WRITE;
     return GB_OK;
 }
@@ -183,6 +204,12 @@ static unsigned heading_roles(gb_slice line)
 static gb_err check_comments(gb_slice rest, unsigned roles_above, unsigned number,
                              gb_err_info *info)
 {
+    if (gb_text_has_prefix(gb_text_trim(rest), "#") && gb_token_mentions_rule(rest)) {
+        return gb_err_info_set(info, GB_ETLS, 0,
+                               "line %u has its rules only in a comment; write rules or a role "
+                               "directly after the token",
+                               number);
+    }
     unsigned roles = gb_token_comment_roles(rest);
     bool seems_read_only =
         roles == 0 ? roles_above == GB_COMMENT_READ_ONLY : (roles & GB_COMMENT_READ_ONLY) != 0;
@@ -227,10 +254,13 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_tokens *out
             return err;
         }
         gb_access access = gb_tokens_check(&earlier, word);
-        if (access != GB_ACCESS_NONE && access != token->access) {
-            return gb_err_info_set(info, GB_ETLS, 0,
-                                   "line %u repeats a token with another role; remove one of them",
-                                   lines.number);
+        if (access != GB_ACCESS_NONE &&
+            (access != token->access ||
+             strcmp(gb_tokens_scope(&earlier, word), token->scope) != 0)) {
+            return gb_err_info_set(
+                info, GB_ETLS, 0,
+                "line %u repeats a token with another role or other rules; remove one of them",
+                lines.number);
         }
         if (is_role_unclear(rest)) {
             out->first_unclear_line =
@@ -282,12 +312,12 @@ void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens)
     *tokens = (gb_tokens){0};
 }
 
-gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
+static const gb_token *find_token(const gb_tokens *tokens, gb_slice token)
 {
     if (token.len < GB_TOKEN_SIZE_MIN || token.len > GB_TOKEN_SIZE_MAX) {
-        return GB_ACCESS_NONE;
+        return NULL;
     }
-    unsigned access = GB_ACCESS_NONE;
+    size_t number = 0;
     for (size_t i = 0; i < tokens->count; i++) {
         const gb_token *known = &tokens->items[i];
         /* Volatile, so that the compiler cannot stop at the first difference. */
@@ -296,7 +326,20 @@ gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
             difference |= (unsigned)(known->bytes[j] ^ token.base[j]);
         }
         /* The difference is below 256, so the mask is nonzero only for an equal token. */
-        access |= known->access & ((difference - 1) >> 8);
+        size_t mask = (difference - 1) >> 8;
+        number = (number & ~mask) | ((i + 1) & mask);
     }
-    return (gb_access)access;
+    return number == 0 ? NULL : &tokens->items[number - 1];
+}
+
+gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
+{
+    const gb_token *found = find_token(tokens, token);
+    return found == NULL ? GB_ACCESS_NONE : (gb_access)found->access;
+}
+
+const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token)
+{
+    const gb_token *found = find_token(tokens, token);
+    return found == NULL ? "" : found->scope;
 }

@@ -5,6 +5,7 @@
 #define GB_TRANSPORT_TLS_SECRETS_H
 
 #include "tls/security.h"
+#include "tls/token_scope.h"
 
 #define GB_SHARED_KEY_SIZE 32
 #define GB_SHARED_KEYS_MAX 16
@@ -18,7 +19,8 @@ typedef struct gb_shared_keys {
 typedef struct gb_token {
     uint8_t bytes[GB_TOKEN_SIZE_MAX]; /* padded with zeros */
     uint8_t len;
-    uint8_t access; /* a gb_access */
+    uint8_t access;                       /* a gb_access */
+    char scope[GB_CLIENT_SCOPE_SIZE_MAX]; /* with GB_ACCESS_SCOPED; otherwise empty */
 } gb_token;
 
 typedef struct gb_tokens {
@@ -51,5 +53,7 @@ size_t gb_tokens_count(gb_slice text);
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
 /* The time taken depends only on the number of tokens and on the length of `token`. */
 gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);
+/* The rules of a scoped token, lent as long as `tokens`; otherwise "". */
+const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token);
 
 #endif

@@ -26,6 +26,14 @@ static gb_err load_tokens(gb_security *security, const gb_sources *sources, gb_e
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
     }
+    bool allows_scopes = sources->settings.is_client || sources->settings.policy.enforces_scopes;
+    for (size_t i = 0; i < security->tokens.count && !allows_scopes; i++) {
+        if (security->tokens.items[i].access == GB_ACCESS_SCOPED) {
+            return gb_sources_fail(
+                sources, GB_SOURCE_TOKENS, info,
+                "token %zu has rules, which this program does not enforce; give it a role", i + 1);
+        }
+    }
     return err == GB_OK ? GB_OK
                         : gb_sources_fail(sources, GB_SOURCE_TOKENS, info, "%s", cause.text);
 }
@@ -149,6 +157,11 @@ gb_access gb_security_check_token(const gb_security *security, gb_slice token)
         return GB_ACCESS_NONE;
     }
     return gb_tokens_check(&security->tokens, token);
+}
+
+const char *gb_security_token_scope(const gb_security *security, gb_slice token)
+{
+    return gb_tokens_scope(&security->tokens, token);
 }
 
 gb_slice gb_security_first_token(const gb_security *security)

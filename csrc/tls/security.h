@@ -19,6 +19,8 @@ typedef enum gb_access {
     GB_ACCESS_NONE,
     GB_ACCESS_READ_ONLY,
     GB_ACCESS_READ_WRITE,
+    GB_ACCESS_SCOPED,      /* what the rules of its token list */
+    GB_ACCESS_APPLICATION, /* a member of the Unix socket's group */
 } gb_access;
 
 /* The options with their defaults filled in. */
@@ -28,6 +30,7 @@ typedef struct gb_security_policy {
     uint32_t client_access; /* GB_CLIENT_ACCESS_… */
     bool has_certificate;
     bool has_tokens;
+    bool enforces_scopes;
     bool is_client_tls_required;
     /* The mode is not OFF, or tokens or a limit were given: the limits below apply. */
     bool has_limits;
@@ -35,6 +38,7 @@ typedef struct gb_security_policy {
     uint32_t handshake_count_max;
     uint32_t handshake_count_per_address_max;
     uint64_t handshake_timeout_us;
+    uint32_t socket_group_id;
     uint32_t socket_user_count;
     uint32_t socket_user_ids[GB_SOCKET_USERS_MAX];
 } gb_security_policy;
@@ -58,6 +62,8 @@ bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
 
 /* The time taken depends neither on the tokens' contents nor on which one matches. */
 gb_access gb_security_check_token(const gb_security *security, gb_slice token);
+/* The rules of a scoped token, lent as long as `security`; otherwise "". */
+const char *gb_security_token_scope(const gb_security *security, gb_slice token);
 /* The first token, which a client sends; empty if there is none. Lent as long as `security`. */
 gb_slice gb_security_first_token(const gb_security *security);
 

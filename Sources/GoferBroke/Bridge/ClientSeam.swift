@@ -9,8 +9,8 @@ package struct ClientRequest: Sendable {
     package let requestID: UInt32
     /// Opaque to the core.
     package let payload: [UInt8]
-    /// Whether the client may use only verbs that change nothing.
-    package var isReadOnly = false
+    /// What the client may do.
+    package var access = ClientAccess.readWrite
 }
 
 /// Where the elements of a client's stream go.

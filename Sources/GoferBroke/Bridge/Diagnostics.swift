@@ -12,11 +12,24 @@ extension NodeHandle {
     }
 
     /// Nil if the token is not valid.
-    func isReadOnly(token: [UInt8]) -> Bool? {
-        var isReadOnly = true
+    func access(token: [UInt8]) -> ClientAccess? {
+        var flags: UInt32 = 0
+        var rules = [CChar](repeating: 0, count: Int(GB_CLIENT_SCOPE_SIZE_MAX))
         let isValid = token.withUnsafeBufferPointer { bytes in
-            self.withCore { gb_node_check_token($0, gb_slice(base: bytes.baseAddress, len: bytes.count), &isReadOnly) }
+            self.withCore { gb_bridge_check_token($0, gb_slice(bytes), &flags, &rules) }
         }
-        return isValid == true ? isReadOnly : nil
+        guard isValid == true else { return nil }
+        return ClientAccess(flags: flags, rules: String(decoding: rules.prefix { $0 != 0 }.map { UInt8(clamping: $0) }, as: UTF8.self))
+    }
+}
+
+extension ClientAccess {
+    init(flags: UInt32, rules: @autoclosure () -> String) {
+        switch flags {
+        case 0: self = .readWrite
+        case GB_CLIENT_IS_READ_ONLY: self = .readOnly
+        case GB_CLIENT_IS_APPLICATION: self = .application
+        default: self = .scoped(ClientScope(rules()))
+        }
     }
 }

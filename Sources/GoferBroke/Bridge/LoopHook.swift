@@ -44,7 +44,7 @@ final class LoopHook: Sendable {
 extension ClientRequest {
     init(_ event: gb_event) {
         self.init(link: event.link, requestID: event.request_id, payload: event.payload.bytes)
-        self.isReadOnly = event.flags & GB_CLIENT_IS_READ_ONLY != 0
+        self.access = ClientAccess(flags: event.flags, rules: event.text.text)
     }
 }
 

@@ -44,8 +44,8 @@ extension GossipNode {
     /// Whether `host` stands only for loopback addresses. It resolves a name, so it may block.
     package static func isLoopback(_ host: String) -> Bool { ListenAddress.isLoopback(host) }
 
-    /// Whether a client token is read-only. Nil if it is not valid, which no token is while the node has none.
-    package func isReadOnly(token: [UInt8]) -> Bool? { self.handle.isReadOnly(token: token) }
+    /// What a client token allows. Nil if it is not valid, which no token is while the node has none.
+    package func access(token: [UInt8]) -> ClientAccess? { self.handle.access(token: token) }
 
     /// Sets or deletes a text in the group `system`. Members get it with their next exchanges, because that lane is not pushed.
     package func setFact(_ key: DeltaLabel, to text: String?) throws(GoferBrokeError) {
@@ -65,9 +65,9 @@ extension GossipNode {
     /// the task cancels the request. The caller bounds how many requests run. After the answer to `leave`, it must call ``leave()``.
     package func answer(
         _ message: ClientRequestMessage,
-        isReadOnly: Bool,
+        access: ClientAccess,
         send: (ClientItem) async throws(ClientFailure) -> Bool
     ) async throws(ClientFailure) -> [UInt8] {
-        try await self.clientDoor.answer(message, isReadOnly: isReadOnly, on: self, send: send)
+        try await self.clientDoor.answer(message, access: access, on: self, send: send)
     }
 }

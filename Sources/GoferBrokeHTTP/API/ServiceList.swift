@@ -12,7 +12,7 @@ enum ServiceList {
             var message = isPost ? try VerbFields.message(.services, from: request) : ClientRequestMessage(.services)
             if !isPost { message.name = try self.name(in: request) }
             var instances: [[UInt8]] = []
-            let end = try await node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
+            let end = try await node.answer(message, access: request.access) { item throws(ClientFailure) in
                 instances.append(try ClientJSON.encode(item.body))
                 return true
             }

@@ -30,12 +30,14 @@ struct VerbCall {
 
     private func call(_ request: HTTPRequest) async throws(ClientFailure) {
         let message = try VerbFields.message(self.verb, from: request)
+        // Before the head of a stream is sent.
+        try request.access.check(message)
         if self.verb.isStream, request.head.method == .HEAD { return await self.connection.respondWithStreamHead() }
         if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
             try await self.connection.beginLasting(self.verb)
         }
-        if self.verb == .list || self.verb == .sharedList { return try await self.list(message, isReadOnly: request.isReadOnly) }
-        let json = try await self.node.answer(message, isReadOnly: request.isReadOnly) { item throws(ClientFailure) in
+        if self.verb == .list || self.verb == .sharedList { return try await self.list(message, access: request.access) }
+        let json = try await self.node.answer(message, access: request.access) { item throws(ClientFailure) in
             try await self.connection.sendEvent(try item.payload(), of: self.verb)
         }
         guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
@@ -44,11 +46,11 @@ struct VerbCall {
         if self.verb == .leave { Task { [node] in await node.leave() } }
     }
 
-    private func list(_ message: ClientRequestMessage, isReadOnly: Bool) async throws(ClientFailure) {
+    private func list(_ message: ClientRequestMessage, access: ClientAccess) async throws(ClientFailure) {
         var batch = EventBatch(connection: self.connection, verb: self.verb)
         let end: [UInt8]
         do {
-            end = try await self.node.answer(message, isReadOnly: isReadOnly) { item throws(ClientFailure) in
+            end = try await self.node.answer(message, access: access) { item throws(ClientFailure) in
                 try await batch.add(try item.payload())
             }
         } catch {

@@ -160,7 +160,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func acceptsBody(size: Int) -> Bool {
-        let isWriter = self.incoming?.request.isReadOnly == false
+        let isWriter = self.incoming?.request.access.mayWrite == true
         let limit = isWriter ? self.options.maxBodySize : min(ConnectionPool.smallSize, self.options.maxBodySize)
         if size > limit { self.refuse(HTTPResponse(.payloadTooLarge, code: "bad_request", "the body has more than \(limit) bytes")) }
         return size <= limit
@@ -305,7 +305,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         self.ticks = 0
         self.streamTimer = self.channel.eventLoop.scheduleRepeatedTask(initialDelay: .milliseconds(100), delay: .seconds(1)) { _ in
             if let request = self.current?.request, let token = request.token {
-                if self.pool.site.node.isReadOnly(token: token) != request.isReadOnly { self.task?.cancel() }
+                if self.pool.site.node.access(token: token) != request.access { self.task?.cancel() }
             }
             if isStream, !self.hasSentHead || (self.ticks + 1) % Self.heartbeatSeconds == 0 {
                 self.writeHeartbeat()

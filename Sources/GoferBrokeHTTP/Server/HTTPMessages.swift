@@ -13,7 +13,7 @@ struct HTTPRequest: Sendable {
     var body: [UInt8] = []
     /// A token that was valid when the request arrived.
     var token: [UInt8]?
-    var isReadOnly = true
+    var access = ClientAccess.readOnly
 
     var path: String { String(decoding: self.head.uri.utf8.prefix { $0 != UInt8(ascii: "?") }, as: UTF8.self) }
     /// The bytes after `?`, still percent-encoded.

@@ -31,6 +31,11 @@ extension Site {
         try self.checkOrigin(request.head.headers, access: route.access)
         try self.checkToken(&request, access: route.access)
         if request.token == nil, route.access != .probe { try self.checkHost(request.head) }
+        if case .verb = route.handler { return route }
+        // Only verbs apply a scope, so the other routes that need a token are closed to a scoped one.
+        guard request.access.seesCluster || route.access == .probe || route.access == .file else {
+            throw HTTPResponse(request.access.refusal(to: "use \(request.path)"))
+        }
         return route
     }
 
@@ -48,18 +53,18 @@ extension Site {
             throw HTTPResponse(.unauthorized, code: "unauthorized", "\(request.path) needs a token; \(advice)")
         }
         let token = Array(words.dropFirst().joined().utf8.drop { $0 == UInt8(ascii: " ") })
-        guard let isReadOnly = self.node.isReadOnly(token: token) else {
+        guard let granted = self.node.access(token: token) else {
             var advice = "use one from the node's --client-token-file; without that file, or with Cluster.ClientMTLSRequired, none is"
             if token.isEmpty { advice = "the Authorization header has nothing after `Bearer`" }
             throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; \(advice)")
         }
         // Prometheus and the web page send a read-only token all the time, so that would be a problem without an end.
-        if !request.isLocal, !request.isEncrypted, !isReadOnly { self.reportPlainToken() }
-        guard access != .write || !isReadOnly else {
+        if !request.isLocal, !request.isEncrypted, granted.mayWrite { self.reportPlainToken() }
+        guard access != .write || granted != .readOnly else {
             throw HTTPResponse(.forbidden, code: "forbidden", "the token is read-only; \(request.path) needs a read-write token")
         }
         request.token = token
-        request.isReadOnly = isReadOnly
+        request.access = granted
     }
 
     private func reportPlainToken() {

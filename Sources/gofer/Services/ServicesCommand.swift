@@ -39,7 +39,8 @@ struct ServicesCommand: ParsableCommand {
             let code = error.failure.code
             switch code {
             case .unknownVerb: throw NodeSession.oldRelease(session.node, lacks: "services", code: code)
-            case .forbidden: throw CommandFailure(.failed, code, "this client is read-only; use a token that may write")
+            case .forbidden where error.failure.message.hasPrefix("this client is read-only"):
+                throw CommandFailure(.failed, code, "this client is read-only; use a token that may write")
             case .noHandler:
                 let advice = "it is an application or an older release; change its tag service.NAME with gofer tags instead"
                 throw CommandFailure(.failed, code, "node \(session.node.quoted) does not manage services: \(advice)")

@@ -11,6 +11,13 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
+#ifndef __linux__
+#include <sys/ucred.h>
+#include <sys/un.h>
+#endif
+
+#define PEER_GROUPS_MAX 4096
+
 #if defined(__linux__) && !defined(GB_PORTABLE)
 
 #include <sched.h>
@@ -182,6 +189,33 @@ int gb_os_peer_user(int fd, uid_t *out)
     gid_t group;
     return getpeereid(fd, out, &group);
 #endif
+}
+
+bool gb_os_peer_has_group(int fd, gid_t group)
+{
+#ifdef __linux__
+    struct ucred peer;
+    socklen_t size = sizeof peer;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.gid == group) {
+        return true;
+    }
+    gid_t groups[PEER_GROUPS_MAX];
+    size = sizeof groups;
+    bool is_read = getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, groups, &size) == 0;
+    size_t count = is_read ? size / sizeof groups[0] : 0;
+#else
+    struct xucred peer;
+    socklen_t size = sizeof peer;
+    bool is_read = getsockopt(fd, SOL_LOCAL, LOCAL_PEERCRED, &peer, &size) == 0;
+    size_t count = is_read ? (size_t)peer.cr_ngroups : 0;
+    const gid_t *groups = peer.cr_groups;
+#endif
+    for (size_t i = 0; i < count; i++) {
+        if (groups[i] == group) {
+            return true;
+        }
+    }
+    return false;
 }
 
 int gb_os_sync(int fd)

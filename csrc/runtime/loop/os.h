@@ -6,6 +6,7 @@
 #ifndef GB_TRANSPORT_LOOP_OS_H
 #define GB_TRANSPORT_LOOP_OS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -29,6 +30,8 @@ ssize_t gb_os_send(int fd, const void *bytes, size_t size);
 void gb_os_keep_alive(int fd, int idle, int interval);
 /* Reads the user of the process at the other end of a Unix socket. */
 int gb_os_peer_user(int fd, uid_t *out);
+/* Whether that process had `group` as its own or a supplementary group when it connected. */
+bool gb_os_peer_has_group(int fd, gid_t group);
 
 /* Opens a non-blocking channel that becomes readable when 8 bytes are written to it. The two
  * descriptors may be the same one. */

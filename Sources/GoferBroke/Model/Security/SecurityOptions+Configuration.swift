@@ -14,7 +14,7 @@ public import GoferBrokeConfiguration
 extension SecurityOptions {
     /// The options that the keys of a node configuration describe. No credentials are read.
     ///
-    /// - Throws: ``GoferBrokeError`` with the code `configuration` if `ClientSocketUsers` names an unknown user.
+    /// - Throws: ``GoferBrokeError`` with the code `configuration` if `ClientSocketUsers` or `ClientSocketGroup` has an unknown name.
     public init(_ node: NodeConfiguration) throws(GoferBrokeError) {
         func file(_ paths: String...) -> Source? { paths.first { !$0.isEmpty }.map(Source.file) }
         let (tls, defaults) = (node.tls, NodeConfiguration.TLS())
@@ -36,6 +36,7 @@ extension SecurityOptions {
             clientTokens: file(node.clientTokenFile)
         )
         self.socketUserIDs = try node.clientSocketUserList.map(Self.userID)
+        if !node.clientSocketGroup.isEmpty { self.socketGroupID = try Self.groupID(node.clientSocketGroup) }
         self.handshakeTimeout = given(\.handshakeTimeout)
         self.maxHandshakeSize = given(\.maxHandshakeSize)
         self.maxHandshakes = given(\.maxHandshakes)
@@ -55,6 +56,19 @@ extension SecurityOptions {
             throw GoferBrokeError(code: .configuration, operation: "read ClientSocketUsers", reason: reason)
         }
         return entry.pw_uid
+    }
+
+    private static func groupID(_ name: String) throws(GoferBrokeError) -> UInt32 {
+        if let id = UInt32(name) { return id }
+        var entry = group()
+        var found: UnsafeMutablePointer<group>?
+        // The entry lists all members.
+        var buffer = [CChar](repeating: 0, count: 262_144)
+        guard getgrnam_r(name, &entry, &buffer, buffer.count, &found) == 0, found != nil else {
+            let reason = "no group is named \(name.clientQuoted); give an existing group or a numeric id"
+            throw GoferBrokeError(code: .configuration, operation: "read ClientSocketGroup", reason: reason)
+        }
+        return entry.gr_gid
     }
 
     /// Adds what `Cluster.NodeMTLSRequired` and `Cluster.ClientMTLSRequired` demand, and decides the mode of the fallback keys.

@@ -64,11 +64,14 @@ public struct SecurityOptions: Sendable, Hashable {
     /// and the cluster's name. Nil accepts every member certificate of the CA.
     public var identity: String?
     /// Up to 256 lines `TOKEN [read-write|read-only]` for the client port. A token has 16 to 255 printable ASCII characters.
+    /// Rules such as `read:value:flags` in place of the role limit a token; see docs/SECURITY.md.
     public var clientTokens: Source?
     /// Whether the client port accepts only clients with a certificate or the shared key.
     public var isClientTLSRequired = false
     /// Up to 64 users who may use the Unix socket, in addition to root and the user of this process.
     public var socketUserIDs: [UInt32] = []
+    /// A group whose members may use the Unix socket for values, services and calls, but not to administer the node.
+    public var socketGroupID: UInt32?
     /// How long an incoming connection may take to authenticate: 100 ms to 5 minutes. Nil means 5 seconds.
     public var handshakeTimeout: Duration?
     /// How many bytes it may send until then: 4 KiB to 1 MiB. Nil means 32 KiB.

@@ -23,10 +23,12 @@ package final class ClientDoor: Sendable {
     private struct Asker {
         let link: UInt64
         let requestID: UInt32
+        let access: ClientAccess
 
         init(_ request: ClientRequest) {
             self.link = request.link
             self.requestID = request.requestID
+            self.access = request.access
         }
     }
 
@@ -193,7 +195,7 @@ package final class ClientDoor: Sendable {
                 return await self.finish(Asker(request), payload: payload)
             }
             let message = try ClientRequestMessage(payload: request.payload)
-            try message.checkAccess(isReadOnly: request.isReadOnly)
+            try request.access.check(message)
             let asker = Asker(request)
             if message.verb.isStream {
                 try self.checkRoom(for: asker, isCall: false)
@@ -203,7 +205,7 @@ package final class ClientDoor: Sendable {
                 let call = try await ClientDoor.prepareCall(message, on: backend)
                 try self.start(asker, isCall: true) { await self.complete(call, for: asker) }
             } else {
-                let payload = try await self.payload(of: message, link: request.link, from: backend)
+                let payload = try await self.payload(of: message, link: request.link, access: request.access, from: backend)
                 self.free(Asker(request))
                 await self.finish(Asker(request), payload: payload)
                 if message.verb == .leave { await backend.clientLeave() }
@@ -214,18 +216,19 @@ package final class ClientDoor: Sendable {
         }
     }
 
-    /// Serves a request that came without a connection of the core, such as one over HTTP. All such requests count as one client's.
+    /// Serves a request that came without a connection of the core, such as one over HTTP.
     func answer(
         _ message: ClientRequestMessage,
-        isReadOnly: Bool,
+        access: ClientAccess,
         on backend: any ClientBackend,
         send: ClientSend
     ) async throws(ClientFailure) -> [UInt8] {
-        try message.checkAccess(isReadOnly: isReadOnly)
-        // No connection has this id.
-        let link: UInt64 = 0
-        if message.verb.isStream { return try ClientJSON.encode(EndAnswer(try await self.sendItems(message, to: nil, send: send))) }
-        guard message.isCall else { return try await self.payload(of: message, link: link, from: backend) }
+        try access.check(message)
+        let link = access.linkWithoutConnection
+        if message.verb.isStream {
+            return try ClientJSON.encode(EndAnswer(try await self.sendItems(message, to: nil, access: access, send: send)))
+        }
+        guard message.isCall else { return try await self.payload(of: message, link: link, access: access, from: backend) }
         return try ClientJSON.encode(try await ClientDoor.prepareCall(message, on: backend)())
     }
 
@@ -247,10 +250,11 @@ package final class ClientDoor: Sendable {
     private func payload(
         of message: ClientRequestMessage,
         link: UInt64,
+        access: ClientAccess,
         from backend: any ClientBackend
     ) async throws(ClientFailure) -> [UInt8] {
         switch message.verb {
-        case .members: return try ClientJSON.encode(backend.clientMembers())
+        case .members: return try ClientJSON.encode(access.visiblePart(of: backend.clientMembers()))
         case .info: return try ClientJSON.encode(self.info(of: backend))
         case .security: return try ClientJSON.encode(backend.clientSecurity())
         case .configShow: return try ClientJSON.encode(backend.clientConfiguration())
@@ -438,7 +442,7 @@ package final class ClientDoor: Sendable {
     private func stream(_ message: ClientRequestMessage, for asker: Asker) async {
         do throws(ClientFailure) {
             let stream = ClientStream(link: asker.link, requestID: asker.requestID)
-            let isComplete = try await self.sendItems(message, to: stream) { item throws(ClientFailure) in
+            let isComplete = try await self.sendItems(message, to: stream, access: asker.access) { item throws(ClientFailure) in
                 await self.deliver(asker, payload: try item.payload(), isLast: false)
             }
             self.free(asker)
@@ -450,7 +454,19 @@ package final class ClientDoor: Sendable {
     }
 
     /// Returns whether a finite stream has sent all of its elements. `stream` is nil without a connection of the core.
-    private func sendItems(_ message: ClientRequestMessage, to stream: ClientStream?, send: ClientSend) async throws(ClientFailure) -> Bool
+    private func sendItems(_ message: ClientRequestMessage, to stream: ClientStream?, access: ClientAccess, send: ClientSend)
+        async throws(ClientFailure) -> Bool
+    {
+        let link = stream?.link ?? access.linkWithoutConnection
+        guard access.filters(message) else { return try await self.sendAllItems(message, to: stream, link: link, send: send) }
+        // Without `stream`, the loop's thread cannot send changes past the filter.
+        return try await self.sendAllItems(message, to: nil, link: link) { item throws(ClientFailure) in
+            access.shows(item) ? try await send(item) : true
+        }
+    }
+
+    private func sendAllItems(_ message: ClientRequestMessage, to stream: ClientStream?, link: UInt64, send: ClientSend)
+        async throws(ClientFailure) -> Bool
     {
         guard let messaging = self.state.withLock({ $0.backend })?.clientMessaging else { return false }
         switch message.verb {
@@ -460,7 +476,7 @@ package final class ClientDoor: Sendable {
         case .services: return try await messaging.listServices(named: message.name, send: send)
         case .servicesWatch: try await messaging.watchServices(named: message.name, send: send)
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
-        case .serve: try await self.services.serve(message.name ?? "", link: stream?.link ?? 0, on: messaging, send: send)
+        case .serve: try await self.services.serve(message.name ?? "", link: link, on: messaging, send: send)
         default:
             if message.verb == .sharedList { try await messaging.node().waitForFormerMembers() }
             guard let items = try self.items(for: message, stream: stream) else { return false }
@@ -524,6 +540,11 @@ package final class ClientDoor: Sendable {
     }
 }
 
+extension ClientAccess {
+    /// An id that no connection has. Requests with the same scope count as one client's, so that none can answer another scope's calls.
+    fileprivate var linkWithoutConnection: UInt64 { self.scope.map { UInt64(truncatingIfNeeded: $0.hashValue) | 1 << 63 } ?? 0 }
+}
+
 extension EndAnswer {
     /// The end of the stream that the current task has sent.
     fileprivate init(_ isComplete: Bool) {
@@ -532,12 +553,6 @@ extension EndAnswer {
 }
 
 extension ClientRequestMessage {
-    fileprivate func checkAccess(isReadOnly: Bool) throws(ClientFailure) {
-        guard isReadOnly, !ClientVerb.readOnly.contains(self.verb) else { return }
-        let advice = "use a read-write token or certificate"
-        throw ClientFailure(.forbidden, "this client is read-only and cannot use \(self.verb.rawValue); \(advice)")
-    }
-
     /// Whether the one answer waits for other members.
     fileprivate var isCall: Bool { self.wait != nil || [.request, .event, .waitSynced].contains(self.verb) }
 
@@ -551,9 +566,7 @@ extension ClientRequestMessage {
 
 extension ClientDoor {
     func answerBinary(_ request: ClientRequest) async throws(ClientFailure) -> [UInt8] {
-        guard !request.isReadOnly else {
-            throw ClientFailure(.forbidden, "this client is read-only and cannot transfer files; use a read-write token or certificate")
-        }
+        try request.access.checkFileTransfer()
         let message = try ClientBinaryMessage(payload: request.payload)
         guard let server = self.binaryServer.withLock({ $0 }) else {
             throw ClientFailure(.noHandler, "this node has no file store; run it as gofer node with --data-directory")

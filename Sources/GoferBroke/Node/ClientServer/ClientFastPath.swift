@@ -35,8 +35,8 @@ final class ClientFastPath: LoopServing {
 
     private func answer(_ request: ClientRequest) -> [UInt8]? {
         request.payload.withUnsafeBufferPointer { bytes in
-            if !request.isReadOnly, let set = PlainSet(payload: bytes) { return self.answer(set) }
-            return SimpleRequest(payload: request.payload).flatMap { self.answer($0, isReadOnly: request.isReadOnly) }
+            if request.access == .readWrite, let set = PlainSet(payload: bytes) { return self.answer(set) }
+            return SimpleRequest(payload: request.payload).flatMap { self.answer($0, access: request.access) }
         }
     }
 
@@ -48,20 +48,23 @@ final class ClientFastPath: LoopServing {
         return set.answer(node: self.handle.name, generation: self.handle.generation, version: version)
     }
 
-    private func answer(_ message: SimpleRequest, isReadOnly: Bool) -> [UInt8]? {
+    private func answer(_ message: SimpleRequest, access: ClientAccess) -> [UInt8]? {
         guard let group = message.group, let key = message.key else { return nil }
+        guard access == .readWrite || (try? access.check(ClientRequestMessage(message.verb, group: group, key: key))) != nil else {
+            return nil
+        }
         switch message.verb {
         case .get: return self.get(node: message.node, group: group, key: key)
-        case .set where !isReadOnly: return self.set(message, group: group, key: key)
-        case .delete where !isReadOnly:
+        case .set: return self.set(message, group: group, key: key)
+        case .delete:
             guard self.handle.writeOnLoop(group: group, key: key, value: nil) != nil else { return nil }
             return KeyAnswer(node: self.handle.name, group: group, key: key, generation: self.handle.generation).json()
-        case .sharedSet where !isReadOnly:
+        case .sharedSet:
             let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
             guard let bytes = try? message.value?.bytes(of: type) else { return nil }
             let write = SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time)
             return self.handle.sharedType(changedBy: write) == nil ? self.write(write) : nil
-        case .sharedDelete where !isReadOnly: return self.write(SharedWrite(SharedName(group: group, key: key), value: nil))
+        case .sharedDelete: return self.write(SharedWrite(SharedName(group: group, key: key), value: nil))
         default: return nil
         }
     }

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* token_scope.h: the rules that may follow a token in place of a role. docs/SECURITY.md has their
+ * form. The host enforces them, because only the host reads requests. */
+#ifndef GB_TLS_TOKEN_SCOPE_H
+#define GB_TLS_TOKEN_SCOPE_H
+
+#include <goferbroke/event.h>
+
+/* Whether the beginning of a rule, such as "read:value:", is anywhere in `text`. */
+bool gb_token_mentions_rule(gb_slice text);
+
+/* Checks the words of `rules` up to a comment, and joins them with single spaces. Returns NULL, or
+ * the mistake as the rest of a sentence that begins "line N". */
+const char *gb_token_read_scope(gb_slice rules, char out[GB_CLIENT_SCOPE_SIZE_MAX]);
+
+#endif
