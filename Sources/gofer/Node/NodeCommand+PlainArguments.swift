@@ -22,6 +22,10 @@ extension NodeCommand {
         (services.checkFailures, services.checkSuccesses) = (last("check-failures"), last("check-successes"))
         (services.checkCAFile, services.skipsVerification) = (last("check-tls-ca"), has("no-check-tls-verify"))
 
+        var dns = NodeDNSOptions()
+        (dns.dns, dns.dnsDomain, dns.dnsTtl) = (all("dns"), last("dns-domain"), last("dns-ttl"))
+        (dns.dnsNegativeTtl, dns.dnsMaxAddresses) = (last("dns-negative-ttl"), last("dns-max-addresses"))
+
         var security = NodeSecurityOptions()
         (security.tlsMode, security.clusterKeyFile) = (last("tls-mode"), last("cluster-key-file"))
         (security.tlsCa, security.tlsCert, security.tlsKey) = (last("tls-ca"), last("tls-cert"), last("tls-key"))
@@ -30,8 +34,7 @@ extension NodeCommand {
         security.lateCredentials = has("late-credentials")
 
         self.init()
-        self.dns = NodeDNSOptions(plain: given)
-        (self.go, self.services, self.security) = (go, services, security)
+        (self.go, self.services, self.dns, self.security) = (go, services, dns, security)
         (self.name, self.id, self.tag) = (last("name"), last("id"), all("tag"))
         (self.cluster, self.clusterNetwork) = (last("cluster"), last("cluster-network"))
         (self.nodeIP, self.nodePort, self.advertise, self.seed) = (last("node-ip"), last("node-port"), all("advertise"), all("seed"))

@@ -34,12 +34,3 @@ struct NodeDNSOptions: ParsableArguments {
         return given.compactMap { flag, key, value in value.map { .init(flag: flag, key: key, value: $0) } }
     }
 }
-
-extension NodeDNSOptions {
-    /// Takes the values of each option, without the argument parser.
-    init(plain given: [String: [String]]) {
-        self.init()
-        (self.dns, self.dnsDomain, self.dnsTtl) = (given["dns"] ?? [], given["dns-domain"]?.last, given["dns-ttl"]?.last)
-        (self.dnsNegativeTtl, self.dnsMaxAddresses) = (given["dns-negative-ttl"]?.last, given["dns-max-addresses"]?.last)
-    }
-}
