@@ -53,6 +53,10 @@ struct UsageAdvice {
     /// The parser's error types are not public, so its messages are matched as text.
     private func explained(_ message: String) -> String {
         if message.hasPrefix("Unknown option '"), let option = message.split(separator: "'").dropFirst().first {
+            if self.path == ["services", "add"], option == "--check" {
+                return
+                    "Unknown option '--check'; give checks to gofer node --check or the key Checks, or use --ttl with gofer services report"
+            }
             // The parser's own suggestion allows three edits, which turns --port into --mode.
             let suggestion = CommandSuggestion.bestOption(for: String(option), among: self.options, isNode: self.path == ["node"])
             return "Unknown option '\(option)'" + (suggestion.map { ". Did you mean '--\($0)'?" } ?? "")

@@ -43,15 +43,15 @@ def hello():
 
 
 class Client:
-    """A connection to a node's Unix socket."""
+    """A connection to a node's Unix socket, or with a token to its client port at (HOST, PORT)."""
 
-    def __init__(self, path, timeout=20):
-        self.socket = socket.socket(socket.AF_UNIX)
+    def __init__(self, path, timeout=20, token=None):
+        self.socket = socket.socket(socket.AF_UNIX if token is None else socket.AF_INET)
         self.socket.settimeout(timeout)
         self.socket.connect(path)
         self.stream = self.socket.makefile("rb")
         self.last_id = 0
-        self.socket.sendall(frame(HELLO, 0, hello()))
+        self.socket.sendall(frame(HELLO, 0, hello() + (b"" if token is None else bytes([len(token)]) + token.encode())))
         kind, _, payload = self.receive()
         if kind != WELCOME:
             raise AssertionError(f"HELLO was answered by frame {kind}: {payload!r}")
@@ -97,8 +97,8 @@ class Client:
 class StreamClient(Client):
     """A client that keeps the frames of its other requests while it waits for one."""
 
-    def __init__(self, path):
-        super().__init__(path)
+    def __init__(self, path, token=None):
+        super().__init__(path, token=token)
         self.kept = collections.defaultdict(collections.deque)
 
     def take(self, request_id, expected):

@@ -142,6 +142,8 @@ class InstallTests(Case):
         self.debian.run("useradd", "--system", "--no-user-group", "gofer")
         self.install("gofer")
         self.assertEqual(self.debian.run("stat", "--format=%U:%G", "/var/lib/gofer"), "gofer:gofer\n")
+        self.debian.run("getent", "group", "gofer-clients")
+        self.assertTrue((self.debian.path / "usr/lib/systemd/system/gofer.service.d/clients.conf").is_file())
 
     def test_packaged_node_joins_and_its_data_outlasts_the_package(self):
         self.install("gofer")

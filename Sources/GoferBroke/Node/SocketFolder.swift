@@ -33,6 +33,8 @@ package struct SocketFolder: Sendable, Equatable {
     package var path: String
     /// The user that must own the folder.
     package var userID: UInt32
+    /// Whether the folder's group may read it.
+    package var isForGroup = false
 
     /// `$XDG_RUNTIME_DIR/goferbroke`, else `/run/goferbroke` for root on Linux, else `/tmp/goferbroke-UID`.
     ///
@@ -91,7 +93,9 @@ package struct SocketFolder: Sendable, Equatable {
         }
         guard status.st_mode & S_IFMT == S_IFDIR else { return "is not a folder" }
         guard status.st_uid == self.userID else { return "belongs to user \(status.st_uid), not to user \(self.userID)" }
-        guard status.st_mode & 0o077 == 0 else { return "is open to other users; its mode must be 0700" }
+        guard status.st_mode & (self.isForGroup ? 0o027 : 0o077) == 0 else {
+            return "is open to other users; its mode must be \(self.isForGroup ? "0750" : "0700")"
+        }
         return nil
     }
 

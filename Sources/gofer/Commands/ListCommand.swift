@@ -52,7 +52,9 @@ struct ListCommand: ParsableCommand {
         }
         guard !client.json else { return }
         if table.isUnused {
-            Console.complain(message.verb.isShared ? "no shared values found" : "no values found")
+            Console.complain(
+                message.verb.isShared ? "no shared values found" : "no values found; gofer shared list shows the shared values"
+            )
         } else {
             try Console.write(table.flush())
         }

@@ -69,8 +69,8 @@ struct SharedCommand: ParsableCommand {
             discussion: """
                 Prints the value and a line break, as gofer get does. --json adds who wrote it and when.
 
-                If the key is not set, it prints nothing and exits with 1. If the node has not caught up with the cluster and does \
-                not know the key, it says so and exits with 75; gofer wait --synced waits for that.
+                If the key is not set, it exits with 1, and says so only on a terminal. If the node has not caught up with the \
+                cluster and does not know the key, it says so and exits with 75; gofer wait --synced waits for that.
 
                 Examples:
 
@@ -99,7 +99,8 @@ struct SharedCommand: ParsableCommand {
                 guard error.failure.code == .notFound else { throw error }
                 var failure = error
                 failure.status = .failed
-                failure.isSilent = !self.client.json
+                // Scripts rely on the silence, as in `gofer shared get flags checkout || echo false`.
+                failure.isSilent = !self.client.json && !Terminal.isErrorTerminal
                 throw failure
             }
         }
@@ -138,8 +139,24 @@ struct SharedCommand: ParsableCommand {
                 throw CommandFailure.usage("give exactly one of KEY, --prefix and --all after the group")
             }
             guard self.key != nil else { return try self.deleteMany() }
-            try self.change.apply(try self.labels.request(.sharedDelete, group: self.group, key: self.key), through: self.client) {
-                SharedCommand.done("deleted", $0)
+            let message = try self.labels.request(.sharedDelete, group: self.group, key: self.key)
+            let wasUnset = !self.client.json && self.isUnset(message)
+            try self.change.apply(message, through: self.client) { (answer: SharedKeyAnswer) in
+                guard wasUnset else { return SharedCommand.done("deleted", answer) }
+                let name = "\(DeltaText.label(answer.group)) \(DeltaText.label(answer.key))"
+                return "shared value \(name) was not set on this node; recorded the deletion anyway\n"
+            }
+        }
+
+        /// False if the node cannot tell at once.
+        private func isUnset(_ deletion: ClientRequestMessage) -> Bool {
+            var message = deletion
+            message.verb = .sharedGet
+            do {
+                _ = try self.client.session(timeout: .milliseconds(500)).ask(message, SharedValueAnswer.self)
+                return false
+            } catch {
+                return error.failure.code == .notFound
             }
         }
 

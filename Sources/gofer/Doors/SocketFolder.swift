@@ -29,14 +29,18 @@ extension SocketFolder {
         return folders + [service]
     }
 
-    /// The socket folder in the runtime directory of gofer.service, if the caller is the service's user or root.
+    /// The socket folder in the runtime directory of gofer.service, for the service's user, root and the group gofer-clients.
     ///
     /// The directory's owner is trusted only if nobody but root can have created it, and nobody else can write to it.
     private static func ofService(userID: UInt32) -> SocketFolder? {
         var (run, runtime) = (stat(), stat())
         guard stat("/run", &run) == 0, run.st_uid == 0, run.st_mode & 0o022 == 0 else { return nil }
         guard lstat("/run/gofer", &runtime) == 0, runtime.st_mode & S_IFMT == S_IFDIR, runtime.st_mode & 0o022 == 0 else { return nil }
-        guard userID == 0 || userID == runtime.st_uid else { return nil }
+        guard userID == 0 || userID == runtime.st_uid else {
+            var folder = SocketFolder(path: "/run/gofer/clients", userID: runtime.st_uid)
+            folder.isForGroup = true
+            return access(folder.path, R_OK) == 0 ? folder : nil
+        }
         return SocketFolder(path: "/run/gofer/goferbroke", userID: runtime.st_uid)
     }
 

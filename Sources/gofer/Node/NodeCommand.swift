@@ -282,7 +282,17 @@ struct NodeCommand: AsyncParsableCommand {
         hasLateCredentials: Bool = false,
         logger: Logger
     ) throws(CommandFailure) -> GossipNode {
-        if case .automatic = settings.node.configuration.clientSocket { try folder.prepare() }
+        if case .automatic = settings.node.configuration.clientSocket {
+            try folder.prepare()
+            let node = settings.node.configuration
+            // The Debian package links the service's socket into a folder of the group.
+            if node.clientSocketGroup.isEmpty ? !node.clientSocketUsers.isEmpty : folder.path != "/run/gofer/goferbroke" {
+                logger.warning(
+                    "other users cannot enter the standard socket folder; set ClientSocket to a path that they can reach",
+                    metadata: ["folder": "\(folder.path)"]
+                )
+            }
+        }
         let configuration = try settings.configuration(folder: folder)
         do {
             return try GossipNode(configuration: configuration, logger: logger)

@@ -136,6 +136,9 @@ func TestFindsTheServiceSocket(t *testing.T) {
 		return err == nil
 	}
 	equal(t, []bool{finds(0), finds(service), finds(other)}, []bool{true, true, false})
+	check(t, os.Rename(sockets, p.path("run/gofer/clients")))
+	equal(t, finds(other), true)
+	check(t, os.Rename(p.path("run/gofer/clients"), sockets))
 	for path, owner := range map[string]int{run: 0, runtime: service, sockets: service} {
 		check(t, os.Chmod(path, 0o775))
 		equal(t, finds(0), false)

@@ -36,14 +36,19 @@ func socketFolders() []socketFolder {
 	return folders
 }
 
-// serviceFolder returns the folder of gofer.service, if user is the service's user or root. It trusts
-// the owner of the service's runtime directory only if nobody but root can have created that.
+// serviceFolder returns the folder of gofer.service. Users other than the service's and root get the
+// folder that only the group gofer-clients can read. It trusts the owner
+// of the service's runtime directory only if nobody but root can have created that.
 func serviceFolder(run string, user int) (socketFolder, bool) {
 	if owner, ok := soleWriter(os.Stat(run)); !ok || owner != 0 {
 		return socketFolder{}, false
 	}
 	owner, ok := soleWriter(os.Lstat(filepath.Join(run, "gofer")))
-	return socketFolder{filepath.Join(run, "gofer", "goferbroke"), owner}, ok && (user == 0 || user == owner)
+	name := "clients"
+	if user == 0 || user == owner {
+		name = "goferbroke"
+	}
+	return socketFolder{filepath.Join(run, "gofer", name), owner}, ok
 }
 
 // findNode connects to the node with that name, or to any node for "", in the first folder that has one.

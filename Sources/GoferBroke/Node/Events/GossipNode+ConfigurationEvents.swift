@@ -8,8 +8,8 @@ internal import Logging
 extension GossipNode {
     func log(_ difference: ConfigurationDifference) {
         self.logger.notice(
-            "the cluster's setting differs from the file; using the cluster's",
-            metadata: ["key": "\(difference.key.path)", "file": "\(difference.text)", "cluster": "\(difference.otherText)"]
+            "the cluster's setting differs from the file or the node's default; using the cluster's",
+            metadata: ["key": "\(difference.key.path)", "own_value": "\(difference.text)", "cluster_value": "\(difference.otherText)"]
         )
     }
 

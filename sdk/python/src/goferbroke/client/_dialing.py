@@ -22,6 +22,7 @@ from ._waiters import Waiter
 
 _FOLDER_ENTRIES_MAX = 1024
 _RUN = "/run"
+_OF_GROUP = "/gofer/clients"  # The service's folder for the group gofer-clients.
 
 
 def socket_folders() -> list[tuple[str, int]]:
@@ -40,6 +41,8 @@ def socket_folders() -> list[tuple[str, int]]:
         is_safe = run.st_uid == 0 and stat.S_ISDIR(service.st_mode) and not (run.st_mode | service.st_mode) & 0o022
         if is_safe and user in (0, service.st_uid):
             folders.append((f"{_RUN}/gofer/goferbroke", service.st_uid))
+        elif is_safe and os.access(_RUN + _OF_GROUP, os.R_OK):
+            folders.append((_RUN + _OF_GROUP, service.st_uid))
     return folders
 
 
@@ -47,10 +50,10 @@ def _list_sockets(folders: list[tuple[str, int]], notes: list[str]) -> list[str]
     paths, seen = [], set()
     for folder, owner in folders:
         try:
-            status = os.lstat(folder)
+            status, mode = os.lstat(folder), 0o750 if folder == _RUN + _OF_GROUP else 0o700
             # Another user could create the folder in /tmp and pose as a node.
-            if not stat.S_ISDIR(status.st_mode) or status.st_uid != owner or status.st_mode & 0o077:
-                notes.append(f"skipped {folder}, which is not a folder of user {owner} with mode 0700")
+            if not stat.S_ISDIR(status.st_mode) or status.st_uid != owner or status.st_mode & 0o077 & ~mode:
+                notes.append(f"skipped {folder}, which is not a folder of user {owner} with mode {mode:04o}")
             elif (status.st_dev, status.st_ino) not in seen:
                 seen.add((status.st_dev, status.st_ino))
                 with os.scandir(folder) as entries:
