@@ -150,10 +150,12 @@ struct SharedCommand: ParsableCommand {
 
         /// False if the node cannot tell at once.
         private func isUnset(_ deletion: ClientRequestMessage) -> Bool {
+            // Credentials may come from a pipe, which only one connection can read.
+            guard self.client.target?.contains(":") != true else { return false }
             var message = deletion
             message.verb = .sharedGet
             do {
-                _ = try self.client.session(timeout: .milliseconds(500)).ask(message, SharedValueAnswer.self)
+                _ = try NodeSession(door: self.client.target, timeout: .milliseconds(500)).ask(message, SharedValueAnswer.self)
                 return false
             } catch {
                 return error.failure.code == .notFound

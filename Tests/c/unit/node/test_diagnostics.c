@@ -125,6 +125,13 @@ GB_TEST(diagnostics, a_token_has_its_role_until_it_is_removed)
     security.client_tokens.bytes = S("the-token-of-a-reader read-only\n");
     expect_ok(gb_node_set_security(node, &security, NULL));
     expect_true(!gb_node_check_token(node, S("the-token-of-a-writer"), &is_read_only));
+
+    /* A host that knows only roles must never take a scoped token for one of them. */
+    security.client_tokens.bytes = S("the-token-of-a-reader read:value:flags\n");
+    expect_err(gb_node_set_security(node, &security, NULL), GB_ETLS);
+    security.enforces_scopes = 1;
+    expect_ok(gb_node_set_security(node, &security, NULL));
+    expect_true(!gb_node_check_token(node, S("the-token-of-a-reader"), &is_read_only));
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }

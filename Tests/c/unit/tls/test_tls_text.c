@@ -62,6 +62,27 @@ GB_TEST(tls_text, only_the_exact_token_gives_its_role)
     gb_tokens_deinit(t->allocator, &tokens);
 }
 
+GB_TEST(tls_text, a_token_keeps_its_rules_up_to_the_size_limit)
+{
+    gb_tokens tokens;
+    char text[2 * GB_CLIENT_SCOPE_SIZE_MAX] = TOKEN "\tRead:Value:A*/b/*  call:topic:* # cart\r\n";
+    expect_ok(
+        gb_tokens_parse(t->allocator, gb_slice_from_str(text), GB_TOKENS_IN_LIST, &tokens, NULL));
+    expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN)), GB_ACCESS_SCOPED);
+    expect_int(strcmp(gb_tokens_scope(&tokens, gb_slice_from_str(TOKEN)),
+                      "read:value:A*/b/* call:topic:*"),
+               0);
+    gb_tokens_deinit(t->allocator, &tokens);
+    for (int excess = 0; excess <= 1; excess++) {
+        int width = GB_CLIENT_SCOPE_SIZE_MAX - (int)sizeof "call:topic:" + excess;
+        (void)snprintf(text, sizeof text, TOKEN " call:topic:%0*d", width, 0);
+        expect_err(gb_tokens_parse(t->allocator, gb_slice_from_str(text), GB_TOKENS_IN_LIST,
+                                   &tokens, NULL),
+                   excess == 0 ? GB_OK : GB_ETLS);
+        gb_tokens_deinit(t->allocator, &tokens);
+    }
+}
+
 GB_TEST(tls_text, an_unclear_token_file_is_refused)
 {
     static const char *const texts[] = {
@@ -73,6 +94,20 @@ GB_TEST(tls_text, an_unclear_token_file_is_refused)
         TOKEN " read-only extra",
         TOKEN "\xC3\xA9",
         TOKEN "\n" TOKEN " read-only",
+        TOKEN " read-write read:value:a",
+        TOKEN " read:value:a read-only",
+        TOKEN " read:values:a",
+        TOKEN " read:value:",
+        TOKEN " read:value: a",
+        TOKEN " read:value:a/",
+        TOKEN " read:value:a,b",
+        TOKEN " read:value:*a",
+        TOKEN " read:value:${GROUP}",
+        TOKEN " read:value:a|call:topic:b",
+        TOKEN ",read:value:a",
+        TOKEN " # read:value:a",
+        TOKEN "\n  read:value:0123456789ABCDEF",
+        TOKEN " read:value:a\n" TOKEN " read:value:b",
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         gb_tokens tokens;
