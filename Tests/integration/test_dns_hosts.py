@@ -18,7 +18,7 @@ class HostTests(Case):
         super().setUp()
 
     def start(self, name, host, *flags, seed=1, address=None, port=8081, within=()):
-        flags = ("--node-port", str(port), "--seed", f"{self.network.address(seed)}:8081", *flags)
+        flags = ("--cluster-network", "DYNAMIC", "--node-port", str(port), "--seed", f"{self.network.address(seed)}:8081", *flags)
         node = self.place.launch(name, *flags, host=address or self.network.address(host), within=(*self.network.inside(host), *within))
         node.expect("node started")
         return node
