@@ -39,7 +39,11 @@ class InstanceTests(ServiceCase):
         self.assert_exit(a.ask("services", "add", "web=127.0.0.7:8002", *options), 0, "replaced web=8001")
         self.assert_exit(a.ask("services", "drain", "w1"), 0)
         interrupt(a, signal.SIGKILL)
-        self.assertIn("goferbroke-services 2\n", (self.place.folder / "data/services").read_text())
+        stored = (self.place.folder / "data/services").read_text()
+        for text in (stored.replace("services 2", "services 1"), stored.replace("8002", "8003")):
+            self.place.file("data/services", text)
+            self.assertEqual(self.place.launch("a", "--node-port", "0", "--seed", a.address, *arguments).end(), 1)
+        self.place.file("data/services", stored)
         a = self.place.found("a", *arguments)
         self.assertEqual(states(a), {"w1": "draining", "W2": "healthy"})
         found = listed(a)["W2"]
@@ -59,6 +63,14 @@ class InstanceTests(ServiceCase):
         self.assert_exit(self.place.join("b", a).ask("services", "resume", "--member", "a"), 1, "only its own clients")
         self.assertEqual(states(a), {"api": "draining", "web": "draining"})
         self.assertIn('services 1\n{"added":{"api":90},"drained":["api","web"]', (self.place.folder / "data/services").read_text())
+
+    def test_a_strict_drain_fails_if_a_dns_server_does_not_confirm(self):
+        self.place.detect_only_crashes()
+        a = self.place.found("a", "--dns", "0")
+        b = self.place.join("b", a, arguments=("--service", "web=80"))
+        self.assert_exit(b.ask("wait", "--synced"), 0)
+        a.send(signal.SIGSTOP)
+        self.assert_exit(b.ask("services", "drain", "--strict"), 75, "have not confirmed")
 
     def test_a_node_has_at_most_a_thousand_instances(self):
         a = self.place.found("a", "--dns", "0", "--service", ",".join(f"s{n}=80" for n in range(999)))

@@ -134,7 +134,6 @@ class HealthTests(ServiceCase):
         self.assertEqual(b.text.count("service is healthy"), 1)
         a.send(signal.SIGSTOP)
         self.assert_exit(b.ask("services", "drain"), 0, "have not confirmed")
-        self.assert_exit(b.ask("services", "drain", "--strict"), 75, "have not confirmed")
 
 
 class RestartTests(ServiceCase):

@@ -98,10 +98,8 @@ extension ServicesCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let answer = try ServicesCommand.change(ServiceRequest(op: .drain, names: self.names), of: self.member, through: self.client)
-            if self.strict, answer.notes?.contains(where: { $0.hasPrefix(ServiceRequest.unconfirmedNote) }) == true {
-                throw CommandFailure(.temporary, .timedOut, "the drain is in force, but not every DNS server has confirmed it")
-            }
+            let request = ServiceRequest(op: .drain, names: self.names)
+            try ServicesCommand.change(request, of: self.member, isStrict: self.strict, through: self.client)
         }
     }
 
@@ -160,17 +158,20 @@ extension ServicesCommand {
         }
     }
 
-    @discardableResult
-    private static func change(_ request: ServiceRequest, of member: String? = nil, through client: ClientOptions) throws -> ServiceAnswer {
+    private static func change(_ request: ServiceRequest, of member: String? = nil, isStrict: Bool = false, through client: ClientOptions)
+        throws
+    {
         // An unset shell variable must not drain the whole node.
         guard !request.names.contains(""), member != "" else { throw CommandFailure.usage("expected a name, found an empty value") }
         let answer = try member.map { try self.askApplication($0, request, through: client) } ?? self.askNode(request, through: client)
+        if isStrict, let note = answer.notes?.first(where: { $0.hasPrefix(ServiceRequest.unconfirmedNote) }) {
+            throw CommandFailure(.temporary, .timedOut, "the drain is in force, but \(note.shown())")
+        }
         try self.print(answer, for: client)
         // A rolling restart must not go on to the next machine.
         if request.op == .resume, let instance = answer.services.first(where: { !ServiceInstance.Health(rawValue: $0.health).isOffered }) {
             throw CommandFailure(.temporary, .timedOut, "\(instance.service.quoted) is resumed, but is still \(instance.health.shown())")
         }
-        return answer
     }
 
     private static func askNode(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
@@ -186,7 +187,7 @@ extension ServicesCommand {
                 return try self.ask(ServiceRequest(op: request.op, names: names), through: client)
             case (.badRequest, .register) where error.failure.message.hasSuffix("not valid JSON"),
                 (.badRequest, .report) where error.failure.message.hasSuffix("not valid JSON"):
-                throw NodeSession.oldRelease(try client.session().node, lacks: "instances with options", code: .badRequest)
+                throw CommandFailure(.failed, .badRequest, "the node runs an older release that knows only NAME=PORT; upgrade the node")
             default: throw error
             }
         }
