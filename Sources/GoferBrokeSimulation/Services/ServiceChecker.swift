@@ -10,8 +10,8 @@ final class ServiceChecker {
         /// By service.
         var lists: [String: [ServiceInstance]] = [:]
         var changed: Set<String> = []
-        /// By name: the last restart of which it had the announcement and all before it, and its clock's lead then.
-        var informed: [String: (life: UInt32, clockAhead: UInt64)] = [:]
+        /// By name: the last process of which it had the announcement of a restart, and all before it.
+        var informed: [String: UInt32] = [:]
     }
 
     static let prefix = "services-"
@@ -41,12 +41,18 @@ final class ServiceChecker {
         simulation.onEvent = { [next = simulation.onEvent] place, event in
             next?(place, event)
             if case .service(let name) = event { self.observers[Int(place.slot)].changed.insert(name) }
+            if case .member(let member, .forgotten, _) = event {
+                self.hosts.first { $0.place.name == member.name }?.forgotten.insert(member.generation)
+            }
         }
         simulation.onTurn = { [next = simulation.onTurn] place, engine in
             next?(place, engine)
             self.observe(place, engine)
         }
     }
+
+    /// It grows with each jump of any monotonic clock. Members adopt the greatest age of a departure, so every jump counts.
+    var clockLeads: UInt64 { self.simulation.places.reduce(0) { $0 + $1.clockAhead } }
 
     func count(_ name: String) {
         self.counts["services_" + name, default: 0] += 1
@@ -78,10 +84,10 @@ final class ServiceChecker {
             guard let restart = host.restart, now + Self.rounding < restart.endsAt else { continue }
             let (name, published) = (host.place.name, restart.published)
             let lanes = [DeltaLane.membership, .system].map { Int($0.rawValue) }
-            if before.informed[name]?.life != restart.life, let has = known.first(where: { $0.name == name }),
+            if before.informed[name] != restart.life, let has = known.first(where: { $0.name == name }),
                 has.generation == published.generation, lanes.allSatisfy({ has.versions[$0] >= published.versions[$0] })
             {
-                self.observers[slot].informed[name] = (restart.life, place.clockAhead)
+                self.observers[slot].informed[name] = restart.life
             }
             for service in before.changed.sorted() {
                 for old in before.lists[service] ?? [] where old.node == name && old.health.isOffered {
@@ -98,7 +104,9 @@ final class ServiceChecker {
         self.count("checked_in_a_grace")
         let listed = self.observers[Int(place.slot)].lists[old.service]?.first { $0.node == old.node && $0.id == old.id }
         guard listed?.health.isOffered != true else { return }
-        if let exemption = self.exemption(from: restart, offeredSince: since, at: place) { return self.count("exempt_" + exemption) }
+        if let exemption = self.exemption(from: restart, of: host, offeredSince: since, at: place) {
+            return self.count("exempt_" + exemption)
+        }
         let left = Duration.microseconds(restart.endsAt - self.simulation.now)
         self.report(
             "restart",
@@ -107,14 +115,16 @@ final class ServiceChecker {
         )
     }
 
-    private func exemption(from restart: ServiceHost.Restart, offeredSince: UInt64, at place: NodePlace) -> String? {
+    private func exemption(from restart: ServiceHost.Restart, of host: ServiceHost, offeredSince: UInt64, at place: NodePlace) -> String? {
         let (name, now) = (restart.published.name, self.simulation.now)
-        guard let member = place.engine?.member(name) else { return "member_forgotten" }
+        guard let member = place.engine?.member(name), !host.forgotten.contains(restart.published.generation) else {
+            return "member_forgotten"
+        }
+        if now + Self.rounding + self.clockLeads - restart.clockLeads >= restart.endsAt { return "clock_jumped" }
         let isQuiet = self.application.faults.isQuiet(since: restart.time)
-        guard let informed = self.observers[Int(place.slot)].informed[name], informed.life == restart.life else {
+        guard self.observers[Int(place.slot)].informed[name] == restart.life else {
             return now < offeredSince + Self.spreadTime ? "earlier_state_arrived" : isQuiet ? nil : "announcement_held_up"
         }
-        if now + Self.rounding + place.clockAhead - informed.clockAhead >= restart.endsAt { return "clock_jumped" }
         return !isQuiet && member.status == .dead && member.generation != restart.published.generation ? "new_process_cut_off" : nil
     }
 

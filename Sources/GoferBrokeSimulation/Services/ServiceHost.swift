@@ -24,6 +24,7 @@ final class ServiceHost {
         var life: UInt32
         /// What the process had published, including the announcement.
         var published: KnownParticipant
+        var clockLeads: UInt64
     }
 
     let place: NodePlace
@@ -37,6 +38,8 @@ final class ServiceHost {
     var hasAnnounced = false
     /// When its last process ended.
     var endedAt: UInt64?
+    /// The generations that any member has forgotten.
+    var forgotten: Set<UInt64> = []
 
     init(_ place: NodePlace) {
         self.place = place

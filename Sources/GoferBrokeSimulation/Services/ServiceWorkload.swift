@@ -40,7 +40,7 @@ final class ServiceWorkload {
 
     private func start(_ host: ServiceHost) {
         let (now, life) = (self.simulation.now, host.place.life)
-        for drain in host.drains { self.apply(.drain(drain), at: host) }
+        for drain in host.drains.sorted(by: { $0.scope.rawValue < $1.scope.rawValue }) { self.apply(.drain(drain), at: host) }
         guard let restart = host.restart, restart.endsAt > now, self.random.chance(0.5) else { return self.announceAll(at: host) }
         self.checker.count("late_announcements")
         self.simulation.schedule(at: now + self.random.below(restart.endsAt - now)) { simulation in
@@ -70,7 +70,13 @@ final class ServiceWorkload {
             let (now, grace) = (self.simulation.now, self.random.time(in: Self.graces))
             self.apply(.restart(grace: grace), at: host)
             host.restart = engine.participants(changedAfter: 0).first(where: \.isSelf).map {
-                .init(time: now, endsAt: now + grace.positiveMicros, life: host.place.life, published: $0)
+                .init(
+                    time: now,
+                    endsAt: now + grace.positiveMicros,
+                    life: host.place.life,
+                    published: $0,
+                    clockLeads: self.checker.clockLeads
+                )
             }
             self.checker.count("announced_restarts")
         }

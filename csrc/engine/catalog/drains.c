@@ -62,6 +62,13 @@ static gb_slice service_of_id(const gb_engine *e, gb_slice id)
     return own != NULL ? own->service : id;
 }
 
+static bool has_own_tag(const gb_engine *e, gb_slice service)
+{
+    gb_service_tags tags;
+    gb_service_tags_read(e->self, &tags);
+    return gb_service_tags_find(&tags, service) != NULL;
+}
+
 static bool knows_service(const gb_engine *e, gb_slice service)
 {
     GB_LIST_EACH(node, &gb_catalog_of(e)->own)
@@ -70,10 +77,7 @@ static bool knows_service(const gb_engine *e, gb_slice service)
             return true;
         }
     }
-    gb_service_tags tags;
-    gb_service_tags_read(e->self, &tags);
-    return gb_service_tags_find(&tags, service) != NULL ||
-           find_rule(e, GB_DRAIN_SERVICE, service) != NULL;
+    return has_own_tag(e, service) || find_rule(e, GB_DRAIN_SERVICE, service) != NULL;
 }
 
 /* Settles the scope, and the case of a service's name. False if the name fits nothing. */
@@ -109,7 +113,7 @@ static bool replaces_rule(const gb_engine *e, const gb_service_change *change,
     bool is_wide = change->kind == GB_SERVICE_DRAIN || change->kind == GB_SERVICE_RESUME ||
                    (change->kind == GB_SERVICE_ADD_DRAIN && rule->kind == GB_SERVICE_RESUME);
     bool may_be_exception = change->kind != GB_SERVICE_RESUME && rule->kind == GB_SERVICE_RESUME &&
-                            gb_own_find(e, rule->name) == NULL;
+                            gb_own_find(e, rule->name) == NULL && !has_own_tag(e, rule->name);
     return is_wide && (change->scope == GB_DRAIN_NODE || may_be_exception ||
                        gb_slice_equal(service_of_id(e, rule->name), change->name));
 }

@@ -195,6 +195,19 @@ GB_TEST(catalog, a_new_drain_of_a_service_covers_an_absent_instance_that_was_res
     world_close(w);
 }
 
+GB_TEST(catalog, a_resumed_tag_stays_offered_when_another_service_is_drained)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(set_tag(w, 1, "service.web", "9"));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, ""));
+    expect_ok(
+        CHANGE(w, 1, .kind = GB_SERVICE_RESUME, .scope = GB_DRAIN_INSTANCE, .name = TEXT("web")));
+    expect_ok(
+        CHANGE(w, 1, .kind = GB_SERVICE_DRAIN, .scope = GB_DRAIN_SERVICE, .name = TEXT("db")));
+    expect_str(listed(w), "web=h1:9 healthy");
+    world_close(w);
+}
+
 static void expect_both(world_node *node, const gb_event *event, void *user)
 {
     gb_test *t = node->world->test;
