@@ -13,11 +13,17 @@ let outage = { tone: "", title: "Connecting to the node…", text: "" };
 let lastContact = null;
 let nextSurvey = 0;
 let pendingRender = null;
+let renderTime = 0;
 let pause = new AbortController();
 
-/** Draws soon, and once for a burst of events. */
+/** Draws soon, and once for a burst of events. A large cluster is drawn less often, to leave time for reading. */
 function update() {
-  pendingRender ??= setTimeout(() => { pendingRender = null; render(outage); }, cluster.members.size + cluster.instances.size > 100 ? 200 : 30);
+  pendingRender ??= setTimeout(() => {
+    const begin = performance.now();
+    pendingRender = null;
+    render(outage);
+    renderTime = performance.now() - begin;
+  }, Math.max(cluster.members.size + cluster.instances.size > 100 ? 200 : 30, Math.min(10 * renderTime, 2000)));
 }
 
 async function explain(signal) {
