@@ -9,6 +9,8 @@ package struct ClientItem: Sendable {
     package var event: String
     /// The other fields.
     package var body: any Encodable & Sendable
+    /// Whether the next element follows without a wait, so that both can be written at once.
+    package var isFollowed = false
 
     /// Makes an element.
     package init(_ event: String, _ body: any Encodable & Sendable) {

@@ -36,7 +36,7 @@ struct VerbCall {
         if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
             try await self.connection.beginLasting(self.verb)
         }
-        if self.verb == .list || self.verb == .sharedList { return try await self.list(message, access: request.access) }
+        if [.list, .sharedList, .servicesWatch].contains(self.verb) { return try await self.list(message, access: request.access) }
         let json = try await self.node.answer(message, access: request.access) { item throws(ClientFailure) in
             try await self.connection.sendEvent(try item.payload(), of: self.verb)
         }
@@ -51,7 +51,9 @@ struct VerbCall {
         let end: [UInt8]
         do {
             end = try await self.node.answer(message, access: access) { item throws(ClientFailure) in
-                try await batch.add(try item.payload())
+                guard try await batch.add(try item.payload()) else { return false }
+                guard self.verb == .servicesWatch, !item.isFollowed else { return true }
+                return await batch.flush()
             }
         } catch {
             await batch.flush()

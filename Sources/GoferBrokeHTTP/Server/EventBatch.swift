@@ -5,7 +5,7 @@ internal import GoferBroke
 
 /// Each write costs two thread switches and a system call, which is far more than one element of a listing costs.
 ///
-/// An event waits here for later ones, so this suits only a stream that never waits for its next element.
+/// An event waits here for later ones, so a stream must flush before it waits for its next element.
 struct EventBatch {
     static let prefix = Array("data: ".utf8)
     static let suffix = Array("\n\n".utf8)

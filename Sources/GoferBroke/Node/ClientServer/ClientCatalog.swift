@@ -51,11 +51,17 @@ extension ClientMessaging {
     private func update(_ sent: inout Sent, service: String?, send: ClientSend) async throws(ClientFailure) -> Bool {
         var former = Sent()
         if let service { former[service] = sent.removeValue(forKey: service) } else { swap(&former, &sent) }
+        var changed: [ServiceInstance] = []
         for instance in try self.instances(of: service) {
             let key = InstanceKeyAnswer(instance)
             sent[key.service, default: [:]][key] = instance.revision
-            guard former[key.service]?.removeValue(forKey: key) != instance.revision else { continue }
-            guard !Task.isCancelled, try await send(ClientItem("set", InstanceAnswer(instance))) else { return false }
+            if former[key.service]?.removeValue(forKey: key) != instance.revision { changed.append(instance) }
+        }
+        for (index, instance) in changed.enumerated() {
+            var item = ClientItem("set", InstanceAnswer(instance))
+            // An instance of another service may never follow, because a token's scope can hide it.
+            item.isFollowed = changed.dropFirst(index + 1).first?.service == instance.service
+            guard !Task.isCancelled, try await send(item) else { return false }
         }
         // Removals come last, so that the client's copy is not empty while one instance replaces another.
         for key in former.values.flatMap({ $0.keys }) {
