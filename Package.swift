@@ -86,6 +86,7 @@ let package = Package(
                 "CGoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeMembership",
+                .product(name: "Configuration", package: "swift-configuration"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
@@ -221,6 +222,8 @@ let package = Package(
             dependencies: [
                 "GoferBroke",
                 "GoferBrokeConfiguration",
+                .product(name: "Configuration", package: "swift-configuration"),
+                .product(name: "ConfigurationTesting", package: "swift-configuration"),
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),

@@ -214,6 +214,8 @@ struct ClientDoorTests {
             #"{"verb":"answer","call":1}"#, #"{"verb":"trace"}"#, #"{"verb":"serve_update","name":"q"}"#,
             #"{"verb":"shared_set","group":"g","key":"k","value":"v"}"#, #"{"verb":"shared_delete","group":"g","key":"k"}"#,
             #"{"verb":"shared_delete_many","group":"g","all":true}"#, #"{"verb":"sync"}"#, #"{"verb":"shared_sync"}"#,
+            #"{"verb":"announce","instance":{"service":"a","port":1}}"#, #"{"verb":"announce_renew"}"#, #"{"verb":"withdraw","id":"a"}"#,
+            #"{"verb":"report_health","id":"a","health":"failing"}"#,
         ]
         #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {

@@ -124,6 +124,11 @@ package final class ClientConnection {
         try self.receive(within: nil, needsPongs: true, orUntil: output, has: POLLHUP)
     }
 
+    /// The next answer; nil when `input` can be read.
+    func receive(unlessReadable input: Int32) throws(GoferBrokeError) -> Answer? {
+        try self.receive(within: nil, needsPongs: true, orUntil: input, has: POLLIN)
+    }
+
     /// Exchanges heartbeats until `input` can be read or the connection fails, which the next request reports. No request may be open.
     package func idle(untilReadable input: Int32) {
         while (try? self.receive(within: nil, needsPongs: false, orUntil: input, has: POLLIN)) != nil {}

@@ -191,6 +191,6 @@ package struct IncomingAnswer: Codable, Sendable, Hashable {
 }
 
 /// The answer to `answer`, and a `cancelled` element of `serve`.
-struct CallNumberAnswer: Encodable, Sendable {
+struct CallNumberAnswer: Codable, Sendable {
     var call: UInt64
 }

@@ -81,6 +81,17 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case services
     /// A stream of the service instances, and then of their changes.
     case servicesWatch = "services_watch"
+    /// Offer a service instance for as long as the connection holds it.
+    case announce
+    /// Renew the leases of the connection's instances.
+    case announceRenew = "announce_renew"
+    /// End the connection's hold on an instance.
+    case withdraw
+    /// Report the health of an instance that the connection holds.
+    case reportHealth = "report_health"
+
+    /// All but those that need a lasting connection.
+    package static let overHTTP = Self.allCases.filter { ![.announce, .announceRenew, .withdraw, .reportHealth].contains($0) }
 
     /// The verbs that change nothing. A read-only client can use no other, so a new verb is forbidden until it is listed here.
     package static let readOnly: Set<Self> = [
@@ -106,7 +117,10 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     package var fields: [(name: String, isRequired: Bool)] {
         let change = [("sync", false), ("wait", false), ("timeout_ms", false)]
         switch self {
-        case .members, .events, .info, .configShow, .leave, .security, .tags, .sync, .sharedSync: return []
+        case .members, .events, .info, .configShow, .leave, .security, .tags, .sync, .sharedSync, .announceRenew: return []
+        case .announce: return [("instance", true), ("lease_ms", false), ("health", false), ("output", false)]
+        case .withdraw: return [("id", true)]
+        case .reportHealth: return [("id", true), ("health", true), ("output", false), ("check", false)]
         case .get: return [("node", false), ("group", true), ("key", true)]
         case .set:
             return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("ordered", false)] + change
@@ -114,7 +128,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .sharedSet: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false)] + change
         case .delete, .sharedDelete: return [("group", true), ("key", true)] + change
         case .sharedDeleteMany: return [("group", true), ("prefix", false), ("all", false)] + change
-        case .watch, .sharedList, .sharedWatch: return [("group", false), ("key", false)]
+        case .watch, .sharedWatch: return [("group", false), ("key", false), ("mark_synced", false)]
+        case .sharedList: return [("group", false), ("key", false)]
         case .list: return [("node", false), ("group", false), ("key", false)]
         case .join: return [("addresses", true), ("timeout_ms", false)]
         case .monitor: return [("level", false)]
@@ -190,6 +205,18 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var prefix: ClientLabel?
     /// Whether all keys of the group are deleted.
     package var all: Bool?
+    /// Whether a watch sends the element `synced`.
+    package var marksSynced: Bool?
+    /// The instance to announce.
+    package var instance: ClientInstance?
+    /// The id of an instance.
+    package var id: String?
+    /// The state of an instance.
+    package var health: String?
+    /// The cause of that state.
+    package var output: String?
+    /// The field `check` of `report_health`.
+    package var checkID: String?
 
     /// Makes a request.
     package init(
@@ -269,7 +296,16 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.call = try container.field("call", "the number of a call")
         self.code = try container.field("code", "a string")
         self.message = try container.field("message", "a string")
-        self.check = try container.field("check", "true or false")
+        if self.verb == .reportHealth {
+            self.checkID = try container.field("check", "a string")
+        } else {
+            self.check = try container.field("check", "true or false")
+        }
+        self.marksSynced = try container.field("mark_synced", "true or false")
+        self.instance = try Self.instance(container)
+        self.id = try container.field("id", "a string")
+        self.health = try container.field("health", "a string")
+        self.output = try container.field("output", "a string")
         self.leaseMilliseconds = try container.field("lease_ms", "a number of milliseconds")
         self.drain = try container.field("drain", "true or false")
         self.prefix = try container.field("prefix", "a string or {\"base64\": …}")
@@ -280,6 +316,13 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         if self.verb.isStream, self.group?.label.bytes.isEmpty == true {
             throw ClientFailure(.badRequest, "the field \"group\" is empty; omit it to \(self.verb.action) all groups")
         }
+    }
+
+    private static func instance(_ container: KeyedDecodingContainer<Field>) throws -> ClientInstance? {
+        guard let instance: ClientInstance = try container.field("instance", ClientInstance.expected) else { return nil }
+        let names = try container.nestedContainer(keyedBy: Field.self, forKey: Field(stringValue: "instance")).allKeys.map(\.stringValue)
+        guard let name = names.filter({ ClientInstance.CodingKeys(rawValue: $0) == nil }).min() else { return instance }
+        throw ClientFailure(.badRequest, "unknown field \(name.clientQuoted); \"instance\" must be \(ClientInstance.expected)")
     }
 
     /// Whether a field is an array, or an object other than `{"base64": …}`.
@@ -329,6 +372,12 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.drain, forKey: Field(stringValue: "drain"))
         try container.encodeIfPresent(self.prefix, forKey: Field(stringValue: "prefix"))
         try container.encodeIfPresent(self.all, forKey: Field(stringValue: "all"))
+        try container.encodeIfPresent(self.marksSynced, forKey: Field(stringValue: "mark_synced"))
+        try container.encodeIfPresent(self.instance, forKey: Field(stringValue: "instance"))
+        try container.encodeIfPresent(self.id, forKey: Field(stringValue: "id"))
+        try container.encodeIfPresent(self.health, forKey: Field(stringValue: "health"))
+        try container.encodeIfPresent(self.output, forKey: Field(stringValue: "output"))
+        try container.encodeIfPresent(self.checkID, forKey: Field(stringValue: "check"))
     }
 
     /// The type of the value, by its name.

@@ -12,7 +12,14 @@ extension GossipNode {
 
     /// Blocks until the loop has made the change.
     package func apply(_ change: ServiceChange) throws(GoferBrokeError) {
-        try self.handle.apply(change)
+        try self.clientDoor.announcements.overrule(with: change, on: self)
+    }
+
+    func whenSynced(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        let (runtime, owner) = (self.processRuntime, WeakNode(self))
+        return runtime.spawn {
+            if await runtime.poll(until: { owner.node?.catalog.isSynced == true }) { await body() }
+        }
     }
 
     /// One member's instances. It is much cheaper than filtering a list.
@@ -33,7 +40,7 @@ extension GossipNode {
 
 extension GossipNode: CatalogBackend {
     package func changeServices(_ change: ServiceChange) async throws(GoferBrokeError) {
-        try await self.whenNotFull(change.operation) { () throws(GoferBrokeError) in try self.handle.apply(change) }
+        try await self.whenNotFull(change.operation) { () throws(GoferBrokeError) in try self.apply(change) }
     }
 
     package func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {

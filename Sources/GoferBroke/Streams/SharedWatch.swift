@@ -1,12 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // The shared keys that one consumer has to read again.
 
+/// An element of a watch that marks the end of the current state.
+enum WatchUpdate<Change: Sendable>: Sendable {
+    case change(Change)
+    /// The node is synced, and the changes so far make the whole state.
+    case synced
+
+    var change: Change? {
+        if case .change(let change) = self { change } else { nil }
+    }
+}
+
 /// Collects the names of changed shared values for one consumer. It holds no values, because the consumer reads them itself.
 package final class SharedWatch: Sendable {
     enum Step: Sendable, Hashable {
         /// List the keys, and pass them to ``check(_:)``.
         case list
         case read(SharedName)
+        case synced
     }
 
     /// With more names waiting, further changes are found by a listing instead.
@@ -14,12 +26,15 @@ package final class SharedWatch: Sendable {
 
     private struct Pending: MailboxContent {
         var isListingDue = true
+        /// `synced` follows the names of the next listing, or those in `taking`.
+        var marksListing = false
+        var marksBatch = false
         var waiting: Set<SharedName> = []
         /// Together a queue: `taking` is in reverse order, and is refilled from `added`.
         var added: [SharedName] = []
         var taking: [SharedName] = []
 
-        var isEmpty: Bool { !self.isListingDue && self.waiting.isEmpty }
+        var isEmpty: Bool { !self.isListingDue && !self.marksBatch && self.waiting.isEmpty }
 
         mutating func add(_ name: SharedName) {
             if self.waiting.insert(name).inserted { self.added.append(name) }
@@ -28,7 +43,12 @@ package final class SharedWatch: Sendable {
         /// A listing follows the names that waited when the last batch began, so neither can starve the other.
         mutating func take() -> Step? {
             if self.taking.isEmpty {
+                if self.marksBatch {
+                    self.marksBatch = false
+                    return .synced
+                }
                 if self.isListingDue {
+                    swap(&self.marksBatch, &self.marksListing)
                     self.isListingDue = false
                     return .list
                 }
@@ -81,6 +101,11 @@ package final class SharedWatch: Sendable {
     /// Events were dropped, so any key may have changed.
     func lag() {
         self.mailbox.update { $0.isListingDue = true }
+    }
+
+    /// Makes the consumer read every key again, and then take the step `synced`.
+    func markSynced() {
+        self.mailbox.update { ($0.isListingDue, $0.marksListing) = (true, true) }
     }
 
     package func finish() {

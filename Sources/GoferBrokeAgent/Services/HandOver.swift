@@ -49,6 +49,8 @@ struct HandOver: Codable, Sendable {
     var tags: [String: String]
     /// In nanoseconds since the machine started.
     var deadline: UInt64
+    /// The instances that clients hold.
+    var announced: [AnnouncedInstance]?
 
     /// Only this node may take the file, and only until the machine restarts.
     private static func header(for node: GossipNode) throws -> [UInt8] {

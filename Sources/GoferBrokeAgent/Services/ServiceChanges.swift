@@ -12,6 +12,8 @@ struct ServiceChanges: Codable, Sendable, Hashable {
     private var instances: [ServiceRegistration]?
     /// All rules, if `drained` does not say everything.
     private var drains: [ServiceDrain]?
+    /// The names in rules that were made for instances of clients. Those rules outlast a start without such an instance.
+    var awaited: [String]?
 
     init(_ registrations: [ServiceRegistration] = [], rules: [ServiceDrain] = [], drainedServices: [String] = []) {
         let others = registrations.filter { !$0.isSimple }.sorted { $0.id < $1.id }

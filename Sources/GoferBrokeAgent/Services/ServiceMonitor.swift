@@ -47,6 +47,7 @@ final class ServiceMonitor: Sendable {
                 node.logger.warning("no room for a service tag of the previous process", metadata: ["tag": "\(key)"])
             }
             try self.announce(table, &state, former: former)
+            node.adopt(handOver?.announced ?? [])
             let ids = Set(self.own().map(\.id))
             let gone = former.filter { !ids.contains($0.key) }
             for (id, instance) in gone {
@@ -55,7 +56,9 @@ final class ServiceMonitor: Sendable {
                 definition.checks = [ServiceInstance.Check(id: "removed")]
                 if (try? node.apply(.announce(definition))) != nil { try node.apply(.withdraw(id: id)) }
             }
-            try self.forgetDrains(of: handOver == nil ? changes.rules.map(\.name) : gone.flatMap { [$0.key, $0.value.service] })
+            let names = handOver == nil ? changes.rules.map(\.name) : gone.flatMap { [$0.key, $0.value.service] }
+            try self.forgetDrains(of: names.filter { changes.awaited?.contains($0) != true })
+            state.changes.awaited = changes.awaited
             state.logged = Dictionary(self.own().map { ($0.id, $0) }) { $1 }
         }
         self.runtime.beforeLeaving { [weak self] in await self?.stop() }
@@ -147,11 +150,13 @@ final class ServiceMonitor: Sendable {
             let deadline = CoreClock.nanoseconds + UInt64(Quantity.microseconds(grace)) * 1_000
             try self.node.apply(.restart(grace: grace))
             state.isLeaving = true
-            guard !own.isEmpty || state.changes != ServiceChanges() else { return }
+            let announced = self.node.announcedByClients
+            guard !own.isEmpty || !announced.isEmpty || state.changes != ServiceChanges() else { return }
             let configured = state.table.tags.compactMap(ServiceTable.instance)
             let ofClients = own.filter { instance in !configured.contains { $0.id == instance.id && $0.port == instance.port } }
             let known = own.filter { state.announced[$0.id] != nil || $0.flags.contains(.tag) }.map { ($0.id, HandOver.Instance($0)) }
-            try HandOver(changes: state.changes, instances: Dictionary(known) { $1 }, tags: self.tags(of: ofClients), deadline: deadline)
+            let tags = self.tags(of: ofClients)
+            try HandOver(changes: state.changes, instances: Dictionary(known) { $1 }, tags: tags, deadline: deadline, announced: announced)
                 .write(for: self.node)
         }
     }
@@ -184,7 +189,11 @@ final class ServiceMonitor: Sendable {
             }
             self.log(own, &state)
             let drained = own.filter { $0.health == .draining }.map(\.service)
+            let ofClients = own.filter { state.announced[$0.id] == nil && !$0.flags.contains(.tag) }.flatMap { [$0.id, $0.service] }
+            let names = Set(ofClients + (state.changes.awaited ?? []))
             state.changes = ServiceChanges(Array(state.table.added.values), rules: try self.node.serviceDrains(), drainedServices: drained)
+            let awaited = state.changes.rules.map(\.name).filter(names.contains)
+            state.changes.awaited = awaited.isEmpty ? nil : awaited
             if let failure { throw failure }
         }
     }

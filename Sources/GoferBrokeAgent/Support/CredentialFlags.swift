@@ -5,6 +5,7 @@ package enum CredentialFlags {
     /// The names of these options. Each takes a value.
     package static let all = [
         "--tls-ca", "--tls-cert", "--tls-key", "--tls-key-password-file", "--tls-identity", "--cluster-key-file", "--token-file",
+        "--tls-crl",
     ]
 
     /// The environment variable that stands in for one of ``all``.

@@ -19,7 +19,7 @@ extension Site {
         }
         guard let route = self.routes[request.path] else {
             guard request.path.hasPrefix("/v1/") else { throw HTTPResponse(.notFound, code: "not_found", "no such path") }
-            let verbs = ClientVerb.allCases.map(\.rawValue).joined(separator: ", ")
+            let verbs = ClientVerb.overHTTP.map(\.rawValue).joined(separator: ", ")
             throw HTTPResponse(.notFound, code: "unknown_verb", "unknown verb; the verbs are \(verbs)")
         }
         guard route.methods.contains(request.head.method) else {

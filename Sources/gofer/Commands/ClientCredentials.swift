@@ -13,6 +13,8 @@ struct ClientCredentials: ParsableArguments {
     @Option(name: .long, help: .file("The client's private key. (default: $GOFER_TLS_KEY)"), completion: .file()) var tlsKey: String?
     @Option(name: .long, help: .file("The password of that key. (default: $GOFER_TLS_KEY_PASSWORD_FILE)"), completion: .file())
     var tlsKeyPasswordFile: String?
+    @Option(name: .long, help: .file("Revocation lists for the node's certificate. (default: $GOFER_TLS_CRL)"), completion: .file())
+    var tlsCrl: String?
     @Option(
         name: .long,
         help: ArgumentHelp("A DNS or URI name that the node's certificate must have. (default: $GOFER_TLS_IDENTITY)", valueName: "pattern")
@@ -35,6 +37,7 @@ struct ClientCredentials: ParsableArguments {
             certificate: try value("--tls-cert", self.tlsCert).map { .file($0) },
             key: try value("--tls-key", self.tlsKey).map { .file($0) },
             keyPassword: try value("--tls-key-password-file", self.tlsKeyPasswordFile).map { .file($0) },
+            crl: try value("--tls-crl", self.tlsCrl).map { .file($0) },
             identity: try value("--tls-identity", self.tlsIdentity),
             clientTokens: try value("--token-file", self.tokenFile).map { .file($0) }
         )
@@ -60,7 +63,8 @@ struct ClientCredentials: ParsableArguments {
         case .tls where usesTLS: return "check --tls-ca, --tls-cert and --tls-key"
         case .tls where options.clientTokens != nil: return "check --token-file; if the node requires TLS, also pass --tls-ca"
         case .tls: return "for TLS, pass --cluster-key-file, or --tls-ca with --tls-cert and --tls-key or with --token-file"
-        case .invalidArgument where !usesTLS && (options.certificate != nil || options.identity != nil): return "pass --tls-ca as well"
+        case .invalidArgument where !usesTLS && (options.certificate != nil || options.identity != nil || options.crl != nil):
+            return "pass --tls-ca as well"
         case .invalidArgument where (options.certificate == nil) != (options.key == nil): return "pass both --tls-cert and --tls-key"
         default: return nil
         }

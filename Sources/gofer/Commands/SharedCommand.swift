@@ -221,11 +221,12 @@ struct SharedCommand: ParsableCommand {
         @Argument(help: "Only this key group.") var group: String?
         @Argument(help: "Only this key.") var key: String?
         @OptionGroup var labels: LabelOptions
+        @OptionGroup var watch: WatchOptions
         @OptionGroup var client: ClientOptions
 
         func run() throws {
             let message = try self.labels.request(.sharedWatch, group: self.group, key: self.key)
-            try self.client.follow(message, line: StreamText.sharedWatchLine)
+            try self.watch.follow(message, through: self.client, line: StreamText.sharedWatchLine)
         }
     }
 

@@ -24,11 +24,12 @@ struct WatchCommand: ParsableCommand {
     @Argument(help: "Only this key group.") var group: String?
     @Argument(help: "Only this key.") var key: String?
     @OptionGroup var labels: LabelOptions
+    @OptionGroup var watch: WatchOptions
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let message = try self.labels.request(.watch, group: self.group, key: self.key)
-        try self.client.follow(message, line: StreamText.watchLine)
+        try self.watch.follow(message, through: self.client, line: StreamText.watchLine)
     }
 }
 

@@ -4,6 +4,16 @@
 internal import GoferBroke
 internal import GoferBrokeAgent
 
+extension DoorFinder {
+    func find(_ named: String?) throws(CommandFailure) -> Connection {
+        do {
+            return try self.open(named)
+        } catch {
+            throw CommandFailure(error)
+        }
+    }
+}
+
 /// A conversation with one node.
 struct NodeSession {
     private let connection: ClientConnection
@@ -103,8 +113,7 @@ struct NodeSession {
 
     /// The failure that an answer reports, if any. Other answers are not decoded.
     static func refusal(in answer: [UInt8]) -> ClientFailure? {
-        guard answer.starts(with: #"{"error""#.utf8) else { return nil }
-        return (try? ClientJSON.decode(Refusal.self, from: answer))?.failure ?? ClientFailure(.badAnswer, "cannot read the node's refusal")
+        ClientFailure(refusalIn: answer)
     }
 
     /// Passes each element of a finite stream to `body`. It throws unless the node reports that the stream is complete.
@@ -141,8 +150,11 @@ struct NodeSession {
     /// Rewords the refusal of a node whose release lacks the verb or an option of `set` and `delete`.
     static func explainingOldRelease(_ failure: CommandFailure, of message: ClientRequestMessage, node: String) -> CommandFailure {
         let code = failure.failure.code
-        let options = [("--ordered", message.ordered != nil), ("--sync", message.sync != nil), ("--wait", message.wait != nil)]
-            .filter(\.1).map(\.0).joined(separator: " ")
+        let options = [
+            ("--ordered", message.ordered != nil), ("--sync", message.sync != nil), ("--wait", message.wait != nil),
+            ("--reconnect", message.marksSynced != nil),
+        ]
+        .filter(\.1).map(\.0).joined(separator: " ")
         let lacksOption = !options.isEmpty && code == .badRequest && failure.failure.message.hasPrefix("unknown field")
         guard code == .unknownVerb || lacksOption else { return failure }
         let command = self.commands[message.verb] ?? (message.verb.isShared ? "shared " : "") + message.verb.action

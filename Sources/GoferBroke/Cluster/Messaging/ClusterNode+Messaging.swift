@@ -24,13 +24,7 @@ extension ClusterNode {
         _ key: RequestKey<Input, Output>,
         handler: @escaping @Sendable (Input, CallSender) async throws -> Output
     ) throws(GoferBrokeError) -> RequestService {
-        try self.requireMessenger("serve \(key)").serve(key.name) { payload, sender in
-            guard let input = Input(deltaBytes: payload) else {
-                let reason = "the payload of \(payload.count) bytes is not a valid \(Input.self); use the same key types on both nodes"
-                throw GoferBrokeError(code: .wrongType, operation: "", reason: reason)
-            }
-            return try await handler(input, sender).deltaBytes()
-        }
+        try self.requireMessenger("serve \(key)").serve(key.name, handler: key.untyped(handler))
     }
 
     /// Asks one member, which may be this node, and waits for its answer. The handler runs at most once.
@@ -173,6 +167,20 @@ extension Call {
         guard self.needed >= 0 else {
             let reason = "the number of members must not be negative, but is \(self.needed)"
             throw GoferBrokeError(code: .invalidArgument, operation: self.operation, reason: reason)
+        }
+    }
+}
+
+extension RequestKey {
+    func untyped(_ handler: @escaping @Sendable (Input, CallSender) async throws -> Output)
+        -> @Sendable ([UInt8], CallSender) async throws -> [UInt8]
+    {
+        { payload, sender in
+            guard let input = Input(deltaBytes: payload) else {
+                let reason = "the payload of \(payload.count) bytes is not a valid \(Input.self); use the same key types on both nodes"
+                throw GoferBrokeError(code: .wrongType, operation: "", reason: reason)
+            }
+            return try await handler(input, sender).deltaBytes()
         }
     }
 }

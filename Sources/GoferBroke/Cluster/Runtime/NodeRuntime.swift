@@ -50,6 +50,14 @@ extension NodeRuntime {
     @discardableResult
     public func addMetrics(_ collect: @escaping @Sendable () -> [MetricFamily]) -> MetricsRegistration { MetricsRegistration() }
 
+    /// Returns false if the task is cancelled first.
+    func poll(until isReady: () -> Bool) async -> Bool {
+        while !isReady() {
+            guard (try? await self.sleep(for: .milliseconds(50))) != nil else { return false }
+        }
+        return true
+    }
+
     /// Runs `body`, and cancels it once `timeout` has passed. `body` must end when it is cancelled.
     ///
     /// - Returns: The result of `body`, or nil if the time passed first.

@@ -97,6 +97,17 @@ public struct ServiceCatalog: Sendable {
         Watch(catalog: self, service: service)
     }
 
+    /// Whether the node has caught up. Unlike `waitUntilSynced`, it takes none of the node's limited calls.
+    var isSynced: Bool {
+        do {
+            // No service can have this name.
+            _ = try self.pick("-")
+            return true
+        } catch {
+            return error.code == .notFound
+        }
+    }
+
     /// The names of the services that change from now on; nil for a node without a catalog.
     package func changes(of service: String? = nil) -> ServiceWatches.Feed? {
         self.backend?.serviceWatches.subscribe(to: service)

@@ -35,7 +35,7 @@ public struct SharedChanges: AsyncSequence, Sendable {
             while self.cursor != nil, let step = await self.watch.next() {
                 switch self.cursor?.take(step, of: self.watch) {
                 case .change(let change): return change
-                case .unchanged: continue
+                case .unchanged, .synced: continue
                 case .ended, nil: return nil
                 }
             }
@@ -49,6 +49,7 @@ struct SharedCursor: Sendable {
     enum Outcome {
         case change(SharedChange)
         case unchanged
+        case synced
         /// The node has stopped.
         case ended
     }
@@ -80,6 +81,7 @@ struct SharedCursor: Sendable {
             watch.check(Set(names).union(self.reported.keys).sorted())
             return .unchanged
         case .read(let name): return self.read(name)
+        case .synced: return .synced
         }
     }
 

@@ -200,7 +200,7 @@ public struct SharedValues: Sendable {
         SharedChanges(backend: self.backend, group: group, key: nil)
     }
 
-    private func node(_ operation: @autoclosure () -> String) throws(GoferBrokeError) -> any SharedBackend {
+    func node(_ operation: @autoclosure () -> String) throws(GoferBrokeError) -> any SharedBackend {
         if let backend = self.backend { return backend }
         let reason = "this node keeps no shared values; use a GossipNode or a SimulatedNode, or forward its `shared`"
         throw GoferBrokeError(code: .notSupported, operation: operation(), reason: reason)

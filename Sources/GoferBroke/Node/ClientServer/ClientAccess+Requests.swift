@@ -26,6 +26,8 @@ extension ClientAccess {
         case .sharedDeleteMany: return .all(Rule(.writeValue, group, keys: .init(message.prefix?.label.bytes ?? [], isPrefix: true)))
         case .sync, .sharedSync: return .anyRule(.writeValue)
         case .services, .servicesWatch: return .filtered(Rule(.readService, name))
+        case .announce: return .all(Rule(.writeService, Self.names(message.instance?.service)))
+        case .announceRenew, .withdraw, .reportHealth: return .anyRule(.writeService)
         case .request, .query, .event: return .all(Rule(.callTopic, name))
         case .serve, .serveUpdate: return .all(Rule(.serveTopic, name))
         case .answer: return .anyRule(.serveTopic)

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a node serves the verbs that read the service catalog.
 
+extension ClientItem {
+    static var synced: ClientItem { ClientItem("synced", [String: String]()) }
+}
+
 extension ClientMessaging {
     /// The revisions of the instances that a watch has sent, by service.
     private typealias Sent = [String: [InstanceKeyAnswer: UInt64]]
@@ -37,7 +41,7 @@ extension ClientMessaging {
                 if error.code != .timedOut { try? await Task.sleep(for: Self.unsyncedInterval) }
             }
         }
-        guard !Task.isCancelled, try await send(ClientItem("synced", [String: String]())) else { return }
+        guard !Task.isCancelled, try await send(.synced) else { return }
         while let change = await feed.next() {
             var services = [name]
             if case .services(let changed) = change { services = changed.sorted() }

@@ -14,6 +14,8 @@ package final class ClientDoor: Sendable {
     package static let requestBytesMax = 16 * 1_024 * 1_024
     /// The most streams of a client.
     package static let streamCountMax = 16
+    /// The most watches with a `synced` element. A client has one for each value or service that it follows.
+    package static let followCountMax = 1_024
     /// The most calls of a client that wait for other members.
     package static let callCountMax = 256
     /// The most bytes of answers to calls that may wait for a client that reads slowly.
@@ -32,14 +34,29 @@ package final class ClientDoor: Sendable {
         }
     }
 
+    /// What runs beside a client's requests. Each kind has its own limit.
+    private enum Kind: String {
+        case stream = "streams"
+        case call = "calls"
+        case follow = "followed values and services"
+
+        var countMax: Int {
+            switch self {
+            case .stream: ClientDoor.streamCountMax
+            case .call: ClientDoor.callCountMax
+            case .follow: ClientDoor.followCountMax
+            }
+        }
+    }
+
     private struct Client {
         var waiting: [ClientRequest] = []
         var current: (requestID: UInt32, task: Task<Void, Never>)?
         var isServed = false
         /// The streams and the calls.
         var streams: [UInt32: Task<Void, Never>] = [:]
-        /// Which of `streams` are calls.
-        var calls: Set<UInt32> = []
+        /// The kind of each of `streams`.
+        var kinds: [UInt32: Kind] = [:]
 
         func has(_ requestID: UInt32) -> Bool {
             self.current?.requestID == requestID || self.streams[requestID] != nil || self.waiting.contains { $0.requestID == requestID }
@@ -57,6 +74,7 @@ package final class ClientDoor: Sendable {
 
     private let state = Mutex(State())
     private let services = ClientServices()
+    let announcements = ClientAnnouncements()
     let binaryServer = Mutex<ClientBinaryMessage.Server?>(nil)
     /// The door is made with its node.
     private let started = ClientTime.now()
@@ -158,6 +176,10 @@ package final class ClientDoor: Sendable {
         }
         client?.current?.task.cancel()
         client?.streams.values.forEach { $0.cancel() }
+        Task {
+            guard let node = try? self.state.withLock({ $0.backend })?.clientMessaging.node() else { return }
+            self.announcements.release(link: link, on: node)
+        }
     }
 
     // MARK: Serving
@@ -198,12 +220,13 @@ package final class ClientDoor: Sendable {
             try request.access.check(message)
             let asker = Asker(request)
             if message.verb.isStream {
-                try self.checkRoom(for: asker, isCall: false)
-                try self.start(asker, isCall: false) { await self.stream(message, for: asker) }
+                let kind: Kind = message.marksSynced == true || message.verb == .servicesWatch ? .follow : .stream
+                try self.checkRoom(for: asker, kind: kind)
+                try self.start(asker, kind: kind) { await self.stream(message, for: asker) }
             } else if message.isCall {
-                try self.checkRoom(for: asker, isCall: true)
+                try self.checkRoom(for: asker, kind: .call)
                 let call = try await ClientDoor.prepareCall(message, on: backend)
-                try self.start(asker, isCall: true) { await self.complete(call, for: asker) }
+                try self.start(asker, kind: .call) { await self.complete(call, for: asker) }
             } else {
                 let payload = try await self.payload(of: message, link: request.link, access: request.access, from: backend)
                 self.free(Asker(request))
@@ -242,7 +265,7 @@ package final class ClientDoor: Sendable {
             guard var client = state.clients[asker.link] else { return }
             if client.current?.requestID == asker.requestID { client.current = nil }
             client.streams[asker.requestID] = nil
-            client.calls.remove(asker.requestID)
+            client.kinds[asker.requestID] = nil
             state.clients[asker.link] = client.streams.isEmpty && !client.isServed ? nil : client
         }
     }
@@ -281,6 +304,9 @@ package final class ClientDoor: Sendable {
             let (name, lease) = (message.name ?? "", try ClientDoor.duration(message.leaseMilliseconds, field: "lease_ms"))
             try self.services.update(name, link: link, lease: lease, drains: message.drain == true)
             return try ClientJSON.encode(["name": name])
+        case .announce, .announceRenew, .withdraw, .reportHealth:
+            let lease = try ClientDoor.duration(message.leaseMilliseconds, field: "lease_ms")
+            return try await self.announcements.answer(message, lease: lease, link: link, on: backend.clientMessaging.node())
         case .join:
             let timeout = try ClientDoor.duration(message.timeoutMilliseconds, field: "timeout_ms") ?? .seconds(10)
             return try ClientJSON.encode(try await backend.clientJoin(addresses: message.addresses ?? [], timeout: timeout))
@@ -416,23 +442,22 @@ package final class ClientDoor: Sendable {
     // MARK: Streams
 
     /// The room lasts until `start`, because only the client's current request can take it.
-    private func checkRoom(for asker: Asker, isCall: Bool) throws(ClientFailure) {
+    private func checkRoom(for asker: Asker, kind: Kind) throws(ClientFailure) {
         let count = self.state.withLock { state in
-            state.clients[asker.link].map { isCall ? $0.calls.count : $0.streams.count - $0.calls.count } ?? 0
+            state.clients[asker.link]?.kinds.values.count { $0 == kind } ?? 0
         }
-        let limit = isCall ? ClientDoor.callCountMax : ClientDoor.streamCountMax
-        guard count >= limit else { return }
-        throw ClientFailure(.busy, "this connection has reached the limit of \(limit) \(isCall ? "calls" : "streams")")
+        guard count >= kind.countMax else { return }
+        throw ClientFailure(.busy, "this connection has reached the limit of \(kind.countMax) \(kind.rawValue)")
     }
 
     /// Runs `body` concurrently with the client's later requests. It must send the last answer.
-    private func start(_ asker: Asker, isCall: Bool, _ body: @escaping @Sendable () async -> Void) throws(ClientFailure) {
+    private func start(_ asker: Asker, kind: Kind, _ body: @escaping @Sendable () async -> Void) throws(ClientFailure) {
         let refusal = self.state.withLock { state -> ClientFailure? in
             // A client that has gone needs no answer.
             guard var client = state.clients[asker.link] else { return nil }
             guard !Task.isCancelled else { return ClientFailure(.cancelled, "the request was cancelled") }
             client.streams[asker.requestID] = Task { await body() }
-            if isCall { client.calls.insert(asker.requestID) }
+            client.kinds[asker.requestID] = kind
             state.clients[asker.link] = client
             return nil
         }
@@ -491,11 +516,14 @@ package final class ClientDoor: Sendable {
     private func items(for message: ClientRequestMessage, stream: ClientStream?) throws(ClientFailure) -> ClientItems? {
         guard let backend = self.state.withLock({ $0.backend }) else { return nil }
         switch message.verb {
+        case .watch where message.marksSynced == true:
+            let filter = ChangeFilter(group: message.group?.label, key: message.key?.label)
+            let watcher = Watcher(filter, of: try backend.clientMessaging.node(), stream: stream, marksSynced: true)
+            return { await watcher.nextUpdate().map { $0.change.map { ClientItem($0) } ?? .synced } }
         case .watch: return backend.clientWatch(group: message.group?.label, key: message.key?.label, stream: stream)
         case .list: return backend.clientList(owner: message.node, group: message.group?.label, key: message.key?.label)
         case .sharedList: return try backend.clientMessaging.sharedList(group: message.group?.label, key: message.key?.label)
-        case .sharedWatch:
-            return try backend.clientMessaging.sharedWatch(group: message.group?.label, key: message.key?.label, stream: stream)
+        case .sharedWatch: return try backend.clientMessaging.sharedWatch(message, stream: stream)
         case .monitor: return try backend.clientLog(level: message.level)
         default: return backend.clientEvents()
         }
@@ -554,7 +582,7 @@ extension EndAnswer {
 
 extension ClientRequestMessage {
     /// Whether the one answer waits for other members.
-    fileprivate var isCall: Bool { self.wait != nil || [.request, .event, .waitSynced].contains(self.verb) }
+    var isCall: Bool { self.wait != nil || [.request, .event, .waitSynced].contains(self.verb) }
 
     fileprivate func groupAndKey() throws(ClientFailure) -> (DeltaLabel, DeltaLabel) {
         guard let group, let key else {

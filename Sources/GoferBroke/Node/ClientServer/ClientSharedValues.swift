@@ -53,11 +53,13 @@ extension ClientMessaging {
         }
     }
 
-    func sharedWatch(group: DeltaLabel?, key: DeltaLabel?, stream: ClientStream?) throws(ClientFailure) -> ClientItems {
-        let watcher = SharedWatcher(group: group, key: key, of: try self.node(), stream: stream)
+    func sharedWatch(_ message: ClientRequestMessage, stream: ClientStream?) throws(ClientFailure) -> ClientItems {
+        let (group, key, marksSynced) = (message.group?.label, message.key?.label, message.marksSynced == true)
+        let watcher = SharedWatcher(group: group, key: key, of: try self.node(), stream: stream, marksSynced: marksSynced)
         return {
-            await watcher.next().map { change in
-                change.entry.map { ClientItem("set", SharedValueAnswer($0)) }
+            await watcher.next().map { update in
+                guard let change = update.change else { return .synced }
+                return change.entry.map { ClientItem("set", SharedValueAnswer($0)) }
                     ?? ClientItem("deleted", SharedKeyAnswer(group: change.group, key: change.key))
             }
         }

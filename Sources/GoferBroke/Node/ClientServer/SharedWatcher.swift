@@ -15,10 +15,11 @@ final class SharedWatcher: Sendable {
     private let state: Mutex<State>
     private let watch: SharedWatch
     private let subscription: Subscription
+    private let marker: Task<Void, Never>?
 
     /// While ``next()`` waits, changes may be sent straight to `stream` instead of being returned. So the caller must have sent each
     /// change to that stream before it asks for the next.
-    init(group: DeltaLabel?, key: DeltaLabel?, of node: GossipNode, stream: ClientStream?) {
+    init(group: DeltaLabel?, key: DeltaLabel?, of node: GossipNode, stream: ClientStream?, marksSynced: Bool) {
         let handle = node.handle
         let feed = SharedFeed(
             names: { handle.sharedNames(group: $0) },
@@ -31,10 +32,14 @@ final class SharedWatcher: Sendable {
             return state.withLockIfAvailable { $0.isWaiting && Self.send(name, to: stream, cursor: &$0.cursor, handle: handle) } == true
         }
         self.subscription = Subscription(node.hub.subscribe(self.watch), of: node.hub)
+        let watch = self.watch
+        self.marker = marksSynced ? node.whenSynced { watch.markSynced() } : nil
     }
 
+    deinit { self.marker?.cancel() }
+
     /// Returns nil when the node has stopped or the task is cancelled.
-    func next() async -> SharedChange? {
+    func next() async -> WatchUpdate<SharedChange>? {
         while true {
             self.state.withLock { $0.isWaiting = true }
             let step = await self.watch.next()
@@ -43,7 +48,8 @@ final class SharedWatcher: Sendable {
                 return step.map { state.cursor.take($0, of: self.watch) } ?? .ended
             }
             switch outcome {
-            case .change(let change): return change
+            case .change(let change): return .change(change)
+            case .synced: return .synced
             case .unchanged: continue
             case .ended: return nil
             }

@@ -154,18 +154,23 @@ final class WatchFeed: Sendable {
 
     func scanOnRequest(_ node: WeakNode) async {
         while await self.scanRequests.next() != nil {
-            await node.node?.waitForPicture()
-            do throws(GoferBrokeError) {
-                self.refreshKnownKeys()
-                for member in self.handle.members() {
-                    try self.refreshKeys(of: member.name)
-                }
-            } catch {
-                // Giving up would leave the watchers without some keys. After `closed` the requests are finished.
-                try? await Task.sleep(for: .seconds(1))
-                self.requestScan()
-            }
+            // Giving up would leave the watchers without some keys. After `closed` the requests are finished.
+            if await !self.scan(node) { self.requestScan() }
         }
+    }
+
+    /// Returns false, after a pause, if it must be repeated.
+    func scan(_ node: WeakNode) async -> Bool {
+        await node.node?.waitForPicture()
+        do throws(GoferBrokeError) {
+            self.refreshKnownKeys()
+            for member in self.handle.members() {
+                try self.refreshKeys(of: member.name)
+            }
+            if self.handle.isOpen { return true }
+        } catch {}
+        try? await Task.sleep(for: .seconds(1))
+        return false
     }
 
     private func refreshKnownKeys() {

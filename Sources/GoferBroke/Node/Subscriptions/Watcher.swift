@@ -9,25 +9,46 @@ final class Watcher: Sendable {
     private let feed: WatchFeed
     private let id: UInt64
     private let bell = Mailbox(Bell())
+    private let isMarkDue = Mutex(false)
+    private let marker: Task<Void, Never>?
 
     /// While ``next()`` waits, changes may be sent straight to `stream` instead of being returned. So the caller must have sent each
     /// change to that stream before it asks for the next.
-    init(_ filter: ChangeFilter, of node: GossipNode, stream: ClientStream? = nil) {
+    init(_ filter: ChangeFilter, of node: GossipNode, stream: ClientStream? = nil, marksSynced: Bool = false) {
         self.hub = node.hub
         self.feed = node.hub.watchFeeds.retain(filter, of: node)
         self.id = self.feed.add(self.bell, stream: stream)
+        let (feed, bell, isMarkDue, owner) = (self.feed, self.bell, self.isMarkDue, WeakNode(node))
+        let mark: @Sendable () async -> Void = {
+            // The events of the last values may still be on their way.
+            while await !feed.scan(owner) {
+                guard !Task.isCancelled else { return }
+            }
+            isMarkDue.withLock { $0 = true }
+            bell.update { $0.ring() }
+        }
+        self.marker = marksSynced ? node.whenSynced(mark) : nil
     }
 
     deinit {
+        self.marker?.cancel()
         self.feed.remove(self.id)
         self.hub.watchFeeds.release(self.feed.filter)
     }
 
     /// Returns nil when the node has stopped or the task is cancelled.
     func next() async -> DeltaChange? {
-        steps: while !Task.isCancelled, let step = self.feed.take(self.id) {
+        await self.nextUpdate()?.change
+    }
+
+    func nextUpdate() async -> WatchUpdate<DeltaChange>? {
+        steps: while !Task.isCancelled, case let isMarkDue = self.isMarkDue.withLock({ $0 }), let step = self.feed.take(self.id) {
             switch step {
-            case .change(let change): return change
+            case .change(let change): return .change(change)
+            case .caughtUp where isMarkDue:
+                self.isMarkDue.withLock { $0 = false }
+                self.feed.stopWaiting(self.id)
+                return .synced
             case .skipped: continue
             case .caughtUp: if await self.bell.next() == nil { break steps }
             }

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+// A service instance that lasts as long as the application.
+
+internal import Logging
+public import ServiceLifecycle
+
+extension GossipClient {
+    /// As ``announce(_:health:)``, for an instance at the node's address.
+    @discardableResult
+    public func announce(_ service: String, port: UInt16) async throws(GoferBrokeError) -> Announcement {
+        try await self.announce(ServiceDefinition(service, port: port))
+    }
+
+    /// Offers an instance until it is withdrawn, the client is closed, or the application ends or hangs.
+    ///
+    /// The default id is `SERVICE-PORT` or `SERVICE-ADDRESS-PORT`. Processes that announce the same id share the instance, and a second
+    /// announcement of one client replaces its first. If no node comes within the timeout, this returns and keeps trying.
+    ///
+    /// - Throws: ``GoferBrokeError`` if the node refuses, or if the definition is invalid or has `checks` or a `warningWeight`.
+    @discardableResult
+    public func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health? = nil) async throws(GoferBrokeError)
+        -> Announcement
+    {
+        let announcement = try Announcement(definition, client: self)
+        if let health { try announcement.note(health, output: "") }
+        let task: Task<Void, Never>
+        do {
+            task = try await self.session.establish("announce \(announcement.id)") { link, ready in
+                try await announcement.send(on: link)
+                ready()
+                _ = await link.ended.next()
+            }
+        } catch {
+            // The node may have taken it, and the caller has no way to withdraw it.
+            if error.code == .cancelled, self.offers.withLock({ $0.announcements[announcement.id] == nil }) {
+                Task { await announcement.withdraw() }
+            }
+            throw error
+        }
+        announcement.state.withLock { $0.task = task }
+        let replaced = self.offers.withLock { $0.announcements.updateValue(announcement, forKey: announcement.id) }
+        replaced?.state.withLock { state in
+            state.task?.cancel()
+            state.withdrawal = state.withdrawal ?? Task {}
+        }
+        return announcement
+    }
+}
+
+/// An instance that a client keeps announced. Releasing it changes nothing.
+///
+/// In a `ServiceGroup`, list it after your server. A graceful shutdown then withdraws it before the server stops.
+public final class Announcement: Service {
+    fileprivate struct State {
+        /// With the last report.
+        var message = ClientRequestMessage(.announce)
+        var task: Task<Void, Never>?
+        /// The last one on which it was sent.
+        var link: ClientLink?
+        var withdrawal: Task<Void, Never>?
+    }
+
+    /// The instance's id.
+    public let id: String
+    fileprivate let state: Mutex<State>
+    private let client: GossipClient
+
+    fileprivate init(_ definition: ServiceDefinition, client: GossipClient) throws(GoferBrokeError) {
+        try definition.validate()
+        guard definition.checks.isEmpty, definition.warningWeight == nil else {
+            let reason = "a client's instance cannot have checks or a warning weight; use timeToLive and report its health"
+            throw GoferBrokeError(code: .notSupported, operation: "announce \(definition.service)", reason: reason)
+        }
+        var instance = ClientInstance(service: definition.service, port: definition.port, id: definition.id, address: definition.address)
+        (instance.tags, instance.metadata, instance.weight) = (definition.tags, definition.metadata, definition.weight)
+        instance.ttlMilliseconds = definition.timeToLive.map { UInt32(clamping: $0.clampedMilliseconds) }
+        var state = State()
+        state.message.instance = instance
+        state.message.leaseMilliseconds = UInt64(client.session.configuration.heartbeatInterval.wholeMilliseconds) * 4
+        (self.id, self.state, self.client) = (instance.instanceID, Mutex(state), client)
+    }
+
+    /// Reports `healthy`, `warning`, `starting` or `failing`, and renews the time to live. All members can read `output`.
+    ///
+    /// While the node is away, this returns at once, and the last report is sent after the reconnect.
+    public func report(_ health: ServiceInstance.Health, output: String = "") async throws(GoferBrokeError) {
+        try self.note(health, output: output)
+        guard self.client.isConnected else { return }
+        do {
+            try await self.client.session.run(repeats: { $0.code == .busy }, { try await self.send(on: $0) })
+        } catch {
+            if !error.isTransient || error.code == .busy { throw GoferBrokeError(error, operation: "report the health of \(self.id)") }
+        }
+    }
+
+    /// Ends this client's hold. If that removes the instance, it returns after the settle time, when callers have turned away.
+    ///
+    /// It waits within the timeout for a node that is away, because a restarting node's instances stay offered.
+    public func withdraw() async {
+        let withdrawal = self.state.withLock { state in
+            state.task?.cancel()
+            state.withdrawal = state.withdrawal ?? self.client.session.tasks.spawn { await self.end() }
+            return state.withdrawal
+        }
+        await withdrawal?.value
+    }
+
+    /// Waits for a graceful shutdown or cancellation, and then withdraws the instance.
+    public func run() async throws {
+        try? await gracefulShutdown()
+        await self.withdraw()
+    }
+
+    fileprivate func note(_ health: ServiceInstance.Health, output: String) throws(GoferBrokeError) {
+        let operation = "report the health of \(self.id)"
+        try health.checkAsReport(operation: operation)
+        try self.state.withLock { state throws(GoferBrokeError) in
+            guard state.withdrawal == nil else { throw GoferBrokeError(code: .closed, operation: operation, reason: "it was withdrawn") }
+            (state.message.health, state.message.output) = (health.rawValue, String(decoding: output.utf8.prefix(1_024), as: UTF8.self))
+        }
+    }
+
+    /// The request is queued under the lock, so that it cannot overtake a later report or the withdrawal.
+    fileprivate func send(on link: ClientLink) async throws(ClientFailure) {
+        let exchange = self.state.withLock { state -> ClientLink.Exchange? in
+            guard state.withdrawal == nil else { return nil }
+            state.link = link
+            return link.start(state.message)
+        }
+        guard let exchange else { return }
+        try await link.finish(exchange)
+        link.renewals.withLock { _ = $0.insert(ClientRequestMessage(.announceRenew)) }
+    }
+
+    private func end() async {
+        struct Answer: Decodable {
+            var removed: Bool
+        }
+        defer { self.client.offers.withLock { if $0.announcements[self.id] === self { $0.announcements[self.id] = nil } } }
+        let (last, session) = (self.state.withLock { $0 }, self.client.session)
+        guard last.link != nil else { return }
+        do {
+            let isRemoved = try await session.run { link in
+                guard self.client.offers.withLock({ $0.announcements[self.id] ?? self }) === self else { return false }
+                // Only a holder can withdraw what the node's previous process has handed over.
+                if link !== last.link { try await link.ask(last.message) }
+                var message = ClientRequestMessage(.withdraw)
+                message.id = self.id
+                return try ClientJSON.decode(Answer.self, from: await link.ask(message)).removed
+            }
+            if isRemoved { try? await Task.sleep(for: session.configuration.settleTime) }
+        } catch {
+            guard !Task.isCancelled, error != .closedClient else { return }
+            session.logger.warning("the node has not confirmed a withdrawal", metadata: ["id": "\(self.id)", "error": "\(error)"])
+            // The renewals would keep the instance for as long as this connection lasts.
+            if error.code == .timedOut || error.code == .busy { session.state.read(\.link)?.disconnect() }
+        }
+    }
+}

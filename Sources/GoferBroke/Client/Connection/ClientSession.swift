@@ -1,0 +1,266 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps a client connected, and decides which requests are repeated.
+
+internal import Logging
+
+/// The pauses between attempts to reach a node.
+package struct ReconnectBackoff: Sendable {
+    /// After a refusal, which only an operator can fix.
+    package static let slow = Duration.seconds(5)
+    private var limit = Duration.milliseconds(20)
+
+    package init() {}
+
+    package mutating func next() -> Duration {
+        defer { self.limit = min(self.limit * 2, .milliseconds(500)) }
+        return self.limit * Double.random(in: 0.5...1)
+    }
+}
+
+final class ClientSession: Sendable {
+    typealias Attempt<Value> = @Sendable (ClientLink) async throws -> Value
+
+    struct State {
+        var link: ClientLink?
+        /// Why there is no link.
+        var failure = ClientFailure(.noNode, "no node has answered yet")
+        var isClosed = false
+    }
+
+    let configuration: GossipClient.Configuration
+    let logger: Logger
+    let state = Observed(State())
+    /// They end when the client is closed.
+    let tasks = SpawnedTasks()
+
+    init(_ configuration: GossipClient.Configuration, logger: Logger) {
+        (self.configuration, self.logger) = (configuration, logger)
+        _ = self.tasks.spawn { await self.stayConnected() }
+    }
+
+    func close() {
+        self.state.update { state in
+            state.isClosed = true
+            state.link.take()?.disconnect()
+        }
+        self.tasks.stop()
+    }
+
+    private func stayConnected() async {
+        var (target, backoff) = (self.configuration.node, ReconnectBackoff())
+        var logged: ClientFailure.Code?
+        while !Task.isCancelled {
+            do throws(ClientFailure) {
+                let link = try self.dial(target)
+                defer { link.disconnect() }
+                guard let name = try await link.opened.next()?.get() else { return }
+                // Another node of this machine must not take its place while it restarts.
+                if target == nil, !name.contains("/"), !name.contains(":") { target = name }
+                self.logger.log(level: logged == nil ? .debug : .info, "connected to the node", metadata: ["node": "\(name)"])
+                (logged, backoff) = (nil, ReconnectBackoff())
+                self.state.update { $0.link = link }
+                while !Task.isCancelled {
+                    if let failure = await Self.within(self.configuration.heartbeatInterval, { await link.ended.next() }) { throw failure }
+                    for message in link.renewals.withLock({ $0 }) { link.start(message) }
+                }
+            } catch {
+                guard !self.state.read(\.isClosed) else { return }
+                self.state.update { ($0.link, $0.failure) = (nil, error) }
+                if logged != error.code { self.logger.warning("not connected to the node; trying again", metadata: ["error": "\(error)"]) }
+                logged = error.code
+                try? await Task.sleep(for: error.isTransient ? backoff.next() : ReconnectBackoff.slow)
+            }
+        }
+    }
+
+    private func dial(_ target: String?) throws(ClientFailure) -> ClientLink {
+        let options = self.configuration
+        return try ClientLink(sendTimeout: options.heartbeatInterval * 4) { () throws(ClientFailure) in
+            let finder = DoorFinder(folders: SocketFolder.all()) { (door: String) throws(GoferBrokeError) in
+                let heartbeat = ClientHeartbeat(interval: options.heartbeatInterval)
+                return try ClientConnection(door: door, timeout: options.timeout, security: options.security, heartbeat: heartbeat)
+            }
+            return try finder.open(target)
+        }
+    }
+
+    /// Waits for a connection, unless the node has refused this client.
+    private func link() async throws(ClientFailure) -> ClientLink {
+        let state = await self.state.wait { $0.link != nil || $0.isClosed || !$0.failure.isTransient }
+        guard let state else { throw .cancelledTask }
+        guard !state.isClosed else { throw .closedClient }
+        guard let link = state.link else { throw state.failure }
+        return link
+    }
+
+    /// Cancels `body` after the timeout, and returns its result in any case.
+    @discardableResult
+    static func within<Value: Sendable>(_ timeout: Duration, _ body: @escaping @Sendable () async -> Value) async -> Value {
+        let task = Task(operation: body)
+        let timer = Task {
+            try? await Task.sleep(for: timeout)
+            task.cancel()
+        }
+        defer { timer.cancel() }
+        return await withTaskCancellationHandler(operation: { await task.value }, onCancel: { task.cancel() })
+    }
+
+    /// Repeats `attempt` within the timeout, for as long as it fails in a way that `repeats` accepts.
+    ///
+    /// - Parameter margin: How much longer a running attempt may take.
+    func run<Value: Sendable>(
+        timeout: Duration? = nil,
+        margin: Duration = .zero,
+        repeats: @escaping @Sendable (ClientFailure) -> Bool = { $0.isTransient },
+        _ attempt: @escaping Attempt<Value>
+    ) async throws(ClientFailure) -> Value {
+        let timeout = timeout ?? self.configuration.timeout
+        let deadline = ContinuousClock.now + timeout
+        var backoff = ReconnectBackoff()
+        while true {
+            if self.state.read({ $0.link == nil }), await Self.within(deadline - .now, { try? await self.link() }) == nil {
+                throw Task.isCancelled ? .cancelledTask : self.state.read { $0.isClosed ? .closedClient : $0.failure }
+            }
+            let result = await Self.within(deadline - .now + margin) { await self.result(of: attempt) }
+            guard case .failure(let failure) = result else { return try result.get() }
+            if failure == .cancelledTask, !Task.isCancelled {
+                throw ClientFailure(.timedOut, "no answer in \(timeout.wholeMilliseconds) ms; the request may have run")
+            }
+            let pause = backoff.next()
+            guard failure != .closedClient, repeats(failure), .now + pause < deadline else { throw failure }
+            guard (try? await Task.sleep(for: pause)) != nil else { throw .cancelledTask }
+        }
+    }
+
+    private func result<Value>(of attempt: Attempt<Value>) async -> Result<Value, ClientFailure> {
+        do {
+            return .success(try await attempt(self.link()))
+        } catch {
+            return .failure(error as? ClientFailure ?? ClientFailure(.failed, "\(error)"))
+        }
+    }
+
+    /// Sends a request that has one answer or a finite stream. Only a read is repeated if it may have run.
+    func send(_ message: ClientRequestMessage, timeout: Duration? = nil, receiver: @escaping @Sendable () -> ClientLink.Receiver)
+        async throws(GoferBrokeError) -> [UInt8]
+    {
+        let operation = [message.verb.rawValue, message.name, message.key?.label.description].compactMap { $0 }.joined(separator: " ")
+        if let timeout, !(.milliseconds(1)...ClientRequestMessage.callTimeoutMax).contains(timeout) {
+            throw GoferBrokeError(code: .invalidArgument, operation: operation, reason: "the timeout must be from 1 ms to 24 hours")
+        }
+        let deadline = timeout.map { ContinuousClock.now + $0 }
+        let repeats: @Sendable (ClientFailure) -> Bool = { failure in
+            if ClientVerb.readOnly.contains(message.verb) { return failure.isTransient }
+            // A node that stops while it waits for the disk or for members has made the change already.
+            return [.noNode, .busy].contains(failure.code) || (failure.code == .closed && timeout == nil && message.sync == nil)
+        }
+        do {
+            // The node ends a call itself, and knows the cause.
+            return try await self.run(timeout: timeout, margin: timeout == nil ? .zero : .seconds(1), repeats: repeats) { link in
+                var message = message
+                message.timeoutMilliseconds = deadline.map { UInt64(max($0 - .now, .milliseconds(1)).wholeMilliseconds) }
+                let answer = try await link.ask(message, receiver: receiver())
+                if message.verb.isStream, try ClientJSON.decode(EndAnswer.self, from: answer).reason != EndAnswer.complete {
+                    throw ClientFailure(.connectionLost, "the node ended the stream early")
+                }
+                return answer
+            }
+        } catch {
+            throw GoferBrokeError(error, operation: operation)
+        }
+    }
+
+    @discardableResult
+    func ask<Answer: Decodable>(_ message: ClientRequestMessage, for type: Answer.Type, timeout: Duration? = nil)
+        async throws(GoferBrokeError) -> Answer
+    {
+        try Self.decode(await self.send(message, timeout: timeout) { { _, _ in } })
+    }
+
+    /// Nil for `not_found` and `unknown_node`.
+    func find<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type) async throws(GoferBrokeError) -> Answer? {
+        do {
+            return try await self.ask(message, for: type)
+        } catch {
+            guard error.code == .notFound || error.code == .unknownNode else { throw error }
+            return nil
+        }
+    }
+
+    func list<Answer: Decodable & Sendable>(_ message: ClientRequestMessage, of type: Answer.Type) async throws(GoferBrokeError) -> [Answer] {
+        let elements = Mutex([[UInt8]]())
+        _ = try await self.send(message) {
+            elements.withLock { $0 = [] }
+            return { _, payload in elements.withLock { $0.append(payload) } }
+        }
+        return try elements.withLock { $0 }.map(Self.decode)
+    }
+
+    static func decode<Answer: Decodable>(_ payload: [UInt8]) throws(GoferBrokeError) -> Answer {
+        do {
+            return try ClientJSON.decode(from: payload)
+        } catch {
+            throw GoferBrokeError(code: .protocolViolation, operation: "read the node's answer", reason: error.message)
+        }
+    }
+
+    /// Runs `attempt` again whenever it ends, until the task is cancelled or `givesUp` accepts a failure.
+    func keep(_ operation: String, givesUp: (ClientFailure) -> Bool, _ attempt: Attempt<Void>) async {
+        var backoff = ReconnectBackoff()
+        var logged: ClientFailure?
+        while !Task.isCancelled {
+            guard case .failure(let failure) = await self.result(of: attempt), ![.connectionLost, .noNode].contains(failure.code) else {
+                (logged, backoff) = (nil, ReconnectBackoff())
+                try? await Task.sleep(for: backoff.next())
+                continue
+            }
+            if Task.isCancelled || failure == .closedClient || givesUp(failure) { return }
+            let pause = backoff.next()
+            // Many streams that resume together make the node busy for a moment.
+            if logged != failure, !failure.isTransient || (failure.code == .busy && pause > .milliseconds(250)) {
+                self.logger.warning(
+                    "the node refused a request; trying again",
+                    metadata: ["request": "\(operation)", "error": "\(failure)"]
+                )
+                logged = failure
+            }
+            try? await Task.sleep(for: failure.isTransient ? pause : ReconnectBackoff.slow)
+        }
+    }
+
+    /// Starts to ``keep(_:givesUp:_:)`` something, and waits within the timeout until it calls `ready`.
+    ///
+    /// A refusal in that time is thrown, and later ones are logged. A missing node is no error.
+    func establish(
+        _ operation: String,
+        atEnd: @escaping @Sendable () -> Void = {},
+        _ attempt: @escaping @Sendable (ClientLink, _ ready: @escaping @Sendable () -> Void) async throws -> Void
+    ) async throws(GoferBrokeError) -> Task<Void, Never> {
+        let start = Observed<(isOver: Bool, failure: ClientFailure?)>((false, nil))
+        let task = self.tasks.spawn {
+            func givesUp(_ failure: ClientFailure) -> Bool {
+                start.update { start in
+                    guard !start.isOver else { return false }
+                    start = (!failure.isTransient, failure.code == .closed ? nil : failure)
+                    return start.isOver
+                }
+            }
+            await self.keep(operation, givesUp: givesUp) { link in try await attempt(link) { start.update { $0 = (true, nil) } } }
+            start.update { if !$0.isOver { $0 = (true, .closedClient) } }
+            atEnd()
+        }
+        await Self.within(self.configuration.timeout) { await start.wait { $0.isOver } }
+        let (isOver, failure) = start.update { start in
+            defer { start.isOver = true }
+            return start
+        }
+        if let failure = Task.isCancelled ? .cancelledTask : failure {
+            task.cancel()
+            throw GoferBrokeError(failure, operation: operation)
+        }
+        if !isOver {
+            self.logger.warning("no synced node has answered; continuing in the background", metadata: ["request": "\(operation)"])
+        }
+        return task
+    }
+}

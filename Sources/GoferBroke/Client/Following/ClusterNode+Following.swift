@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Followed values and services on real and simulated nodes.
+
+internal import Logging
+
+extension ClusterNode {
+    /// Follows a shared value, as ``GossipClient/follow(_:default:)`` does. It waits at most `timeout` for the node to be synced.
+    public func follow<Value: DeltaValue>(_ key: SharedKey<Value>, default standard: Value, timeout: Duration = .seconds(5))
+        async throws(GoferBrokeError) -> FollowedValue<Value>
+    {
+        FollowedValue(try await self.follow(key.group, key: key.key, timeout: timeout), default: standard)
+    }
+
+    /// Follows the shared values of a group. It waits at most `timeout` for the node to be synced.
+    public func follow(group: String, timeout: Duration = .seconds(5)) async throws(GoferBrokeError) -> FollowedGroup {
+        try await self.follow(DeltaLabel(group), key: nil, timeout: timeout)
+    }
+
+    /// Follows the instances of a service. It waits at most `timeout` for the node to be synced.
+    public func follow(service: String, timeout: Duration = .seconds(5)) async throws(GoferBrokeError) -> FollowedService {
+        try FollowedService.check(service)
+        let (runtime, catalog) = (try self.requireRuntime(for: "follow \(service)"), self.catalog)
+        let replica = Replica<InstanceKeyAnswer, ServiceInstance> { runtime.now }
+        let owner = try await self.feed(replica, named: service, on: runtime, timeout: timeout) {
+            for await instances in catalog.watch(service) {
+                replica.complete(with: Dictionary(instances.map { (InstanceKeyAnswer($0), $0) }) { $1 })
+            }
+        }
+        return FollowedService(service, replica: replica, owner: owner, seed: runtime.random())
+    }
+
+    private func follow(_ group: DeltaLabel, key: DeltaLabel?, timeout: Duration) async throws(GoferBrokeError) -> FollowedGroup {
+        try FollowedGroup.check(group)
+        let runtime = try self.requireRuntime(for: "follow \(group)")
+        let backend = try self.shared.node("follow \(group)")
+        let replica = Replica<DeltaLabel, SharedEntry> { runtime.now }
+        let owner = try await self.feed(replica, named: group.description, on: runtime, timeout: timeout) {
+            let watch = SharedWatch(group: group, key: key)
+            watch.markSynced()
+            var cursor = SharedCursor(feed: backend.subscribeShared(watch))
+            while let step = await watch.next() {
+                switch cursor.take(step, of: watch) {
+                case .change(let change): replica.set(change.key, to: change.entry)
+                case .synced: replica.complete()
+                case .unchanged: continue
+                case .ended: return
+                }
+            }
+        }
+        return FollowedGroup(group, replica: replica, owner: owner, logger: (self as? GossipNode)?.logger)
+    }
+
+    /// Runs `body` once the node is synced, and waits for the first complete state.
+    private func feed<Key, Value>(
+        _ replica: Replica<Key, Value>,
+        named name: String,
+        on runtime: any NodeRuntime,
+        timeout: Duration,
+        _ body: @escaping @Sendable () async -> Void
+    ) async throws(GoferBrokeError) -> TaskOwner {
+        let catalog = self.catalog
+        // This throws if the node has stopped, or has no catalog.
+        _ = try catalog.instances(of: "-")
+        let task = runtime.spawn {
+            if await runtime.poll(until: { catalog.isSynced }) { await body() }
+            replica.interrupt(forGood: true)
+        }
+        if await runtime.withTimeout(timeout, { await replica.waitUntilComplete() }) != true {
+            (self as? GossipNode)?.logger.warning("the node is not synced; using defaults until it is", metadata: ["following": "\(name)"])
+        }
+        return TaskOwner(task)
+    }
+}
+
+extension FollowedGroup {
+    static func check(_ group: DeltaLabel) throws(GoferBrokeError) {
+        if group.bytes.isEmpty { throw GoferBrokeError(code: .groupSize, operation: "follow shared values", reason: "the group is empty") }
+    }
+}
+
+extension FollowedService {
+    static func check(_ name: String) throws(GoferBrokeError) {
+        do {
+            _ = try ServiceInstance.checkedName(name)
+        } catch {
+            throw GoferBrokeError(error, operation: "follow a service")
+        }
+    }
+}

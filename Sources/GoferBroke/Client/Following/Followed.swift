@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shared values and services that an application reads from its own memory.
+
+internal import Logging
+
+/// The shared values of one group, in the application's memory. It follows them until it is closed or released.
+///
+/// Reads never wait. While the node is away, they give the last state.
+public final class FollowedGroup: Sendable {
+    let replica: Replica<DeltaLabel, SharedEntry>
+    let group: DeltaLabel
+    private let owner: TaskOwner
+    private let logger: Logger?
+    /// The stamps of the values that were logged as unusable.
+    private let logged = Mutex([DeltaLabel: UInt64]())
+
+    init(_ group: DeltaLabel, replica: Replica<DeltaLabel, SharedEntry>, owner: TaskOwner, logger: Logger?) {
+        (self.group, self.replica, self.owner, self.logger) = (group, replica, owner, logger)
+    }
+
+    /// A snapshot of the values, by key.
+    public var entries: [DeltaLabel: SharedEntry] { self.replica.state.read { $0.items } }
+
+    /// Zero while the node is connected and synced, and otherwise the time since then. It is `Int64.max` seconds before the first state.
+    public var age: Duration { self.replica.age }
+
+    /// ``entries`` now and after each change, for one reader. A slow reader skips to the latest.
+    public var changes: AsyncStream<[DeltaLabel: SharedEntry]> {
+        self.replica.changes({ self.entries }, identity: { $0.mapValues(SharedCursor.WriteID.init) })
+    }
+
+    /// A value as the type of the default, so the text `false` is false. One that cannot be converted gives the default, and is logged once.
+    public func value<Value: DeltaValue>(of key: String, default standard: Value) -> Value {
+        self.convert(self.replica.state.read { $0.items[DeltaLabel(key)] }) ?? standard
+    }
+
+    /// Stops following. The last state stays readable.
+    public func close() {
+        self.owner.task.cancel()
+        self.replica.interrupt(forGood: true)
+    }
+
+    fileprivate func convert<Value: DeltaValue>(_ entry: SharedEntry?) -> Value? {
+        guard let entry else { return nil }
+        if let value: Value = entry.converted() { return value }
+        self.logOnce(entry, expected: "\(Value.self)")
+        return nil
+    }
+
+    func logOnce(_ entry: SharedEntry, expected: String) {
+        guard self.logged.withLock({ $0.updateValue(entry.stamp, forKey: entry.key) }) != entry.stamp else { return }
+        let entries = self.entries
+        self.logged.withLock { if $0.count > 2 * entries.count { $0 = $0.filter { entries[$0.key] != nil } } }
+        self.logger?.warning(
+            "cannot convert a shared value; using the default",
+            metadata: ["group": "\(entry.group)", "key": "\(entry.key)", "expected": "\(expected)", "found": "\(entry.type)"]
+        )
+    }
+}
+
+/// One shared value, in the application's memory. It follows the key until it is closed or released.
+public final class FollowedValue<Value: DeltaValue>: Sendable {
+    private let group: FollowedGroup
+    private let standard: Value
+    /// Saves decoding at each read.
+    private let latest: Mutex<(revision: UInt64, value: Value)>
+
+    /// The group has no other key.
+    init(_ group: FollowedGroup, default standard: Value) {
+        (self.group, self.standard, self.latest) = (group, standard, Mutex((0, standard)))
+    }
+
+    /// The value as in ``FollowedGroup/value(of:default:)``. It never waits, and stays the same while the node is away.
+    public var value: Value {
+        let (revision, entry) = self.group.replica.state.read { ($0.revision, $0.items.first?.value) }
+        let latest = self.latest.withLock { $0 }
+        if latest.revision == revision { return latest.value }
+        let value: Value = self.group.convert(entry) ?? self.standard
+        self.latest.withLock { $0 = (revision, value) }
+        return value
+    }
+
+    /// As ``FollowedGroup/age``.
+    public var age: Duration { self.group.age }
+
+    /// ``value`` now and after each change, for one reader. A slow reader skips to the latest.
+    public var changes: AsyncStream<Value> {
+        self.group.replica.changes({ self.value }, identity: { (try? $0.deltaBytes()) ?? [] })
+    }
+
+    /// Stops following. The last value stays readable.
+    public func close() {
+        self.group.close()
+    }
+}
+
+/// The instances of a service, in the application's memory. It follows them until it is closed or released.
+///
+/// Reads never wait. While the node is away, they give the last state.
+public final class FollowedService: Sendable {
+    let replica: Replica<InstanceKeyAnswer, ServiceInstance>
+    private let name: String
+    private let owner: TaskOwner
+    /// The state of a linear congruential generator, because the system's generator makes a system call.
+    private let random: Mutex<UInt64>
+    private let sorted = Mutex<(revision: UInt64, instances: [ServiceInstance])>((0, []))
+
+    init(_ name: String, replica: Replica<InstanceKeyAnswer, ServiceInstance>, owner: TaskOwner, seed: UInt64) {
+        (self.name, self.replica, self.owner, self.random) = (name, replica, owner, Mutex(seed))
+    }
+
+    /// The instances, whatever their health, ordered by node and id.
+    public var instances: [ServiceInstance] {
+        self.sorted.withLock { sorted in
+            let state = self.replica.state.read { $0 }
+            if state.revision != sorted.revision {
+                sorted = (state.revision, state.items.values.sorted { ($0.service, $0.node, $0.id) < ($1.service, $1.node, $1.id) })
+            }
+            return sorted.instances
+        }
+    }
+
+    /// As ``FollowedGroup/age``.
+    public var age: Duration { self.replica.age }
+
+    /// ``instances`` now and after each change, for one reader. A slow reader skips to the latest.
+    public var changes: AsyncStream<[ServiceInstance]> { self.replica.changes({ self.instances }, identity: { $0 }) }
+
+    /// An offered instance, chosen at random by weight, from the node's zone if that has one.
+    ///
+    /// - Throws: ``GoferBrokeError``: `notFound`, or `notSynced` before the first complete state.
+    public func pick() throws(GoferBrokeError) -> ServiceInstance {
+        guard self.replica.state.read({ $0.revision > 0 }) else {
+            throw GoferBrokeError(
+                code: .notSynced,
+                operation: "pick an instance of \(self.name)",
+                reason: "no synced node has answered yet"
+            )
+        }
+        let random = self.random.withLock { state in
+            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+            return state
+        }
+        return try Self.pick(self.name, from: self.instances, random: random)
+    }
+
+    /// Stops following. The last state stays readable.
+    public func close() {
+        self.owner.task.cancel()
+        self.replica.interrupt(forGood: true)
+    }
+
+    static func pick(_ name: String, from instances: [ServiceInstance], random: UInt64) throws(GoferBrokeError) -> ServiceInstance {
+        let hasNear = instances.contains { $0.health.isOffered && $0.flags.contains(.inOwnZone) }
+        let candidates = instances.lazy.filter { $0.health.isOffered && (!hasNear || $0.flags.contains(.inOwnZone)) }
+        var rest = random.multipliedFullWidth(by: candidates.reduce(0) { $0 + UInt64($1.currentWeight) }).high
+        for instance in candidates {
+            if rest < instance.currentWeight { return instance }
+            rest -= UInt64(instance.currentWeight)
+        }
+        throw GoferBrokeError(code: .notFound, operation: "pick an instance of \(name)", reason: "the service has no healthy instance")
+    }
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// A provider for swift-configuration over a followed group.
+
+public import Configuration
+
+/// Lets a `ConfigReader` of swift-configuration read and watch one group of shared values, through a node or a client.
+///
+///     let provider = SharedValuesProvider(try await gofer.follow(group: "config"))
+///     let config = ConfigReader(providers: [provider, EnvironmentVariablesProvider()])
+///     let timeout = config.int(forKey: "http.timeout", default: 60)
+///
+/// The components of a key are joined with dots, and its context is ignored. Values are converted as in
+/// ``FollowedGroup/value(of:default:)``, and one that cannot be converted is an error. An array is JSON, or text with commas.
+public struct SharedValuesProvider: ConfigProvider {
+    private struct Snapshot: ConfigSnapshot {
+        let group: FollowedGroup
+        let entries: [DeltaLabel: SharedEntry]
+
+        var providerName: String { "SharedValuesProvider[\(self.group.group)]" }
+
+        func value(forKey key: AbsoluteConfigKey, type: ConfigType) throws -> LookupResult {
+            guard let entry = self.entries[DeltaLabel(key.dotted)] else { return LookupResult(encodedKey: key.dotted, value: nil) }
+            guard let content = entry.content(type) else {
+                self.group.logOnce(entry, expected: type.rawValue)
+                let reason = "cannot convert the \(entry.type) value to \(type.rawValue)"
+                throw GoferBrokeError(code: .wrongType, operation: "read shared \(entry.name)", reason: reason)
+            }
+            return LookupResult(encodedKey: key.dotted, value: ConfigValue(content, isSecret: false))
+        }
+    }
+
+    private let group: FollowedGroup
+
+    /// Makes a provider, which keeps the group followed.
+    public init(_ group: FollowedGroup) {
+        self.group = group
+    }
+
+    /// The name in the reader's diagnostics.
+    public var providerName: String { self.snapshot().providerName }
+
+    /// The values as they are now.
+    public func snapshot() -> any ConfigSnapshot {
+        Snapshot(group: self.group, entries: self.group.entries)
+    }
+
+    /// Reads the last known value from memory.
+    public func value(forKey key: AbsoluteConfigKey, type: ConfigType) throws -> LookupResult {
+        try self.snapshot().value(forKey: key, type: type)
+    }
+
+    /// Waits until the node is connected and synced, and then reads the value. Cancel the task to limit the wait.
+    public func fetchValue(forKey key: AbsoluteConfigKey, type: ConfigType) async throws -> LookupResult {
+        guard let state = await self.group.replica.state.wait(until: { $0.incoming == nil || $0.isClosed }) else {
+            throw CancellationError()
+        }
+        if state.isClosed { throw GoferBrokeError(code: .closed, operation: "fetch \(key.dotted)", reason: "the group is closed") }
+        return try self.value(forKey: key, type: type)
+    }
+
+    /// Passes the value and its changes to the handler.
+    nonisolated(nonsending) public func watchValue<Return: ~Copyable>(
+        forKey key: AbsoluteConfigKey,
+        type: ConfigType,
+        updatesHandler: nonisolated(nonsending) (ConfigUpdatesAsyncSequence<Result<LookupResult, any Error>, Never>) async throws -> Return
+    ) async throws -> Return {
+        let updates = self.group.replica.changes({ Result { try self.value(forKey: key, type: type) } }, identity: { [try? $0.get()] })
+        return try await updatesHandler(ConfigUpdatesAsyncSequence(updates))
+    }
+
+    /// Passes a snapshot to the handler now and after each change.
+    nonisolated(nonsending) public func watchSnapshot<Return: ~Copyable>(
+        updatesHandler: nonisolated(nonsending) (ConfigUpdatesAsyncSequence<any ConfigSnapshot, Never>) async throws -> Return
+    ) async throws -> Return {
+        let updates = self.group.changes.map { Snapshot(group: self.group, entries: $0) as any ConfigSnapshot }
+        return try await updatesHandler(ConfigUpdatesAsyncSequence(updates))
+    }
+}
+
+extension AbsoluteConfigKey {
+    fileprivate var dotted: String { self.components.joined(separator: ".") }
+}
+
+extension SharedEntry {
+    fileprivate func content(_ type: ConfigType) -> ConfigContent? {
+        switch type {
+        case .string: self.converted().map(ConfigContent.string)
+        case .int: self.converted().map(ConfigContent.int)
+        case .double: self.converted().map(ConfigContent.double)
+        case .bool: self.converted().map(ConfigContent.bool)
+        case .bytes: self.converted().map(ConfigContent.bytes)
+        case .stringArray: self.array().map(ConfigContent.stringArray)
+        case .intArray: self.array().map(ConfigContent.intArray)
+        case .doubleArray: self.array().map(ConfigContent.doubleArray)
+        case .boolArray: self.array().map(ConfigContent.boolArray)
+        case .byteChunkArray: self.array().map(ConfigContent.byteChunkArray)
+        }
+    }
+
+    private func array<Element: DeltaValue & Codable>() -> [Element]? {
+        if let array: [Element] = self.value() { return array }
+        guard let text: String = self.converted() else { return nil }
+        let parts =
+            (try? ClientJSON.decode([ClientValue].self, from: Array(text.utf8)))
+            ?? text.split(separator: ",").map { ClientValue.text(ClientValue.trimmed($0)) }
+        let elements = parts.compactMap { $0.converted() as Element? }
+        return elements.count == parts.count ? elements : nil
+    }
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+// A client's calls for the members' own values and for shared values.
+
+extension GossipClient {
+    /// A member's value, by default the node's; nil if it has none. Throws `wrongType` if it is not a `Value`.
+    public func value<Value: DeltaValue>(of key: DeltaKey<Value>, from member: String? = nil) async throws(GoferBrokeError) -> Value? {
+        let message = ClientRequestMessage(.get, node: member, group: key.group, key: key.key)
+        guard let delta = try await self.session.find(message, DeltaAnswer.self)?.delta else { return nil }
+        if let value: Value = delta.value() { return value }
+        throw GoferBrokeError(found: delta.type, expected: Value.self, operation: "read \(key) of \(delta.participant)")
+    }
+
+    /// The values of all members, without those of another type.
+    public func values<Value: DeltaValue>(of key: DeltaKey<Value>) async throws(GoferBrokeError) -> [ParticipantValue<Value>] {
+        try await self.list(group: key.group, key: key.key).compactMap { delta in
+            guard let value: Value = delta.value() else { return nil }
+            return ParticipantValue(participant: delta.participant, generation: delta.generation, version: delta.version, value: value)
+        }
+    }
+
+    /// The members' values of any type, ordered by group, key and owner. `key` needs `group`.
+    public func list(group: DeltaLabel? = nil, key: DeltaLabel? = nil) async throws(GoferBrokeError) -> [Delta] {
+        try await self.session.list(ClientRequestMessage(.list, group: group, key: key), of: DeltaAnswer.self).map(\.delta)
+    }
+
+    /// Sets one of the node's own values. The options are those of ``Shared/set(_:to:expiresAfter:sync:visibleOn:)``.
+    public func set<Value: DeltaValue>(
+        _ key: DeltaKey<Value>,
+        to value: Value,
+        expiresAfter time: Duration? = nil,
+        sync: Bool = false,
+        visibleOn visibility: Visibility? = nil
+    ) async throws(GoferBrokeError) {
+        try await self.session.write(ClientRequestMessage(.set, key.group, key.key, to: value, expiresAfter: time), sync, visibility)
+    }
+
+    /// Deletes one of the node's own values. Throws `notFound` if it has none.
+    public func delete<Value>(_ key: DeltaKey<Value>, sync: Bool = false, visibleOn visibility: Visibility? = nil)
+        async throws(GoferBrokeError)
+    {
+        try await self.session.write(ClientRequestMessage(.delete, group: key.group, key: key.key), sync, visibility)
+    }
+
+    /// Every member's value of a key, and then the changes, as in ``Shared/changes(group:key:)``.
+    public func changes<Value>(of key: DeltaKey<Value>) -> AsyncThrowingStream<ValueChange<Value>, any Error> {
+        self.session.watch(.watch, group: key.group, key: key.key) { event, payload in
+            let change = try DeltaChange(event: event, payload)
+            let value: Value? = change.delta?.value()
+            let mismatch = value == nil ? change.delta : nil
+            return ValueChange(participant: change.participant, generation: change.generation, value: value, mismatchedDelta: mismatch)
+        }
+    }
+
+    /// As ``changes(of:)``, for values of any type. `key` needs `group`.
+    public func changes(group: DeltaLabel? = nil, key: DeltaLabel? = nil) -> AsyncThrowingStream<DeltaChange, any Error> {
+        self.session.watch(.watch, group: group, key: key) { try DeltaChange(event: $0, $1) }
+    }
+
+    /// The values that belong to the cluster.
+    public var shared: Shared { Shared(session: self.session) }
+
+    /// A client's form of ``SharedValues``. Each read asks the node, and waits within the timeout if the node cannot know yet.
+    public struct Shared: Sendable {
+        let session: ClientSession
+
+        /// The value of a key; nil if it is not set. Throws `wrongType` if it is not a `Value`.
+        public func value<Value: DeltaValue>(of key: SharedKey<Value>) async throws(GoferBrokeError) -> Value? {
+            guard let entry = try await self.entry(group: key.group, key: key.key) else { return nil }
+            if let value: Value = entry.value() { return value }
+            throw GoferBrokeError(found: entry.type, expected: Value.self, operation: "read shared \(key)")
+        }
+
+        /// A value of any type, with its writer and time; nil if it is not set.
+        public func entry(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) -> SharedEntry? {
+            try await self.session.find(ClientRequestMessage(.sharedGet, group: group, key: key), SharedValueAnswer.self)?.entry
+        }
+
+        /// The values of a group or of all groups, ordered by group and key.
+        public func list(group: DeltaLabel? = nil) async throws(GoferBrokeError) -> [SharedEntry] {
+            try await self.session.list(ClientRequestMessage(.sharedList, group: group), of: SharedValueAnswer.self).map(\.entry)
+        }
+
+        /// Sets a value. After `connectionLost` or `timedOut`, it may or may not be set.
+        ///
+        /// - Parameters:
+        ///   - key: The key.
+        ///   - value: The value.
+        ///   - time: How long the value lasts; nil means until it is deleted.
+        ///   - sync: Whether to wait until it is on the node's disk.
+        ///   - visibility: Waits for `all` or `atLeast` some other members, and throws `notVisible` if they do not confirm.
+        public func set<Value: DeltaValue>(
+            _ key: SharedKey<Value>,
+            to value: Value,
+            expiresAfter time: Duration? = nil,
+            sync: Bool = false,
+            visibleOn visibility: Visibility? = nil
+        ) async throws(GoferBrokeError) {
+            let message = try ClientRequestMessage(.sharedSet, key.group, key.key, to: value, expiresAfter: time)
+            try await self.session.write(message, sync, visibility)
+        }
+
+        /// Deletes a value of any type on every member. It also succeeds if the key is not set.
+        public func delete<Value>(_ key: SharedKey<Value>, sync: Bool = false, visibleOn visibility: Visibility? = nil)
+            async throws(GoferBrokeError)
+        {
+            try await self.session.write(ClientRequestMessage(.sharedDelete, group: key.group, key: key.key), sync, visibility)
+        }
+
+        /// As ``changes(group:key:)``, for one typed key.
+        public func changes<Value>(of key: SharedKey<Value>) -> AsyncThrowingStream<SharedValueChange<Value>, any Error> {
+            self.session.watch(.sharedWatch, group: key.group, key: key.key) {
+                SharedValueChange(entry: try SharedChange(event: $0, $1).entry)
+            }
+        }
+
+        /// The current values and then their changes, for one reader. A slow reader skips to the newest value of each key.
+        ///
+        /// After a reconnect it reports what was changed or deleted meanwhile. It throws if the node refuses to begin it, and ends when
+        /// the client is closed.
+        public func changes(group: DeltaLabel? = nil, key: DeltaLabel? = nil) -> AsyncThrowingStream<SharedChange, any Error> {
+            self.session.watch(.sharedWatch, group: group, key: key) { try SharedChange(event: $0, $1) }
+        }
+    }
+}
+
+extension ClientSession {
+    private struct Written: Decodable {
+        var receipt: ReceiptAnswer?
+    }
+
+    fileprivate func write(_ message: ClientRequestMessage, _ sync: Bool, _ visibility: Visibility?) async throws(GoferBrokeError) {
+        var message = message
+        message.sync = sync ? true : nil
+        if let visibility, visibility.count != 0 {
+            guard visibility.filter == .live else {
+                let reason = "a client can wait for all members or for a number of them, but not for a filter"
+                throw GoferBrokeError(code: .notSupported, operation: message.verb.rawValue, reason: reason)
+            }
+            message.wait = visibility.count.map { .count(Int32(clamping: $0)) } ?? .all
+        }
+        let answer = try await self.ask(message, for: Written.self, timeout: message.wait == nil ? nil : self.configuration.timeout)
+        guard let visibility, let receipt = answer.receipt, !receipt.complete else { return }
+        throw GoferBrokeError(notVisible: Receipt(receipt), on: visibility, operation: message.verb.rawValue)
+    }
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// The option --reconnect of gofer watch and gofer shared watch.
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeAgent
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+struct WatchOptions: ParsableArguments {
+    @Flag(name: .long, help: "Wait for a node that is away, and then print what was changed or deleted meanwhile.")
+    var reconnect = false
+
+    func follow(_ message: ClientRequestMessage, through client: ClientOptions, line: ([UInt8], Terminal) throws(CommandFailure) -> String)
+        throws(CommandFailure)
+    {
+        guard self.reconnect else { return try client.follow(message, line: line) }
+        var (message, client, resumption, backoff) = (message, client, WatchResumption(), ReconnectBackoff())
+        message.marksSynced = true
+        let terminal = Terminal.current()
+        var reported: ClientFailure.Code?
+        var hasConnected = false
+        while true {
+            var isConnecting = true
+            do throws(CommandFailure) {
+                let session = try client.session()
+                // Another node of this machine must not take its place while it restarts.
+                if client.target == nil { client.node = session.door }
+                (isConnecting, hasConnected) = (false, true)
+                resumption.restart()
+                try session.follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
+                    if reported.take() != nil, !client.json { Console.complain("gofer: connected to the node") }
+                    backoff = ReconnectBackoff()
+                    let word: EventWord = try NodeSession.decode(payload)
+                    let elements = Result { () throws(ClientFailure) in try resumption.take(event: word.event, payload) }
+                    for element in try elements.mapError({ CommandFailure($0) }).get() {
+                        try Console.write(line: client.json ? ShownJSON.line(element.payload) : try line(element.payload, terminal))
+                    }
+                }
+            } catch {
+                // Credentials that have worked before may be in the middle of a rotation.
+                guard error.failure.isTransient || (isConnecting && hasConnected) else { throw error }
+                var note = error
+                note.failure.message += "; trying again"
+                if reported != error.failure.code { Console.complain(note.line(isJSON: client.json)) }
+                reported = error.failure.code
+                let pause = error.failure.isTransient ? backoff.next() : ReconnectBackoff.slow
+                var output = pollfd(fd: Console.output, events: Int16(POLLHUP), revents: 0)
+                if poll(&output, 1, Int32(clamping: pause.wholeMilliseconds)) > 0 { Console.endUnread() }
+            }
+        }
+    }
+}
