@@ -103,6 +103,14 @@ class CertificateTests(ClientChecks, SharedTLSCase):
         bundle = replace(self.folder / "both.pem", self.ca.certificate, other.certificate)
         self.assert_denied(other.issue_client("read-write").flags(bundle), "certificate", "certificate")
 
+    def test_a_command_refuses_a_revoked_node(self):
+        ca = Authority(self.folder, "Revoking CA")
+        pair = ca.issue("n7")
+        node = self.place.found("n7", *pair.flags(ca.certificate), "--client-port", "0")
+        words = ["members", "--node", f"127.0.0.1:{client_port(node)}", *ca.issue_client("read-only").flags(ca.certificate)]
+        self.assert_exit(self.place.gofer(*words, "--tls-crl", str(ca.revoke())), 0)
+        self.assert_exit(self.place.gofer(*words, "--tls-crl", str(ca.revoke(pair))), 1, "revoked")
+
     def test_the_client_checks_the_node(self):
         token = self.token_flags(self.writer)
         self.assert_read_write([*self.trust, *token, "--tls-identity", "{name}.example"])

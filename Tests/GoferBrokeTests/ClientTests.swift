@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+// GossipClient against embedded nodes.
+
+import Foundation
+import GoferBrokeConfiguration
+import ServiceLifecycle
+import Testing
+
+@testable import GoferBroke
+
+/// A client, and a node that can be replaced on the same socket.
+final class ClientFixture: Sendable {
+    let client: GossipClient
+    let log = LogRecorder()
+    private let path = "/tmp/\(Unique.name("client")).sock"
+    private let node = Mutex<GossipNode?>(nil)
+
+    private init(timeout: Duration) throws {
+        var configuration = GossipClient.Configuration(node: self.path, timeout: timeout)
+        configuration.settleTime = .zero
+        self.client = try GossipClient(configuration: configuration, logger: self.log.logger())
+    }
+
+    static func run(timeout: Duration = .seconds(15), _ body: (ClientFixture, GossipClient) async throws -> Void) async throws {
+        let fixture = try ClientFixture(timeout: timeout)
+        await #expect(throws: Never.self) { try await body(fixture, fixture.client) }
+        await fixture.client.close()
+        await fixture.stop()
+    }
+
+    /// The node has these shared values in the group `flags` before it is synced.
+    @discardableResult
+    func start(flags: [String: String] = [:]) async throws -> GossipNode {
+        var configuration = GossipNode.Configuration(cluster: "clients", name: "n1")
+        configuration.clientSocketPath = self.path
+        let node = try GossipNode(configuration: configuration, logger: quietLogger())
+        self.node.withLock { $0 = node }
+        for (key, value) in flags { try await node.shared.set(SharedKey("flags", key), to: value) }
+        try node.start()
+        return node
+    }
+
+    func stop() async {
+        await self.node.withLock { $0 }?.shutdown()
+    }
+}
+
+@Suite(.timeLimit(.minutes(1))) struct ClientTests {
+    private static let flag = SharedKey<Bool>("flags", "checkout")
+    private static let double = RequestKey<Int, Int>("double")
+
+    private func code(_ body: () async throws -> Any?) async -> GoferBrokeError.Code? {
+        await #expect(throws: GoferBrokeError.self) { _ = try await body() }?.code
+    }
+
+    @Test func aClientAndItsNodeAgreeOnTypedValuesAndMembers() async throws {
+        try await ClientFixture.run { fixture, client in
+            let node = try await fixture.start()
+            let (list, large) = (DeltaKey<[String]>("g", "list"), SharedKey<UInt64>(group: "g", key: DeltaLabel(bytes: [255])))
+            try await client.set(list, to: ["a", "b"], visibleOn: .all)
+            #expect(node.value(of: list) == ["a", "b"])
+            #expect(try await client.values(of: list).map(\.value) == [["a", "b"]])
+            #expect(await self.code { try await client.value(of: DeltaKey<Int>("g", "list")) } == .wrongType)
+            var changes = client.changes(of: list).makeAsyncIterator()
+            #expect(try await changes.next()?.value == ["a", "b"])
+            try await client.delete(list)
+            #expect(try await changes.next()?.isDeleted == true)
+            #expect(try await client.value(of: list) == nil)
+            #expect(await self.code { try await client.shared.set(large, to: .max, visibleOn: .atLeast(1)) } == .notVisible)
+            #expect(try await client.shared.value(of: large) == .max)
+            let written = try node.shared.entry(of: large)?.writtenMilliseconds
+            #expect(try await client.shared.list().map(\.writtenMilliseconds) == [written])
+            try await client.setTag("role", to: "api")
+            try await eventually("the tag shows") { try await client.members(matching: .tag("role", "api")).map(\.isSelf) == [true] }
+        }
+    }
+
+    @Test func everythingResumesOnANewProcessOfTheNode() async throws {
+        try await ClientFixture.run { fixture, client in
+            try await fixture.start(flags: ["checkout": "on"])
+            let flag = try await client.follow(Self.flag, default: false)
+            var changes = client.shared.changes(of: Self.flag).makeAsyncIterator()
+            #expect(try await changes.next()?.isDeleted == false)
+            let announcement = try await client.announce("cart", port: 8_000)
+            let carts = try await client.follow(service: "cart")
+            try await client.serve(Self.double) { number, _ in number * 2 }
+            #expect(flag.value && flag.age == .zero)
+            await fixture.stop()
+            try await eventually("the copy ages") { flag.age > .zero }
+            #expect(flag.value)
+            try await announcement.report(.warning, output: "slow")
+            async let read = client.shared.value(of: SharedKey<String>("flags", "other"))
+            let node = try await fixture.start(flags: ["other": "new"])
+            #expect(try await read == "new")
+            #expect(try await changes.next()?.isDeleted == true)
+            try await eventually("the deletion arrives") { !flag.value && flag.age == .zero }
+            try await eventually("the instance is back") { (try? carts.pick())?.output == "slow" }
+            try await eventually("the topic is back") { (try? await node.request(Self.double, 21, to: "n1")) == 42 }
+            #expect(try await client.catalog.pick("cart").id == "cart-8000")
+            await announcement.withdraw()
+            #expect(try node.catalog.instances().isEmpty)
+        }
+    }
+
+    @Test func anApplicationCanStartBeforeItsNode() async throws {
+        try await ClientFixture.run(timeout: .milliseconds(300)) { fixture, client in
+            let flag = try await client.follow(Self.flag, default: false)
+            try await client.announce("cart", port: 8_000)
+            #expect(!flag.value && flag.age == .seconds(Int64.max))
+            #expect(await self.code { try await client.members() } == .noNode)
+            #expect(fixture.log.with("not connected to the node; trying again").count == 1)
+            let node = try await fixture.start(flags: ["checkout": "true"])
+            #expect(await flag.changes.contains(true))
+            try await eventually("the instance appears") { try node.catalog.instances().count == 1 }
+        }
+    }
+
+    @Test func theNodesOwnInstancesWin() async throws {
+        try await ClientFixture.run { fixture, client in
+            let node = try await fixture.start()
+            let announcement = try await client.announce(ServiceDefinition("db", port: 1, id: "db"), health: .failing)
+            try await node.catalog.announce(ServiceDefinition("db", port: 1))
+            await announcement.withdraw()
+            #expect(await self.code { try await client.announce(ServiceDefinition("db", port: 2, id: "db")) } == .invalidArgument)
+            #expect(try node.catalog.pick("db").port == 1)
+        }
+    }
+
+    @Test func aRequestThatMayHaveRunIsNotRepeated() async throws {
+        try await ClientFixture.run { fixture, client in
+            try await fixture.start()
+            let count = Mutex(0)
+            try await client.serve(Self.double) { _, _ in
+                count.withLock { $0 += 1 }
+                client.session.state.read(\.link)?.disconnect()
+                return 0
+            }
+            #expect(await self.code { try await client.request(Self.double, 1, to: "n1") } == .connectionLost)
+            #expect(count.withLock { $0 } == 1)
+        }
+    }
+
+    @Test func manyTasksShareTheConnection() async throws {
+        try await ClientFixture.run { fixture, client in
+            try await fixture.start(flags: ["checkout": "true"])
+            try await client.serve(Self.double) { number, _ in number * 2 }
+            let followed = try await withThrowingTaskGroup(of: FollowedValue<Bool>.self) { group in
+                for number in 0..<150 {
+                    group.addTask {
+                        #expect(try await client.request(Self.double, number, to: "n1") == number * 2)
+                        return try await client.follow(Self.flag, default: false)
+                    }
+                }
+                return try await group.reduce(into: []) { $0.append($1) }
+            }
+            #expect(followed.count { $0.value } == 150)
+            #expect(try await client.query(Self.double, 4).reduce(into: []) { $0.append(try $1.result.get()) } == [8])
+            var events = try await client.userEvents(EventKey<String>("deploy")).makeAsyncIterator()
+            try await client.broadcast(EventKey<String>("deploy"), "v2")
+            #expect(await events.next()?.payload == "v2")
+        }
+    }
+
+    @Test func aGracefulShutdownWithdrawsAndLetsRunningCallsFinish() async throws {
+        try await ClientFixture.run { fixture, client in
+            let node = try await fixture.start()
+            let (entered, result) = (NodePromise<Void>(), NodePromise<Int>())
+            let group = ServiceGroup(services: [client, try await client.announce("cart", port: 8_000)], logger: quietLogger())
+            async let life: Void = group.run()
+            try await client.serve(Self.double) { _, _ in
+                entered.fulfill(())
+                return await result.value() ?? 0
+            }
+            async let answer = node.request(Self.double, 1, to: "n1")
+            await entered.value()
+            await group.triggerGracefulShutdown()
+            try await eventually("the topic is free") { (try? node.serve(Self.double) { _, _ in 0 }) != nil }
+            #expect(try node.catalog.instances().isEmpty)
+            result.fulfill(2)
+            #expect(try await answer == 2)
+            try await life
+            #expect(await self.code { try await client.members() } == .closed)
+        }
+    }
+
+    @Test func credentialsDecideWhatAClientOfThePortMayDo() async throws {
+        let (authority, token) = (try TestAuthority(), String(repeating: "0123456789abcdef", count: 2))
+        var (cluster, security) = (TestCluster(), try authority.issue("n1"))
+        security.clientTokens = .text("\(token) read-only\n")
+        let node = try await cluster.add("n1") { ($0.security, $0.node.clientPort) = (security, 0) }
+        for (given, expected) in [(token, GoferBrokeError.Code.forbidden), (String(token.reversed()), .unauthorized)] {
+            let credentials = SecurityOptions(ca: security.ca, clientTokens: .text(given))
+            let address = "127.0.0.1:\(node.clientPort ?? 0)"
+            let client = try GossipClient(configuration: .init(node: address, security: credentials), logger: quietLogger())
+            #expect(await self.code { try await client.announce("cart", port: 8_000) } == expected)
+            #expect(await self.code { try await client.shared.set(Self.flag, to: true) } == expected)
+            await client.close()
+        }
+        await cluster.shutdown()
+        withExtendedLifetime(authority) {}
+    }
+
+    @Test func aFollowedValueIsConvertedOrLoggedOnce() async throws {
+        try await ClientFixture.run { fixture, client in
+            let node = try await fixture.start(flags: ["off": " FALSE\n", "number": " 300 ", "hex": "0x10"])
+            try await node.shared.set(SharedKey("flags", "whole"), to: 2.0)
+            try await node.shared.set(SharedKey("flags", "one"), to: 1)
+            for flags in [try await client.follow(group: "flags"), try await node.follow(group: "flags")] {
+                #expect(!flags.value(of: "off", default: true) && flags.value(of: "one", default: false))
+                #expect(flags.value(of: "number", default: Int.zero) == 300)
+                #expect(flags.value(of: "whole", default: Int.zero) == 2)
+                #expect(flags.value(of: "one", default: "") == "1")
+                for _ in 1...2 {
+                    #expect(flags.value(of: "number", default: UInt8(7)) == 7)
+                    #expect(flags.value(of: "hex", default: 0.5) == 0.5)
+                }
+            }
+            #expect(fixture.log.with("cannot convert a shared value; using the default").count == 2)
+        }
+    }
+}
