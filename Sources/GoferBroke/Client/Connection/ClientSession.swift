@@ -187,7 +187,8 @@ final class ClientSession: Sendable {
         }
     }
 
-    func list<Answer: Decodable & Sendable>(_ message: ClientRequestMessage, of type: Answer.Type) async throws(GoferBrokeError) -> [Answer] {
+    func list<Answer: Decodable & Sendable>(_ message: ClientRequestMessage, of type: Answer.Type) async throws(GoferBrokeError) -> [Answer]
+    {
         let elements = Mutex([[UInt8]]())
         _ = try await self.send(message) {
             elements.withLock { $0 = [] }
