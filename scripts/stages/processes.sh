@@ -82,6 +82,13 @@ stage_backend-folder() { integration_tests test_backend_folder; }
 # The DNS server with 200 instances, and beside dnsmasq under dnsperf. It measures time, so it runs alone, and only in a long run.
 stage_dns-load() { integration_tests test_dns_load; }
 
+# What 10,000 service instances cost. Only in a long run.
+stage_catalog-load() {
+    local program=$c_scratch/catalog_spread
+    build_user && cc -O2 -I include Tests/c/load/catalog_spread.c -L "$c_scratch/user" -lgoferbroke -o "$program" &&
+        LD_LIBRARY_PATH=$c_scratch/user "$program" && integration_tests test_catalog_load
+}
+
 # Hundreds of processes with TLS. It loads all cores, so it runs alone, and only in a long run.
 stage_large-cluster() { integration_tests test_large_cluster; }
 

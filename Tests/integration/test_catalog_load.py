@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Two clusters of 16 processes, one with 10,000 instances. It checks their answers, and prints what the instances cost."""
+
+import re
+import statistics
+import time
+from pathlib import Path
+
+import test_dns_load
+from client import StreamClient
+from dns_support import dig, serving
+from support import Case, wait_until
+
+PROCESSES = 16
+SERVICES = 625
+# Links need this long to become quiet.
+SETTLE_SECONDS = 45
+IDLE_SECONDS = 60
+
+
+def resident_bytes(nodes):
+    texts = (Path(f"/proc/{node.popen.pid}/status").read_text() for node in nodes)
+    return statistics.median(int(re.search(r"RssAnon:\s+(\d+)", text)[1]) * 1024 for text in texts)
+
+
+def bytes_sent(clients):
+    return sum(client.ask(verb="info")["traffic"]["bytes_sent"] for client in clients)
+
+
+class CatalogLoadTests(Case):
+    measure = test_dns_load.SpeedTests.measure
+
+    def cluster(self, name):
+        first = self.place.found(name, "--dns", "0")
+        members = [(f"web-{n}", ["service.web=8000"] if n <= 3 else []) for n in range(1, PROCESSES)]
+        test_dns_load.start_members(self.place, first, members)
+        nodes = self.place.processes[-PROCESSES:]
+        return nodes, [self.enterContext(StreamClient(node.socket)) for node in nodes]
+
+    def spread_times(self, writer, readers):
+        """The median milliseconds until clients of all other nodes have a change of health, and an update."""
+        services = [reader.send({"verb": "services_watch", "name": "s600"}) for reader in readers]
+        values = [reader.send({"verb": "watch", "group": "g"}) for reader in readers]
+        for reader, stream in zip(readers, services, strict=True):
+            self.assertEqual([reader.item(stream)["event"] for _ in range(PROCESSES + 1)], ["set"] * PROCESSES + ["synced"])
+        times = {"health": [], "value": []}
+        for word in ["failing", "healthy"] * 100:
+            for field, streams, request in (
+                ("health", services, {"verb": "report_health", "id": "s600-8000"}),
+                ("value", values, {"verb": "set", "group": "g", "key": "k"}),
+            ):
+                start = time.perf_counter()
+                writer.ask(**request, **{field: word})
+                for reader, stream in zip(readers, streams, strict=True):
+                    self.assertEqual(reader.item(stream)[field], word)
+                times[field].append((time.perf_counter() - start) * 1000)
+        return [statistics.median(column) for column in times.values()]
+
+    def test_10000_instances(self):
+        (full, clients), (bare, bare_clients) = self.cluster("full"), self.cluster("bare")
+        for client in clients:
+            for number in range(SERVICES):
+                instance = {"service": f"s{number}", "port": 8000, "tags": ["blue"], "metadata": {"version": "1.2.3"}}
+                self.assertIn("id", client.ask(verb="announce", instance=instance, lease_ms=600_000))
+        ports = [serving(full[0]), serving(bare[0])]
+        wait_until(lambda: len(dig(ports[0], f"s{SERVICES - 1}.service.gofer").answer) == PROCESSES, "all instances have arrived")
+        time.sleep(SETTLE_SECONDS)
+        before = bytes_sent(clients), bytes_sent(bare_clients)
+        time.sleep(IDLE_SECONDS)
+        print(f"catalog: idle traffic {bytes_sent(clients) - before[0]} bytes, without instances {bytes_sent(bare_clients) - before[1]}")
+        print(f"catalog: {(resident_bytes(full) - resident_bytes(bare)) / PROCESSES / SERVICES:.0f} bytes for each instance on each node")
+        (many, _), (few, _) = self.measure(ports)
+        print(f"catalog: a DNS answer takes {1e6 / many:.1f} µs, without instances {1e6 / few:.1f} µs")
+        health, value = self.spread_times(clients[0], clients[1:])
+        print(f"catalog: through clients, a change of health reaches all in {health:.2f} ms, and an update in {value:.2f} ms")
+        self.assertEqual(len(full[-1].ask("services", "--json").json["services"]), PROCESSES * SERVICES + 3)
+        test_dns_load.SpeedTests.assert_nobody_was_suspected(self)
