@@ -65,8 +65,7 @@ static gb_slice service_of_id(const gb_engine *e, gb_slice id)
 static bool has_own_tag(const gb_engine *e, gb_slice service)
 {
     gb_service_tags tags;
-    gb_service_tags_read(e->self, &tags);
-    return gb_service_tags_find(&tags, service) != NULL;
+    return gb_service_tag_read(e->self, service, &tags) != NULL;
 }
 
 static bool knows_service(const gb_engine *e, gb_slice service)

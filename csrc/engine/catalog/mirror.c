@@ -160,8 +160,7 @@ static gb_err update_service(gb_engine *e, gb_service_name name)
     gb_catalog *c = gb_catalog_of(e);
     gb_slice service = gb_service_name_text(&name);
     gb_service_tags tags;
-    gb_service_tags_read(e->self, &tags);
-    const gb_service_tag *tag = gb_service_tags_find(&tags, service);
+    const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
     gb_mirror *mirror = find_mirror(c, service);
     if (mirror != NULL &&
         (tag == NULL || tag->port != mirror->port || tag->health != mirror->health)) {

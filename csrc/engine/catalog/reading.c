@@ -65,8 +65,10 @@ static int compare_listed(const void *left, const void *right)
 {
     const gb_listed *a = *(const gb_listed *const *)left;
     const gb_listed *b = *(const gb_listed *const *)right;
-    int order = gb_slice_compare(gb_service_name_text(&a->service->name),
-                                 gb_service_name_text(&b->service->name));
+    int order = a->service == b->service
+                    ? 0
+                    : gb_slice_compare(gb_service_name_text(&a->service->name),
+                                       gb_service_name_text(&b->service->name));
     if (order == 0) {
         order = gb_slice_compare(gb_record_group(a->origin), gb_record_group(b->origin));
     }

@@ -121,6 +121,20 @@ void gb_service_tags_read(const gb_participant *p, gb_service_tags *out)
     }
 }
 
+const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
+                                          gb_service_tags *memory)
+{
+    memory->count = 0;
+    for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (r->key_size == GB_SERVICE_PREFIX_SIZE + service.len && r->type == GB_VALUE_STRING &&
+            gb_service_of_tag(r, &name) && gb_slice_equal(gb_service_name_text(&name), service)) {
+            add_tag(memory, (gb_tag){gb_record_key(r), gb_record_value(r)});
+        }
+    }
+    return memory->count > 0 ? memory->items : NULL;
+}
+
 gb_instance gb_service_tag_instance(const gb_service_tag *tag)
 {
     return (gb_instance){.size = sizeof(gb_instance),

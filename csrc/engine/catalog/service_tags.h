@@ -28,6 +28,9 @@ bool gb_service_of_tag(const gb_record *record, gb_service_name *out);
 /* The slices are lent until the member's tags change. */
 void gb_service_tags_read(const gb_participant *p, gb_service_tags *out);
 const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice service);
+/* The tag of one service, in `memory`, or NULL. It parses no other tag. */
+const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
+                                          gb_service_tags *memory);
 /* Borrows from `tag`. */
 gb_instance gb_service_tag_instance(const gb_service_tag *tag);
 

@@ -42,7 +42,6 @@ typedef struct source_pass {
     gb_engine *e;
     gb_catalog_source *source;
     const gb_participant *p;
-    gb_service_tags tags;
     gb_err err;
 } source_pass;
 
@@ -53,9 +52,9 @@ static bool is_instance(const gb_record *record)
 
 /* ---- One instance ---------------------------------------------------------------------------- */
 
-static const gb_service_tag *tag_for(const source_pass *pass, gb_slice id)
+static const gb_service_tag *tag_for(const source_pass *pass, gb_slice id, gb_service_tags *memory)
 {
-    const gb_service_tag *tag = gb_service_tags_find(&pass->tags, id);
+    const gb_service_tag *tag = gb_service_tag_read(pass->p, id, memory);
     const gb_record *fact = tag != NULL ? gb_catalog_fact(pass->p, GB_CATALOG_SUMMARIES) : NULL;
     gb_slice names = fact != NULL ? gb_record_value(fact) : gb_slice_from_str("");
     for (size_t end; (end = gb_form_find(names, ' ')) < names.len;) {
@@ -96,19 +95,20 @@ static void derive(source_pass *pass, gb_slice id)
 {
     gb_catalog_source *source = pass->source;
     gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
-    gb_record *record = NULL;
-    const gb_service_tag *tag = NULL;
-    if (source->standing.status != GB_STATUS_LEFT && source->standing.has_record) {
-        record = gb_map_get(pass->p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_INSTANCES), id);
-        tag = tag_for(pass, id);
-    }
+    bool is_present = source->standing.status != GB_STATUS_LEFT && source->standing.has_record;
+    gb_record *record =
+        is_present ? gb_map_get(pass->p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_INSTANCES), id)
+                   : NULL;
     gb_instance_form form;
     gb_instance *in = &form.instance;
     bool is_announced =
         record != NULL && gb_instance_decode(record, &form) && gb_instance_is_acceptable(in);
     /* A simple instance follows its tag, so the catalog is never behind the member's events. */
-    if (is_announced && (tag == NULL || !gb_instance_is_simple(in) ||
-                         (tag->port == in->port && tag->health == in->health))) {
+    gb_service_tags tags;
+    const gb_service_tag *tag = is_present && (!is_announced || gb_instance_is_simple(in))
+                                    ? tag_for(pass, id, &tags)
+                                    : NULL;
+    if (is_announced && (tag == NULL || (tag->port == in->port && tag->health == in->health))) {
         list_instance(pass, old, in, record);
     } else if (tag != NULL) {
         if (!is_announced) {
@@ -143,7 +143,6 @@ static gb_err derive_changes(gb_engine *e, gb_catalog_source *source, const gb_p
                              bool is_all)
 {
     source_pass pass = {.e = e, .source = source, .p = p};
-    gb_service_tags_read(p, &pass.tags);
     const gb_record *summaries = gb_catalog_fact(p, GB_CATALOG_SUMMARIES);
     if (is_all || (summaries != NULL && summaries->version > source->membership_version)) {
         source->membership_version = 0;
