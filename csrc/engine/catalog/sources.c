@@ -90,6 +90,13 @@ static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *
     }
 }
 
+/* After a restart, a tag can also become a summary before the record of its instance arrives. */
+static bool awaits_record(const source_pass *pass, const gb_listed *listed, gb_slice id)
+{
+    return pass->source->standing.keeps_former && (listed->generation != pass->source->generation ||
+                                                   gb_service_tags_find(&pass->tags, id) != NULL);
+}
+
 /* `id` may point into the listed instance, which this can free. */
 static void derive(source_pass *pass, gb_slice id)
 {
@@ -120,8 +127,7 @@ static void derive(source_pass *pass, gb_slice id)
         record = gb_instance_encode(pass->e->allocator, in);
         list_instance(pass, old, in, record);
         gb_record_release(pass->e->allocator, record);
-    } else if (old != NULL && (record != NULL || old->generation == source->generation ||
-                               !source->standing.keeps_former)) {
+    } else if (old != NULL && (record != NULL || !awaits_record(pass, old, id))) {
         gb_index_remove(pass->e, &source->by_id, old);
     }
 }
