@@ -93,8 +93,9 @@ static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *
 /* After a restart, a tag can also become a summary before the record of its instance arrives. */
 static bool awaits_record(const source_pass *pass, const gb_listed *listed, gb_slice id)
 {
+    gb_service_tags tags;
     return pass->source->standing.keeps_former && (listed->generation != pass->source->generation ||
-                                                   gb_service_tags_find(&pass->tags, id) != NULL);
+                                                   gb_service_tag_read(pass->p, id, &tags) != NULL);
 }
 
 /* `id` may point into the listed instance, which this can free. */
