@@ -106,10 +106,12 @@ class CertificateTests(ClientChecks, SharedTLSCase):
     def test_a_command_refuses_a_revoked_node(self):
         ca = Authority(self.folder, "Revoking CA")
         pair = ca.issue("n7")
-        node = self.place.found("n7", *pair.flags(ca.certificate), "--client-port", "0")
-        words = ["members", "--node", f"127.0.0.1:{client_port(node)}", *ca.issue_client("read-only").flags(ca.certificate)]
-        self.assert_exit(self.place.gofer(*words, "--tls-crl", str(ca.revoke())), 0)
-        self.assert_exit(self.place.gofer(*words, "--tls-crl", str(ca.revoke(pair))), 1, "revoked")
+        token = self.place.file("n7-token", self.writer + "\n")
+        node = self.place.found("n7", *pair.flags(ca.certificate), "--client-port", "0", "--client-token-file", token)
+        for revoked, outcome in (([], [0]), ([pair], [1, "revoked"])):
+            words = ["members", "--node", f"127.0.0.1:{client_port(node)}", "--tls-crl", str(ca.revoke(*revoked))]
+            for flags in (ca.issue_client("read-only").flags(ca.certificate), ["--tls-ca", ca.certificate, "--token-file", token]):
+                self.assert_exit(self.place.gofer(*words, *flags), *outcome)
 
     def test_the_client_checks_the_node(self):
         token = self.token_flags(self.writer)

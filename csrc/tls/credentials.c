@@ -296,6 +296,8 @@ static gb_err load_all(gb_security *security, const gb_sources *sources, gb_err_
     }
     if (err == GB_OK && sources->items[GB_SOURCE_CERTIFICATE].is_given) {
         err = load_certificate(security, sources, info);
+    } else if (err == GB_OK && sources->items[GB_SOURCE_CRL].is_given) {
+        err = gb_revocation_load(security, sources, info); /* a client with a token */
     }
     return err;
 }

@@ -85,9 +85,8 @@ public final class Announcement: Service {
     /// While the node is away, this returns at once, and the last report is sent after the reconnect.
     public func report(_ health: ServiceInstance.Health, output: String = "") async throws(GoferBrokeError) {
         try self.note(health, output: output)
-        guard self.client.isConnected else { return }
         do {
-            try await self.client.session.run(repeats: { $0.code == .busy }, { try await self.send(on: $0) })
+            try await self.client.session.run(waitsForNode: false, repeats: { $0.code == .busy }, { try await self.send(on: $0) })
         } catch {
             if !error.isTransient || error.code == .busy { throw GoferBrokeError(error, operation: "report the health of \(self.id)") }
         }

@@ -18,7 +18,11 @@ extension GossipNode {
     func whenSynced(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
         let (runtime, owner) = (self.processRuntime, WeakNode(self))
         return runtime.spawn {
-            if await runtime.poll(until: { owner.node?.catalog.isSynced == true }) { await body() }
+            while await runtime.poll(until: { owner.node?.catalog.isSynced == true }) {
+                // That flag is set in the middle of the loop's turn. This call ends after the turn has published the members.
+                if (try? await owner.node?.waitUntilSynced()) != nil { return await body() }
+                guard (try? await runtime.sleep(for: .milliseconds(50))) != nil else { return }
+            }
         }
     }
 

@@ -107,10 +107,11 @@ final class ClientSession: Sendable {
 
     /// Repeats `attempt` within the timeout, for as long as it fails in a way that `repeats` accepts.
     ///
-    /// - Parameter margin: How much longer a running attempt may take.
+    /// A running attempt may take `margin` longer.
     func run<Value: Sendable>(
         timeout: Duration? = nil,
         margin: Duration = .zero,
+        waitsForNode: Bool = true,
         repeats: @escaping @Sendable (ClientFailure) -> Bool = { $0.isTransient },
         _ attempt: @escaping Attempt<Value>
     ) async throws(ClientFailure) -> Value {
@@ -118,10 +119,12 @@ final class ClientSession: Sendable {
         let deadline = ContinuousClock.now + timeout
         var backoff = ReconnectBackoff()
         while true {
-            if self.state.read({ $0.link == nil }), await Self.within(deadline - .now, { try? await self.link() }) == nil {
+            var current = self.state.read(\.link)
+            if current == nil, waitsForNode { current = await Self.within(deadline - .now) { try? await self.link() } }
+            guard let link = current else {
                 throw Task.isCancelled ? .cancelledTask : self.state.read { $0.isClosed ? .closedClient : $0.failure }
             }
-            let result = await Self.within(deadline - .now + margin) { await self.result(of: attempt) }
+            let result = await Self.within(deadline - .now + margin) { await self.result(of: attempt, on: link) }
             guard case .failure(let failure) = result else { return try result.get() }
             if failure == .cancelledTask, !Task.isCancelled {
                 throw ClientFailure(.timedOut, "no answer in \(timeout.wholeMilliseconds) ms; the request may have run")
@@ -132,8 +135,9 @@ final class ClientSession: Sendable {
         }
     }
 
-    private func result<Value>(of attempt: Attempt<Value>) async -> Result<Value, ClientFailure> {
+    private func result<Value>(of attempt: Attempt<Value>, on link: ClientLink? = nil) async -> Result<Value, ClientFailure> {
         do {
+            if let link { return .success(try await attempt(link)) }
             return .success(try await attempt(self.link()))
         } catch {
             return .failure(error as? ClientFailure ?? ClientFailure(.failed, "\(error)"))

@@ -62,7 +62,11 @@ extension ClusterNode {
         // This throws if the node has stopped, or has no catalog.
         _ = try catalog.instances(of: "-")
         let task = runtime.spawn {
-            if await runtime.poll(until: { catalog.isSynced }) { await body() }
+            if await runtime.poll(until: { catalog.isSynced }) {
+                // As in `whenSynced`, the turn that has set the flag must end first.
+                try? await self.waitUntilSynced()
+                await body()
+            }
             replica.interrupt(forGood: true)
         }
         if await runtime.withTimeout(timeout, { await replica.waitUntilComplete() }) != true {
