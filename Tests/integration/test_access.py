@@ -167,7 +167,9 @@ class ScopedTokenTests(AccessCase):
         for path, status in (ROUTES | dict.fromkeys(re.findall(r'"(/\S*)": self\.file', sources), 200)).items():
             response = fetch(self.node, path, token=CART, method="OPTIONS" if path == "*" else "GET")
             self.assertEqual(response.status, status, path)
-            self.assertNotIn("secret", response.text, path)
+            # The metrics need no token, and name services to everyone. They must have nothing else from outside the scope.
+            lines = [line for line in response.text.splitlines() if not line.startswith("goferbroke_service_")]
+            self.assertEqual([line for line in lines if "secret" in line], [], path)
         self.assertEqual([found["service"] for found in fetch(self.node, "/v1/services", token=CART).json["services"]], ["prices"])
         self.assertEqual(fetch(self.node, "/v1/shared_get?group=secret&key=eu-1", token=CART).status, 403)
 
@@ -279,7 +281,8 @@ class SocketTests(AccessCase):
         text = (ROOT / "deploy/debian/gofer.clients.conf").read_text().replace("\\\n", "")
         unit = dict(re.findall(r"(?m)^(\w+)=(.*)", text.replace("=gofer-clients", f"={GROUP}").replace("=gofer ", "=65534 ")))
         script = f"mount -t tmpfs -o mode=755,size=1m tmpfs /run && mkdir -m {unit['RuntimeDirectoryMode']} /run/gofer"
-        script += f' && touch /run/program && mount --bind "$1" /run/program && exec env XDG_RUNTIME_DIR=/run/gofer {unit["Environment"]} "$@"'
+        script += ' && touch /run/program && mount --bind "$1" /run/program'
+        script += f' && exec env XDG_RUNTIME_DIR=/run/gofer {unit["Environment"]} "$@"'
         del self.place.environment["XDG_RUNTIME_DIR"]
         service = self.place.found("service", socket="default", within=["unshare", "--mount", "sh", "-c", script, "sh"])
         inside = ["nsenter", "--mount", "--target", str(service.popen.pid)]
@@ -288,7 +291,8 @@ class SocketTests(AccessCase):
 
         def gofer(group, *words):
             # The user may be unable to enter the folder of the executable.
-            return self.place.run([*inside, "setpriv", f"--reuid={USER}", f"--regid={USER}", f"--groups={group}", "/run/program", *words]).end()
+            command = ["setpriv", f"--reuid={USER}", f"--regid={USER}", f"--groups={group}", "/run/program"]
+            return self.place.run([*inside, *command, *words]).end()
 
         self.assertEqual([gofer(GROUP, "set", "g", "k", "v"), gofer(GROUP, "leave"), gofer(USER, "members")], [0, 1, 69])
         self.assertEqual(self.place.run([*inside, GOFER, "members"]).end(), 0)
