@@ -46,6 +46,9 @@ const (
 	ErrTLS           Code = C.GB_ETLS                  // credentials or a handshake are not valid
 )
 
+// ErrWrongType is ErrType, under the name that package client uses.
+const ErrWrongType = ErrType
+
 // ErrUndelivered means that the node has left, but no member confirmed in time that it has the
 // node's last changes.
 var ErrUndelivered = errors.New("goferbroke: left the cluster, but no member confirmed the last changes")

@@ -15,6 +15,7 @@ import (
 	"unsafe"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+	"github.com/kristianJW54/GoferBroke/sdk/go/internal/mirror"
 )
 
 func newHealth(number C.uint8_t) catalog.Health {
@@ -46,16 +47,33 @@ func newInstance(view *C.gb_instance) catalog.Instance {
 
 // readCatalog lists or picks. Two lists with the same revisions are equal.
 func (n *Node) readCatalog(service string, isPick C.bool) (instances []catalog.Instance, revisions []uint64, code C.gb_err) {
-	if !n.enter() {
-		return nil, nil, C.GB_ECLOSED
-	}
-	defer n.exit()
-	visitor := cgo.NewHandle(func(view *C.gb_instance) {
+	code = n.visitCatalog(service, isPick, func(view *C.gb_instance) {
 		instances, revisions = append(instances, newInstance(view)), append(revisions, uint64(view.revision))
 	})
-	defer visitor.Delete()
-	code = C.bridge_instances(n.c, service, isPick, C.uintptr_t(visitor))
 	return instances, revisions, code
+}
+
+func (n *Node) visitCatalog(service string, isPick C.bool, visit func(*C.gb_instance)) C.gb_err {
+	if !n.enter() {
+		return C.GB_ECLOSED
+	}
+	defer n.exit()
+	visitor := cgo.NewHandle(visit)
+	defer visitor.Delete()
+	return C.bridge_instances(n.c, service, isPick, C.uintptr_t(visitor))
+}
+
+// copyInstances returns false if the node has stopped.
+func (n *Node) copyInstances(service string, instances *mirror.Map[mirror.Instance]) bool {
+	all := map[string]mirror.Instance{}
+	code := n.visitCatalog(service, false, func(view *C.gb_instance) {
+		instance := newInstance(view)
+		all[mirror.Key(instance)] = mirror.Instance{Instance: instance, IsInOwnZone: view.flags&C.GB_INSTANCE_IS_IN_OWN_ZONE != 0}
+	})
+	if code == C.GB_OK {
+		instances.Replace(all)
+	}
+	return code == C.GB_OK
 }
 
 // Instances returns the instances of a service, or of all if service is empty, whatever their health.
@@ -73,14 +91,19 @@ func (n *Node) Pick(service string) (catalog.Instance, error) {
 	if code == C.GB_OK {
 		return instances[0], nil
 	}
-	switch op := fmt.Sprintf("pick an instance of %.64q", service); code {
-	case C.GB_ENOTFOUND:
-		return catalog.Instance{}, &Error{op, ErrNotFound, "the service has no healthy instance"}
-	case C.GB_EAGAIN:
-		return catalog.Instance{}, &Error{op, ErrNotSynced, "the node is not synced yet; see WaitSynced"}
-	default:
-		return catalog.Instance{}, n.check(op, code)
+	if code == C.GB_ENOTFOUND || code == C.GB_EAGAIN {
+		return catalog.Instance{}, pickError(service, code == C.GB_ENOTFOUND)
 	}
+	return catalog.Instance{}, n.check(pickOp(service), code)
+}
+
+func pickOp(service string) string { return fmt.Sprintf("pick an instance of %.64q", service) }
+
+func pickError(service string, isSynced bool) error {
+	if isSynced {
+		return &Error{pickOp(service), ErrNotFound, "the service has no healthy instance"}
+	}
+	return &Error{pickOp(service), ErrNotSynced, "the node is not synced yet; see WaitSynced"}
 }
 
 type serviceWatcher struct {

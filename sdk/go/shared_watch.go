@@ -74,10 +74,7 @@ func (n *Node) forwardShared(ctx context.Context, w *sharedWatcher, out chan<- S
 		case <-n.life.Done():
 			return
 		}
-		n.mu.Lock()
-		changed, needsListing := w.changed, w.needsListing
-		w.changed, w.needsListing = map[sharedID]struct{}{}, false
-		n.mu.Unlock()
+		changed, needsListing := w.take(n)
 		if needsListing {
 			changed = w.differences(n)
 		}
@@ -92,6 +89,15 @@ func (n *Node) forwardShared(ctx context.Context, w *sharedWatcher, out chan<- S
 			}
 		}
 	}
+}
+
+// take empties the queue.
+func (w *sharedWatcher) take(n *Node) (changed map[sharedID]struct{}, needsListing bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	changed, needsListing = w.changed, w.needsListing
+	w.changed, w.needsListing = map[sharedID]struct{}{}, false
+	return changed, needsListing
 }
 
 // differences returns the keys whose state is not the one that the consumer has.

@@ -118,5 +118,8 @@ func (c *Client) UserEvents(ctx context.Context, name string) (*Stream[UserEvent
 	if name != "" {
 		fields["name"] = name
 	}
+	if c.reconnects() {
+		return openResumed[UserEvent](ctx, c, "user_events", fields)
+	}
 	return openStarted[UserEvent](ctx, c, "user_events", fields)
 }

@@ -2,8 +2,8 @@
 // It is pure Go and needs only the standard library.
 //
 // A Client is one connection, and any number of goroutines may share it. Every call takes a context, which
-// cancels the request or the stream. Cancelling never undoes a change. A Client does not reconnect: when Done is
-// closed, dial again.
+// cancels the request or the stream. Cancelling never undoes a change. With Options.Reconnect, a Client
+// outlasts restarts of its node.
 package client
 
 import (
@@ -24,12 +24,13 @@ const (
 	classCall
 	classQuery
 	classStream
+	classMarked // a watch with the element `synced`
 	classCount
 )
 
 // The most unanswered requests of each class. Further ones wait in the client. The node refuses a 17th stream
-// itself, and the sum is far below the 1,024 at which it closes the connection.
-var classLimits = [classCount]int{classPlain: 32, classCall: 256, classQuery: 8, classStream: 32}
+// itself, and the sum is below the 1,024 at which it closes the connection.
+var classLimits = [classCount]int{classPlain: 32, classCall: 256, classQuery: 8, classStream: 32, classMarked: 640}
 
 // maxUnconfirmed is the most calls and streams that may be in the node's queue of 64, beside the plain requests.
 const maxUnconfirmed = 24
@@ -44,7 +45,11 @@ type Client struct {
 	options       Options
 	cluster, node string
 	socket        net.Conn
-	conn          net.Conn // the socket, or TLS over it
+	conn          net.Conn  // the socket, or TLS over it
+	redial        *redialer // only with Options.Reconnect
+
+	announcements, servers sync.Map // the sets of what Shutdown ends
+	renewing               sync.Once
 
 	slots  [classCount]chan struct{}
 	out    chan frame
@@ -79,9 +84,9 @@ func newClient(socket net.Conn, options Options) *Client {
 
 func (c *Client) dialled() bool { return c != nil && c.done != nil }
 
-// Node returns the name of the node.
+// Node returns the name of the node, or "" before the first connection.
 func (c *Client) Node() string {
-	if c == nil {
+	if c = c.latest(); c == nil {
 		return ""
 	}
 	return c.node
@@ -89,13 +94,14 @@ func (c *Client) Node() string {
 
 // Cluster returns the name of the node's cluster.
 func (c *Client) Cluster() string {
-	if c == nil {
+	if c = c.latest(); c == nil {
 		return ""
 	}
 	return c.cluster
 }
 
 // Done returns a channel that is closed when the connection has ended. Err then says why.
+// With Options.Reconnect, only Close and Shutdown close it.
 func (c *Client) Done() <-chan struct{} {
 	if !c.dialled() {
 		closed := make(chan struct{})
@@ -115,15 +121,6 @@ func (c *Client) Err() error {
 	return c.err
 }
 
-// Close ends the connection. Open requests and streams fail with ErrClosed, and the node keeps running.
-// Close always returns nil, and may be called again.
-func (c *Client) Close() error {
-	if c.dialled() {
-		c.shutdown(failure(ErrClosed, "the client is closed"))
-	}
-	return nil
-}
-
 func (c *Client) shutdown(reason error) {
 	c.mu.Lock()
 	if c.err != nil {
@@ -136,7 +133,9 @@ func (c *Client) shutdown(reason error) {
 	close(c.done)
 	c.mu.Unlock()
 	// Closing the TLS layer instead could block on a peer that does not read.
-	c.socket.Close()
+	if c.socket != nil {
+		c.socket.Close()
+	}
 	for _, x := range open {
 		x.finish(nil, reason)
 	}
@@ -144,14 +143,19 @@ func (c *Client) shutdown(reason error) {
 
 // start sends a frame that the node will answer. It waits while the class is at its limit.
 func (c *Client) start(ctx context.Context, class class, patience time.Time, kind byte, payload []byte) (*exchange, error) {
-	if ctx == nil {
-		return nil, errNilContext
-	}
-	if err := c.Err(); err != nil {
+	if err := c.checkCall(ctx); err != nil {
 		return nil, err
 	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
+	if c.reconnects() {
+		var x *exchange
+		err := c.retry(ctx, func(conn *Client) (_ bool, err error) {
+			x, err = conn.start(ctx, class, patience, kind, payload)
+			return true, err // Nothing was sent if it failed.
+		})
+		return x, err
+	}
+	if class == classMarked && len(c.slots[class]) == classLimits[class] {
+		return nil, failure(ErrBusy, "a client can follow %d values, groups and services; follow whole groups", classLimits[class])
 	}
 	x := newExchange(c, class, patience)
 	c.waiting.Store(x, nil)
@@ -212,7 +216,8 @@ func (c *Client) acquire(ctx context.Context, x *exchange, semaphore chan struct
 // makeRoomInQueue keeps a burst of calls from filling the node's queue. A client does not see when a call leaves that
 // queue, but the node works in order, so the answer to a later plain request proves it.
 func (c *Client) makeRoomInQueue(ctx context.Context, x *exchange) error {
-	if open := len(c.slots[classCall]) + len(c.slots[classQuery]) + len(c.slots[classStream]); open < c.unconfirmed {
+	open := len(c.slots[classCall]) + len(c.slots[classQuery]) + len(c.slots[classStream]) + len(c.slots[classMarked])
+	if open < c.unconfirmed {
 		c.unconfirmed = open
 	}
 	if c.unconfirmed >= maxUnconfirmed {
@@ -311,7 +316,7 @@ func (c *Client) dispatch(f frame) error {
 			x.finish(f.payload, nil)
 		}
 	case typeItem:
-		if x, _ := c.lookup(f.id); x != nil && (x.class == classStream || x.class == classQuery) {
+		if x, _ := c.lookup(f.id); x != nil && (x.class == classStream || x.class == classQuery || x.class == classMarked) {
 			c.waitForRoom(x)
 			x.push(f.payload)
 		} else if x != nil {

@@ -66,7 +66,7 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 func (c *Client) WaitMembers(ctx context.Context, count int) error {
 	for {
 		answer, err := ask[membersAnswer](ctx, c, classPlain, "members", nil)
-		if err != nil {
+		if err != nil && !c.outlasts(ctx, err) {
 			return err
 		}
 		alive := 0
@@ -84,12 +84,17 @@ func (c *Client) WaitMembers(ctx context.Context, count int) error {
 	}
 }
 
+// outlasts reports whether a wait that only its context limits goes on after err.
+func (c *Client) outlasts(ctx context.Context, err error) bool {
+	return c.reconnects() && c.checkCall(ctx) == nil && (isOutage(err) || errors.Is(err, ErrNoNode))
+}
+
 // WaitSynced waits until the node has joined and holds everything that its linked members held then.
 // Only the context limits the wait.
 func (c *Client) WaitSynced(ctx context.Context) error {
 	for {
 		err := c.do(ctx, classCall, "wait_synced", request{"timeout_ms": ownTimeout(maxTimeout.Milliseconds())}, nil)
-		if !errors.Is(err, ErrTimedOut) {
+		if !errors.Is(err, ErrTimedOut) && !c.outlasts(ctx, err) {
 			return err
 		}
 	}
@@ -147,7 +152,7 @@ func (e *Event) UnmarshalJSON(data []byte) error {
 // Events streams a snapshot of the members, and then each event. If the node drops events for a slow reader, it
 // sends "lagged" and a new snapshot.
 func (c *Client) Events(ctx context.Context) (*Stream[Event], error) {
-	return openStream[Event](ctx, c, classStream, "events", nil)
+	return openResumed[Event](ctx, c, "events", nil)
 }
 
 // Problem is a condition that an operator should fix. docs/TROUBLESHOOTING.md lists the codes.
@@ -187,6 +192,9 @@ func (c *Client) Info(ctx context.Context) (Info, error) {
 
 // Leave makes the node leave the cluster and stop. It returns when the node has closed the connection.
 func (c *Client) Leave(ctx context.Context) error {
+	if c.reconnects() {
+		return c.retry(ctx, func(conn *Client) (bool, error) { return false, conn.Leave(ctx) })
+	}
 	if err := c.do(ctx, classPlain, "leave", nil, nil); err != nil {
 		return err
 	}

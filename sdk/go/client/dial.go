@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log"
 	"net"
 	"os"
 	"strings"
@@ -31,6 +32,18 @@ type Options struct {
 	// and keeps the connection open meanwhile.
 	// The default is 5 seconds. Otherwise it must be from 10 ms to an hour.
 	HeartbeatInterval time.Duration
+	// Reconnect makes the client dial again whenever the connection ends, and resume its watches, event streams,
+	// served names and announcements. Dial then also succeeds while no node runs. Calls wait for the connection.
+	// Reads are repeated, but a change or request that may have run fails with ErrDisconnected.
+	Reconnect bool
+	// WaitTimeout is how long a call whose context has no deadline waits for a node to come or to catch up.
+	// The default is 10 seconds.
+	WaitTimeout time.Duration
+	// SettleTime is how long Withdraw and Close wait after they have removed an instance, so that its callers learn
+	// of that. The default is 1 second, and a negative time means none.
+	SettleTime time.Duration
+	// Logf gets the failures that no call can return. The default is log.Printf.
+	Logf func(format string, arguments ...any)
 }
 
 // Dial connects to a node. The target is one of:
@@ -51,8 +64,8 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 		return nil, errNilContext
 	case len(o.Token) > maxToken:
 		return nil, failure(ErrBadRequest, "the token has %d bytes, and the limit is %d", len(o.Token), maxToken)
-	case o.StreamBuffer < 0 || o.StallTimeout < 0:
-		return nil, failure(ErrBadRequest, "StreamBuffer and StallTimeout must not be negative")
+	case o.StreamBuffer < 0 || o.StallTimeout < 0 || o.WaitTimeout < 0:
+		return nil, failure(ErrBadRequest, "StreamBuffer, StallTimeout and WaitTimeout must not be negative")
 	case o.HeartbeatInterval != 0 && (o.HeartbeatInterval < 10*time.Millisecond || o.HeartbeatInterval > time.Hour):
 		return nil, failure(ErrBadRequest, "HeartbeatInterval must be from 10ms to 1h, not %v", o.HeartbeatInterval)
 	}
@@ -65,7 +78,22 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 	if target == "" {
 		target = os.Getenv("GOFER_NODE")
 	}
+	if o.WaitTimeout == 0 {
+		o.WaitTimeout = 10 * time.Second
+	}
+	if o.SettleTime == 0 {
+		o.SettleTime = time.Second
+	}
+	if o.Logf == nil {
+		o.Logf = log.Printf
+	}
+	if o.Reconnect {
+		return dialReconnecting(ctx, target, o)
+	}
+	return dialOnce(ctx, target, o)
+}
 
+func dialOnce(ctx context.Context, target string, o Options) (*Client, error) {
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	var c *Client

@@ -64,6 +64,9 @@ var (
 	ErrCancelled     = &Error{Code: "cancelled"}
 )
 
+// ErrType is ErrWrongType, under the name that the embedded node uses.
+var ErrType = ErrWrongType
+
 // Errors that say why a member gave no answer. The handler has not run after the first three.
 var (
 	ErrPeerTooOld    = &Error{Code: "peer_too_old"}
@@ -96,10 +99,13 @@ func failure(kind *Error, format string, arguments ...any) *Error {
 	return &Error{Code: kind.Code, Message: fmt.Sprintf(format, arguments...)}
 }
 
-// explainRefusal says what it means if the node does not know a verb for shared values.
+// explainRefusal says what it means if the node does not know a verb for shared values or services.
 func explainRefusal(verb string, err error) error {
 	if strings.HasPrefix(verb, "shared_") && errors.Is(err, ErrUnknownVerb) {
 		return failure(ErrUnknownVerb, "the node is too old for shared values (it does not know the verb %q); upgrade it", verb)
+	}
+	if (verb == "announce" || verb == "services_watch") && errors.Is(err, ErrUnknownVerb) {
+		return failure(ErrUnknownVerb, "the node is too old for services (it does not know the verb %q); upgrade it", verb)
 	}
 	return err
 }

@@ -23,6 +23,7 @@ const (
 // endlessVerbs have streams on which silence is normal, so only heartbeats can show that the node is frozen.
 var endlessVerbs = map[string]bool{
 	"watch": true, "shared_watch": true, "events": true, "user_events": true, "monitor": true, "serve": true,
+	"services_watch": true,
 }
 
 // ownTimeout is a timeout_ms that the caller did not choose.

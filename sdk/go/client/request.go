@@ -93,15 +93,17 @@ func decodeAnswer(payload []byte, result any) error {
 }
 
 func (c *Client) roundTrip(ctx context.Context, class class, patience time.Time, verb string, payload []byte, result any) error {
-	x, err := c.start(ctx, class, patience, typeRequest, payload)
-	if err != nil {
-		return err
-	}
-	answer, err := x.wait(ctx)
-	if err != nil {
-		return err
-	}
-	return explainRefusal(verb, decodeAnswer(answer, result))
+	return c.retry(ctx, func(conn *Client) (bool, error) {
+		x, err := conn.start(ctx, class, patience, typeRequest, payload)
+		if err != nil {
+			return true, err
+		}
+		answer, err := x.wait(ctx)
+		if err == nil {
+			err = explainRefusal(verb, decodeAnswer(answer, result))
+		}
+		return isRepeatable(class, verb, payload, err), err
+	})
 }
 
 // do runs a verb for which `busy` means only that the node's queue for this connection was full. The node has done

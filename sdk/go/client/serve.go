@@ -48,8 +48,10 @@ type Server struct {
 	drained chan struct{} // closed when every call that the node has sent is running or refused
 	done    chan struct{}
 	err     error
+	task    *task // only with Options.Reconnect; current then does the work
 
 	mu         sync.Mutex
+	current    *Server
 	running    map[uint64]context.CancelFunc
 	stopping   bool           // no further handler starts
 	unanswered sync.WaitGroup // the handlers, until the node has their answers
@@ -62,6 +64,9 @@ func (c *Client) Serve(ctx context.Context, name string, handler Handler) (*Serv
 	if handler == nil {
 		return nil, failure(ErrBadRequest, "the handler is nil")
 	}
+	if c.reconnects() {
+		return c.serveResumed(ctx, name, handler)
+	}
 	stream, err := openStarted[serveItem](ctx, c, "serve", request{"name": name})
 	if err != nil {
 		return nil, err
@@ -70,6 +75,7 @@ func (c *Client) Serve(ctx context.Context, name string, handler Handler) (*Serv
 		client: c, stream: stream, name: name, handler: handler, drained: make(chan struct{}),
 		done: make(chan struct{}), running: map[uint64]context.CancelFunc{},
 	}
+	c.servers.Store(s, nil)
 	go s.run(ctx)
 	return s, nil
 }
@@ -90,6 +96,10 @@ func (s *Server) Close() error {
 	if s == nil || s.done == nil {
 		return nil
 	}
+	if s.task != nil {
+		defer s.task.stop()
+		return s.stopResuming().Close()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeDrainTimeout)
 	defer cancel()
 	s.drain(ctx)
@@ -105,6 +115,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	if s == nil || s.done == nil {
 		return nil
+	}
+	if s.task != nil {
+		defer s.task.stop()
+		return s.stopResuming().Shutdown(ctx)
 	}
 	defer s.stream.Close()
 	s.drain(ctx)
@@ -154,6 +168,7 @@ func (s *Server) renewLease(ctx context.Context) {
 
 func (s *Server) run(parent context.Context) {
 	defer close(s.done)
+	defer s.client.servers.Delete(s)
 	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
 	go s.renewLease(ctx)

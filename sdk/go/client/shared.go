@@ -83,11 +83,11 @@ func SharedAs[T Value](entry SharedEntry) (T, error) {
 // ListShared streams the current shared values, sorted by group and key, and then ends. On a node that is not
 // synced yet, it has the values that the node has, and ends with ErrNotSynced instead of io.EOF.
 func (c *Client) ListShared(ctx context.Context, filter Filter) (*Stream[SharedEntry], error) {
-	return openStream[SharedEntry](ctx, c, classStream, "shared_list", filter.fields())
+	return openListing[SharedEntry](ctx, c, "shared_list", filter.fields())
 }
 
 // WatchShared streams the current shared values, and then each change, deletion and expiry. A slow reader skips to
 // the newest state of each key, and a key never goes back to an older write.
 func (c *Client) WatchShared(ctx context.Context, filter Filter) (*Stream[SharedEntry], error) {
-	return openStream[SharedEntry](ctx, c, classStream, "shared_watch", filter.fields())
+	return openResumed[SharedEntry](ctx, c, "shared_watch", filter.fields())
 }

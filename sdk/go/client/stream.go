@@ -22,6 +22,10 @@ type Stream[T any] struct {
 	x      *exchange
 	closed atomic.Bool
 
+	// A stream that the client makes itself has these instead of x.
+	source func(*T) error
+	stop   func()
+
 	mu  sync.Mutex // held during Next
 	err error
 }
@@ -63,7 +67,7 @@ func openStarted[T any](ctx context.Context, c *Client, verb string, fields requ
 // If several goroutines call Next, each element goes to one of them.
 func (s *Stream[T]) Next() (T, error) {
 	var element, zero T
-	if s == nil || s.x == nil {
+	if s == nil || s.ctx == nil {
 		return zero, errStreamClosed
 	}
 	s.mu.Lock()
@@ -72,10 +76,18 @@ func (s *Stream[T]) Next() (T, error) {
 		s.err = s.read(&element)
 	}
 	if s.err != nil {
-		s.x.abandon(s.err)
+		s.abandon(s.err)
 		return zero, s.err
 	}
 	return element, nil
+}
+
+func (s *Stream[T]) abandon(err error) {
+	if s.x != nil {
+		s.x.abandon(err)
+	} else {
+		s.stop()
+	}
 }
 
 func (s *Stream[T]) read(element *T) error {
@@ -83,6 +95,13 @@ func (s *Stream[T]) read(element *T) error {
 		return errStreamClosed
 	}
 	if err := s.ctx.Err(); err != nil {
+		return err
+	}
+	if s.source != nil {
+		err := s.source(element)
+		if s.closed.Load() {
+			return errStreamClosed
+		}
 		return err
 	}
 	if item, err := s.x.pop(); err == nil {
@@ -122,11 +141,13 @@ func (s *Stream[T]) All() ([]T, error) {
 // Close cancels the stream, and waits up to 5 seconds until the node has ended it. Next then returns ErrClosed.
 // A stream whose Next has returned an error needs no Close. Close always returns nil.
 func (s *Stream[T]) Close() error {
-	if s == nil || s.x == nil {
+	if s == nil || s.ctx == nil {
 		return nil
 	}
 	s.closed.Store(true)
-	s.x.abandon(errStreamClosed)
+	if s.abandon(errStreamClosed); s.x == nil {
+		return nil
+	}
 	timer := time.NewTimer(closeTimeout)
 	defer timer.Stop()
 	select {

@@ -22,13 +22,18 @@ type TLSFiles struct {
 	// Identity is a DNS or URI name that the node's certificate must have, such as "gofer://shop/web-1".
 	// If it is empty, every node of the CA is accepted.
 	Identity string
+	// CRL holds revocation lists, and may be empty. The file is read again for each connection.
+	CRL string
 }
 
 // LoadTLS returns a configuration for Options.TLS that checks the node's certificate against the CA and the
-// identity, and not against the host that was dialled. It reads no revocation list. Errors match ErrTLS.
+// identity, and not against the host that was dialled. Errors match ErrTLS.
 func LoadTLS(files TLSFiles) (*tls.Config, error) {
 	authorities, err := readCertificates("CA", files.CA)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := readRevocations(files.CRL); err != nil {
 		return nil, err
 	}
 	roots, lower := splitAuthorities(authorities)
@@ -37,7 +42,18 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 		// Go's own check insists on a host name. VerifyConnection replaces it.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
-			return verifyNode(state.PeerCertificates, roots, lower, files.Identity)
+			chains, err := verifyChain(state.PeerCertificates, roots, lower)
+			if err != nil {
+				return err
+			}
+			lists, err := readRevocations(files.CRL)
+			if err != nil {
+				return err
+			}
+			if err := lists.check(chains, authorities); err != nil {
+				return err
+			}
+			return verifyNode(state.PeerCertificates[0], files.Identity)
 		},
 	}
 	if files.Cert != "" || files.Key != "" {
@@ -122,9 +138,9 @@ func splitAuthorities(authorities []*x509.Certificate) (roots *x509.CertPool, lo
 	return roots, lower
 }
 
-func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, lower []*x509.Certificate, identity string) error {
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, lower []*x509.Certificate) ([][]*x509.Certificate, error) {
 	if len(chain) == 0 {
-		return errors.New("the node sent no certificate")
+		return nil, errors.New("the node sent no certificate")
 	}
 	leaf, intermediates := chain[0], x509.NewCertPool()
 	for _, certificate := range chain[1:] {
@@ -134,9 +150,10 @@ func verifyNode(chain []*x509.Certificate, roots *x509.CertPool, lower []*x509.C
 		intermediates.AddCert(certificate)
 	}
 	// Verify also requires the purpose serverAuth.
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
-		return err
-	}
+	return leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates})
+}
+
+func verifyNode(leaf *x509.Certificate, identity string) error {
 	for _, unit := range leaf.Subject.OrganizationalUnit {
 		if strings.EqualFold(unit, "read-only") || strings.EqualFold(unit, "read-write") {
 			return errors.New("the peer has the certificate of a client, not of a node")

@@ -222,11 +222,11 @@ func (f Filter) fields() request {
 
 // List streams the current values of all members, sorted by group, key and owner, and then ends.
 func (c *Client) List(ctx context.Context, filter Filter) (*Stream[Entry], error) {
-	return openStream[Entry](ctx, c, classStream, "list", filter.fields())
+	return openListing[Entry](ctx, c, "list", filter.fields())
 }
 
 // Watch streams the current values of all members, and then each change. The node skips intermediate values for
 // a slow reader, but always sends the newest value of each key. It sends nothing when an owner dies.
 func (c *Client) Watch(ctx context.Context, filter Filter) (*Stream[Entry], error) {
-	return openStream[Entry](ctx, c, classStream, "watch", filter.fields())
+	return openResumed[Entry](ctx, c, "watch", filter.fields())
 }

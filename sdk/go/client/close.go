@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"sync"
+)
+
+// Close withdraws the client's instances and ends the connection. Open requests and streams fail with ErrClosed, and
+// the node keeps running. With Options.Reconnect it first drains the served names, as Shutdown does. It waits at
+// most Options.WaitTimeout plus Options.SettleTime. Close always returns nil, and may be called again.
+func (c *Client) Close() error {
+	if c.dialled() {
+		limit := c.options.WaitTimeout
+		if c.options.SettleTime > 0 {
+			limit += c.options.SettleTime
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		defer cancel()
+		c.close(ctx, c.reconnects())
+	}
+	return nil
+}
+
+// Shutdown withdraws the client's instances, lets its running handlers answer, and closes it. If the context ends
+// first, it closes the client at once and returns the context's error. A handler must call it in a new goroutine.
+func (c *Client) Shutdown(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	if c.dialled() {
+		c.close(ctx, true)
+	}
+	return ctx.Err()
+}
+
+func (c *Client) close(ctx context.Context, drains bool) {
+	// Their errors do not matter, because the end of the connection ends both.
+	endAll(ctx, &c.announcements, (*Announcement).Withdraw)
+	if drains {
+		endAll(ctx, &c.servers, (*Server).Shutdown)
+	}
+	reason := failure(ErrClosed, "the client is closed")
+	c.shutdown(reason)
+	if conn := c.latest(); conn != nil {
+		conn.shutdown(reason)
+	}
+}
+
+func endAll[T any](ctx context.Context, set *sync.Map, end func(T, context.Context) error) {
+	var ended []chan error
+	set.Range(func(key, _ any) bool {
+		result := make(chan error, 1)
+		ended = append(ended, result)
+		go func() { result <- end(key.(T), ctx) }()
+		return true
+	})
+	for _, result := range ended {
+		select {
+		case <-result:
+		case <-ctx.Done():
+		}
+	}
+}

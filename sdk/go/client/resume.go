@@ -1,0 +1,232 @@
+package client
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// each passes the elements of a stream to visit, and returns why the stream ended.
+func (c *Client) each(ctx context.Context, class class, verb string, fields request, visit func(json.RawMessage) error) error {
+	s, err := openStream[json.RawMessage](ctx, c, class, verb, fields)
+	if err != nil {
+		return err
+	}
+	defer s.x.abandon(errStreamClosed)
+	for err == nil {
+		var item json.RawMessage
+		if item, err = s.Next(); err == nil {
+			err = visit(item)
+		}
+	}
+	if errors.Is(err, ErrBadRequest) && strings.Contains(err.Error(), "mark_synced") {
+		return failure(ErrUnknownVerb, "the node is too old to follow values or resume watches; upgrade it")
+	}
+	return err
+}
+
+// openListing reads the whole list first if the client reconnects, so that it can begin again unnoticed.
+func openListing[T any](ctx context.Context, c *Client, verb string, fields request) (*Stream[T], error) {
+	if !c.reconnects() {
+		return openStream[T](ctx, c, classStream, verb, fields)
+	}
+	var all []T
+	err := c.retry(ctx, func(conn *Client) (bool, error) {
+		s, err := openStream[T](ctx, conn, classStream, verb, fields)
+		if err == nil {
+			all, err = s.All()
+		}
+		return true, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Stream[T]{ctx: ctx, stop: func() {}, source: func(element *T) error {
+		if len(all) == 0 {
+			return io.EOF
+		}
+		*element, all = all[0], all[1:]
+		return nil
+	}}, nil
+}
+
+// openResumed opens a watch or an event stream, which outlasts its connection if the client reconnects.
+func openResumed[T any](ctx context.Context, c *Client, verb string, fields request) (*Stream[T], error) {
+	if !c.reconnects() {
+		return openStream[T](ctx, c, classStream, verb, fields)
+	}
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	t, items := c.newTask(ctx, "open the stream "+verb), make(chan json.RawMessage)
+	t.endsAtRefusal = true
+	deliver := func(item json.RawMessage) error {
+		select {
+		case items <- item:
+			return nil
+		case <-t.life.Done():
+			return t.life.Err()
+		}
+	}
+	switch verb {
+	case "events":
+		go t.run(func(conn *Client) error { return conn.each(t.life, classStream, verb, fields, deliver) })
+	case "user_events":
+		err := t.start(ctx, func(conn *Client) error {
+			hasStarted := false
+			return conn.each(t.life, classStream, verb, fields, func(item json.RawMessage) error {
+				if hasStarted {
+					return deliver(item)
+				}
+				hasStarted = true
+				t.markReady()
+				return nil
+			})
+		})
+		if err != nil {
+			return nil, err
+		}
+	default:
+		fields["mark_synced"] = true
+		w := resumedWatch{deliver: deliver, known: map[valueID][sha256.Size]byte{}}
+		go t.run(func(conn *Client) error {
+			if len(w.known) > 0 {
+				w.held = map[valueID]watchItem{}
+			}
+			return conn.each(t.life, classMarked, verb, fields, w.receive)
+		})
+	}
+	return &Stream[T]{ctx: ctx, stop: t.stop, source: func(element *T) error {
+		select {
+		case item := <-items:
+			return unmarshal(item, element)
+		case <-t.done:
+			return t.err
+		}
+	}}, nil
+}
+
+type valueID struct{ group, key, node string }
+
+type watchItem struct {
+	raw       json.RawMessage
+	digest    [sha256.Size]byte
+	isDeleted bool
+}
+
+// A resumedWatch turns the state on a new connection into the changes since the old one.
+type resumedWatch struct {
+	deliver func(json.RawMessage) error
+	known   map[valueID][sha256.Size]byte // what the consumer has
+	// held has the elements before `synced`, because a node that is catching up can have outdated values.
+	held map[valueID]watchItem
+}
+
+func (w *resumedWatch) receive(raw json.RawMessage) error {
+	var v struct {
+		wireValue
+		Node  string
+		Stamp uint64
+	}
+	if err := unmarshal(raw, &v); err != nil {
+		return err
+	}
+	id := valueID{string(v.Group), string(v.Key), v.Node}
+	item := watchItem{raw, sha256.Sum256(fmt.Appendf(nil, "%d %s %s", v.Stamp, v.Type, v.Value)), v.Event == "deleted"}
+	switch {
+	case v.Event == "synced":
+		return w.catchUp()
+	case w.held == nil:
+		return w.pass(id, item)
+	case item.isDeleted:
+		delete(w.held, id)
+	default:
+		w.held[id] = item
+	}
+	return nil
+}
+
+func (w *resumedWatch) pass(id valueID, item watchItem) error {
+	if w.known[id] = item.digest; item.isDeleted {
+		delete(w.known, id)
+	}
+	return w.deliver(item.raw)
+}
+
+func (w *resumedWatch) catchUp() error {
+	changes := w.held
+	if w.held = nil; changes == nil {
+		return nil
+	}
+	for id, digest := range w.known {
+		if item, ok := changes[id]; !ok {
+			raw, err := json.Marshal(request{"event": "deleted", "node": id.node, "group": blob(id.group), "key": blob(id.key)})
+			if err != nil {
+				return err
+			}
+			changes[id] = watchItem{raw: raw, isDeleted: true}
+		} else if item.digest == digest {
+			delete(changes, id)
+		}
+	}
+	for id, item := range changes {
+		if err := w.pass(id, item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serveResumed returns a Server that stands for one Server on each connection.
+func (c *Client) serveResumed(ctx context.Context, name string, handler Handler) (*Server, error) {
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	t := c.newTask(ctx, fmt.Sprintf("serve %q", name))
+	s := &Server{task: t, done: make(chan struct{})}
+	err := t.start(ctx, func(conn *Client) error {
+		current, err := conn.Serve(t.life, name, handler)
+		if err != nil {
+			return err
+		}
+		s.mu.Lock()
+		s.current = current
+		s.mu.Unlock()
+		t.markReady()
+		err = current.Wait()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.current = nil; s.stopping {
+			t.stop()
+		}
+		return err
+	})
+	if err == nil {
+		err = ctx.Err()
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.servers.Store(s, nil)
+	go func() {
+		<-t.done
+		if s.err = ctx.Err(); s.err == nil {
+			s.err = errStreamClosed
+		}
+		c.servers.Delete(s)
+		close(s.done)
+	}()
+	return s, nil
+}
+
+// stopResuming returns the Server of the present connection, or nil.
+func (s *Server) stopResuming() *Server {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopping = true
+	return s.current
+}

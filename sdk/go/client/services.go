@@ -1,0 +1,136 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+	"github.com/kristianJW54/GoferBroke/sdk/go/follow"
+	"github.com/kristianJW54/GoferBroke/sdk/go/internal/mirror"
+)
+
+var errNoServiceName = failure(ErrBadRequest, "the name of the service is empty")
+
+func decodeInstance(item []byte) (event, key string, instance mirror.Instance, err error) {
+	var w struct {
+		catalog.Instance
+		Event, Node, Address string
+		SameZone             bool `json:"same_zone"`
+		Checks               []struct {
+			catalog.Check
+			TTLMs   int64 `json:"ttl_ms"`
+			GraceMs int64 `json:"grace_ms"`
+		}
+	}
+	w.Weight, w.Metadata = 1, map[string]string{}
+	err = unmarshal(item, &w)
+	i := w.Instance
+	i.Member, i.Host, i.WarningWeight = w.Node, w.Address, w.Weight
+	if i.ID == "" {
+		i.ID = i.Service
+	}
+	for _, check := range w.Checks {
+		check.TTL, check.Grace = time.Duration(check.TTLMs)*time.Millisecond, time.Duration(check.GraceMs)*time.Millisecond
+		i.Checks = append(i.Checks, check.Check)
+	}
+	return w.Event, mirror.Key(i), mirror.Instance{Instance: i, IsInOwnZone: w.SameZone}, err
+}
+
+func (c *Client) newService(parent context.Context, service string) (*follow.Service, *task, func(*Client) error) {
+	fields := request{}
+	if service != "" {
+		fields["name"] = service
+	}
+	t := c.newTask(parent, fmt.Sprintf("follow the service %q", service))
+	instances, fill := newMirror(t, "services_watch", fields, decodeInstance)
+	return follow.NewService(instances, func(isSynced bool) error {
+		if isSynced {
+			return failure(ErrNotFound, "the service %q has no healthy instance", service)
+		}
+		return failure(ErrNotSynced, "no synced node has listed the service %q yet", service)
+	}), t, fill
+}
+
+// FollowService is Follow for the instances of a service.
+func (c *Client) FollowService(ctx context.Context, service string) (*follow.Service, error) {
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	if service == "" {
+		return nil, errNoServiceName
+	}
+	s, t, fill := c.newService(context.Background(), service)
+	if err := t.start(ctx, fill); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// readService uses a watch, because a listing does not say whether it is complete.
+func (c *Client) readService(ctx context.Context, service string) (*follow.Service, error) {
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	wait, cancel := c.limitWait(ctx)
+	defer cancel()
+	s, t, fill := c.newService(wait, service)
+	defer t.stop()
+	go t.run(fill)
+	select {
+	case <-t.ready:
+		return s, nil
+	case <-t.done:
+	}
+	if t.err != context.DeadlineExceeded {
+		return nil, t.err
+	}
+	if _, err := c.connection(wait); err != nil {
+		return nil, err
+	}
+	return nil, wrap(ErrNotSynced, "the node is not synced yet", t.err)
+}
+
+// Instances returns the instances of a service, or of all for "", whatever their health. They are sorted by service,
+// member and ID, and both of their weights are the present one. It waits until the node is synced.
+func (c *Client) Instances(ctx context.Context, service string) ([]catalog.Instance, error) {
+	s, err := c.readService(ctx, service)
+	if err != nil {
+		return nil, err
+	}
+	return s.Instances(), nil
+}
+
+// Pick returns an offered instance, chosen at random by weight, from the node's zone if that has one, or ErrNotFound.
+// It fetches the whole list, so use FollowService to pick often.
+func (c *Client) Pick(ctx context.Context, service string) (catalog.Instance, error) {
+	if service == "" {
+		return catalog.Instance{}, errNoServiceName
+	}
+	s, err := c.readService(ctx, service)
+	if err != nil {
+		return catalog.Instance{}, err
+	}
+	return s.Pick()
+}
+
+// WatchService streams the result of Instances, and again after each change. A slow reader skips to the newest list.
+func (c *Client) WatchService(ctx context.Context, service string) (*Stream[[]catalog.Instance], error) {
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	s, t, fill := c.newService(ctx, service)
+	t.endsAtRefusal = true
+	changed := s.Changed()
+	go t.run(fill)
+	return &Stream[[]catalog.Instance]{ctx: ctx, stop: t.stop, source: func(list *[]catalog.Instance) error {
+		select {
+		case <-changed:
+			changed = s.Changed()
+			*list = s.Instances()
+			return nil
+		case <-t.done:
+			return t.err
+		}
+	}}, nil
+}

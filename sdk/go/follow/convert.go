@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package follow
+
+import (
+	"fmt"
+	"math"
+	"reflect"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// Type lists the types that a value can be read as.
+type Type interface {
+	string | []byte | bool | float64 | int | int8 | int16 | int32 | int64 | uint8 | uint16 | uint32 | uint64
+}
+
+var truth = map[string]bool{
+	"true": true, "yes": true, "on": true, "1": true, "false": false, "no": false, "off": false, "0": false,
+}
+
+// convert takes a value of another type than T. It goes through text, so strconv checks every range.
+func convert[T Type](value any) (result T, ok bool) {
+	target := reflect.ValueOf(&result).Elem()
+	var text string
+	switch value := value.(type) {
+	case []byte:
+		if target.Kind() != reflect.String || !utf8.Valid(value) {
+			return result, false
+		}
+		text = string(value)
+	case float64:
+		if target.Kind() == reflect.Bool {
+			return result, false
+		}
+		text = floatText(value, target.Kind() == reflect.String)
+	default:
+		text = fmt.Sprint(value)
+	}
+	switch trimmed := strings.TrimSpace(text); {
+	case target.Kind() == reflect.String:
+		target.SetString(text)
+		ok = true
+	case target.Kind() == reflect.Bool:
+		var isOn bool
+		isOn, ok = truth[strings.ToLower(trimmed)]
+		target.SetBool(isOn)
+	case target.CanInt():
+		number, err := strconv.ParseInt(trimmed, 10, target.Type().Bits())
+		target.SetInt(number)
+		ok = err == nil
+	case target.CanUint():
+		number, err := strconv.ParseUint(strings.TrimPrefix(trimmed, "+"), 10, target.Type().Bits())
+		target.SetUint(number)
+		ok = err == nil
+	case target.CanFloat():
+		number, err := strconv.ParseFloat(trimmed, 64)
+		target.SetFloat(number)
+		// ParseFloat also takes "nan", "inf" and hexadecimal numbers.
+		ok = err == nil && strings.Trim(trimmed, "0123456789+-.eE") == ""
+	}
+	return result, ok
+}
+
+// floatText writes a whole number with all its digits, and for a string with ".0" as Swift and Python do.
+func floatText(value float64, isForString bool) string {
+	size := math.Abs(value)
+	switch isWhole := value == math.Trunc(value); {
+	case isWhole && !isForString:
+		return strconv.FormatFloat(value, 'f', 0, 64)
+	case isWhole && size < 1e16:
+		return strconv.FormatFloat(value, 'f', 1, 64)
+	case size >= 1e-4 && size < 1e16:
+		return strconv.FormatFloat(value, 'f', -1, 64)
+	}
+	return strings.ToLower(strings.TrimPrefix(strconv.FormatFloat(value, 'e', -1, 64), "+"))
+}
