@@ -8,11 +8,13 @@ import re
 import signal
 import socket
 import subprocess
+import unittest
 
 from support import interrupt, wait_until
 from test_services import CHECK, QUICK, ServiceCase
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
 # With these, a new process cannot offer web by its own checks.
 SLOW = ("--check-interval", "1h", "--check-successes", "2")
 WEB = ("--service", "web=8000", "--check", CHECK)
@@ -72,12 +74,35 @@ class InstanceTests(ServiceCase):
         a.send(signal.SIGSTOP)
         self.assert_exit(b.ask("services", "drain", "--strict"), 75, "have not confirmed")
 
+    def test_a_strict_drain_fails_on_a_node_that_has_not_synced(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            a = self.place.launch("a", "--node-port", "0", "--seed", f"127.0.0.1:{silent.getsockname()[1]}", "--service", "web=80")
+            a.expect("node started")
+            self.assert_exit(a.ask("services", "drain", "--strict"), 75, "has not synced")
+
     def test_a_node_has_at_most_a_thousand_instances(self):
         a = self.place.found("a", "--dns", "0", "--service", ",".join(f"s{n}=80" for n in range(999)))
         self.assert_exit(a.ask("services", "add", "x=1", "y=2"), 1, "at most 1000 instances")
         self.assert_exit(a.ask("services", "add", "z=3"), 0)
         self.assert_exit(a.ask("services", "drain", "--strict"), 0)
         self.assertEqual(list(states(a).values()), ["draining"] * 1000)
+
+
+@unittest.skipUnless(SHARED_VALUES_GOFER, "SHARED_VALUES_GOFER does not name the gofer of release 0.3")
+class ReleasedTests(ServiceCase):
+    def test_a_released_dns_server_confirms_only_what_it_has_checked(self):
+        old = self.place.found("old", "--dns", "0", executable=SHARED_VALUES_GOFER)
+        new = self.place.join("new", old, arguments=("--dns", "0", "--service", "web=80 id=w1,web=81 id=w2,web=127.0.0.7:82 id=w3"))
+        self.assert_exit(new.ask("wait", "--synced"), 0)
+        self.assert_exit(new.ask("services", "drain", "w3", "--strict"), 0)
+        self.assert_exit(new.ask("services", "drain", "w1", "--strict"), 75, "list it: old (too old")
+        self.assert_exit(new.ask("services", "drain", "w2", "--strict"), 0)
+
+    def test_an_answer_of_a_catch_all_handler_is_no_drain(self):
+        old = self.place.found("old", "--service", "web=80", "--handler", "query=true", executable=SHARED_VALUES_GOFER)
+        new = self.place.join("new", old)
+        self.assert_exit(new.ask("wait", "--synced"), 0)
+        self.assert_exit(new.ask("services", "drain", "--member", "old"), 75, "still offered")
 
 
 class CheckTests(ServiceCase):

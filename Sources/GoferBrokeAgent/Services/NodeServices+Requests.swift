@@ -8,6 +8,7 @@ extension NodeServices {
     /// The host fact of a member that serves DNS.
     private static let dnsFact: DeltaLabel = "serves_dns"
     private static let confirmationTime = Duration.seconds(3)
+    private static let syncTime = Duration.seconds(2)
     private static let firstCheckTime = Duration.seconds(5)
     /// With outputs of about 1 KiB, the answer stays far below the size of a value.
     private static let outputCountMax = 100
@@ -47,7 +48,9 @@ extension NodeServices {
             _ = try await self.instances(of: member, within: nil) {
                 !$0.health.isOffered || !(ids?.contains($0.id) ?? names.contains($0.service))
             }
-            return ServiceAnswer()
+            var answer = ServiceAnswer()
+            if ids != nil { answer.checkedIDs = true }
+            return answer
         case _ where !sender.name.utf8.elementsEqual(self.node.name.utf8) || sender.isQuery:
             throw ClientFailure(.forbidden, "only this node's own clients can change its services")
         case .outputs:
@@ -149,13 +152,18 @@ extension NodeServices {
     /// Only those members are asked, because others might run a catch-all script for the query. The instances are of one member.
     private func awaitDNSServers(_ instances: [ServiceInstance]) async throws -> [String] {
         guard let member = instances.first?.node else { return [] }
-        // Release 0.3 reads only the names, and waits until the sender's tags no longer offer them.
-        let offered = self.node.member(named: self.node.name)?.services.filter(\.health.isOffered).map(\.service) ?? []
+        // Members that this node does not know yet may still offer the instances of its previous process.
+        let isSynced = (try? await self.node.waitUntilSynced(timeout: Self.syncTime)) != nil
+        // Release 0.3 reads only the names, and waits until the sender's tags no longer offer them. No tag has an address.
+        let offered = Set(self.instances.filter { $0.health.isOffered && $0.address == nil }.map(\.service))
+        let needsIDs = instances.contains { $0.address == nil && (member != self.node.name || offered.contains($0.service)) }
         var request = ServiceRequest(op: .confirm, names: Array(Set(instances.map(\.service)).subtracting(offered)))
         (request.ids, request.member) = (instances.map(\.id), member)
         let servers = self.node.members(matching: .live).map(\.name).filter { self.node.fact(Self.dnsFact, of: $0) != nil }
         let answers = try await self.ask(servers, request, timeout: Self.confirmationTime)
-        let silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }
+        var silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }
+        if needsIDs { silent += answers.filter { $0.value.checkedIDs != true }.keys.sorted().map { "\($0) (too old to confirm this)" } }
+        if !isSynced { silent.append("any that this node does not know, because it has not synced") }
         return silent.isEmpty ? [] : [ServiceRequest.unconfirmedNote + silent.prefix(10).joined(separator: ", ")]
     }
 

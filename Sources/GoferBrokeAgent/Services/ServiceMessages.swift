@@ -56,6 +56,8 @@ package struct ServiceAnswer: Codable, Sendable {
     package var services: [Instance] = []
     /// What the operator should know, although the change was made.
     package var notes: [String]?
+    /// For `confirm`. Release 0.3 ignores `member` and `ids`, and answers without this.
+    var checkedIDs: Bool?
 
     package init(services: [Instance] = [], notes: [String]? = nil) {
         (self.services, self.notes) = (services, notes)

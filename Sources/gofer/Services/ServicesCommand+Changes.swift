@@ -172,6 +172,10 @@ extension ServicesCommand {
         if request.op == .resume, let instance = answer.services.first(where: { !ServiceInstance.Health(rawValue: $0.health).isOffered }) {
             throw CommandFailure(.temporary, .timedOut, "\(instance.service.quoted) is resumed, but is still \(instance.health.shown())")
         }
+        // A catch-all handler of an older release answers the request without draining anything.
+        if request.op == .drain, let member, answer.services.contains(where: { ServiceInstance.Health(rawValue: $0.health).isOffered }) {
+            throw CommandFailure(.temporary, .timedOut, "node \(member.quoted) has answered, but its instances are still offered")
+        }
     }
 
     private static func askNode(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
