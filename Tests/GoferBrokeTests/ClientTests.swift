@@ -102,6 +102,28 @@ final class ClientFixture: Sendable {
         }
     }
 
+    @Test func aReconnectDoesNotRenewAnExpiredReport() async throws {
+        try await ClientFixture.run { fixture, client in
+            let first = try await fixture.start()
+            try await client.announce(ServiceDefinition("cart", port: 8_000, timeToLive: .seconds(1)), health: .healthy)
+            try await eventually("the report expires") { try first.catalog.instances().map(\.health) == [.failing] }
+            await fixture.stop()
+            let second = try await fixture.start()
+            try await eventually("the instance is back") { try !second.catalog.instances().isEmpty }
+            #expect(try second.catalog.instances().map(\.health) == [.failing])
+        }
+    }
+
+    @Test func aResumedWatchDoesNotBringBackItsOnlyKeyAfterADeletion() throws {
+        let payload = Array(#"{"group":"flags","key":"checkout"}"#.utf8)
+        var watch = WatchResumption()
+        for expected in [["set", "deleted"], []] {
+            watch.restart()
+            let events = try ["set", "deleted", "synced"].flatMap { try watch.take(event: $0, payload) }.map(\.event)
+            #expect(events == expected)
+        }
+    }
+
     @Test func anApplicationCanStartBeforeItsNode() async throws {
         try await ClientFixture.run(timeout: .milliseconds(300)) { fixture, client in
             let flag = try await client.follow(Self.flag, default: false)

@@ -58,6 +58,16 @@ public final class Announcement: Service {
         /// The last one on which it was sent.
         var link: ClientLink?
         var withdrawal: Task<Void, Never>?
+        var reported = ContinuousClock.now
+
+        /// Reconnecting must not count as a report.
+        var currentMessage: ClientRequestMessage {
+            var message = self.message
+            if self.link != nil, let time = message.instance?.ttlMilliseconds, self.reported + .milliseconds(time) < .now {
+                (message.health, message.output) = (ServiceInstance.Health.failing.rawValue, "no report within the TTL")
+            }
+            return message
+        }
     }
 
     /// The instance's id.
@@ -116,6 +126,7 @@ public final class Announcement: Service {
         try self.state.withLock { state throws(GoferBrokeError) in
             guard state.withdrawal == nil else { throw GoferBrokeError(code: .closed, operation: operation, reason: "it was withdrawn") }
             (state.message.health, state.message.output) = (health.rawValue, String(decoding: output.utf8.prefix(1_024), as: UTF8.self))
+            state.reported = .now
         }
     }
 
@@ -123,8 +134,8 @@ public final class Announcement: Service {
     fileprivate func send(on link: ClientLink) async throws(ClientFailure) {
         let exchange = self.state.withLock { state -> ClientLink.Exchange? in
             guard state.withdrawal == nil else { return nil }
-            state.link = link
-            return link.start(state.message)
+            defer { state.link = link }
+            return link.start(state.currentMessage)
         }
         guard let exchange else { return }
         try await link.finish(exchange)
@@ -142,7 +153,7 @@ public final class Announcement: Service {
             let isRemoved = try await session.run { link in
                 guard self.client.offers.withLock({ $0.announcements[self.id] ?? self }) === self else { return false }
                 // Only a holder can withdraw what the node's previous process has handed over.
-                if link !== last.link { try await link.ask(last.message) }
+                if link !== last.link { try await link.ask(last.currentMessage) }
                 var message = ClientRequestMessage(.withdraw)
                 message.id = self.id
                 return try ClientJSON.decode(Answer.self, from: await link.ask(message)).removed

@@ -30,15 +30,17 @@ package struct WatchResumption: Sendable {
     private var known: [Key: Known] = [:]
     /// Held back until `synced`, because a restarted node begins with old values.
     private var incoming: [Key: (known: Known, element: Element)]?
+    private var hasBegun = false
 
     package init() {}
 
     /// Call this before each new stream.
     package mutating func restart() {
-        self.incoming = self.known.isEmpty ? nil : [:]
+        self.incoming = self.hasBegun ? [:] : nil
     }
 
     package mutating func take(event: String, _ payload: [UInt8]) throws(ClientFailure) -> [Element] {
+        self.hasBegun = true
         if event == "synced" { return try self.difference() }
         guard event == "set" || event == "deleted" else { return [] }
         var fields: Fields = try ClientJSON.decode(from: payload)

@@ -49,6 +49,12 @@ extension ClientAccess {
             if self == .readWrite || ClientVerb.readOnly.contains(message.verb) { return }
             throw self.refusal(to: "use \(message.verb.rawValue)")
         }
+        // The members that a service's tag selects would show where that service runs.
+        for tag in (message.tags ?? [:]).keys.sorted() where message.verb != .tagsSet {
+            guard let prefix = ["service.", "offline."].first(where: tag.hasPrefix) else { continue }
+            let rule = Rule(.readService, Self.names(String(tag.dropFirst(prefix.count))))
+            if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
+        }
         switch Self.need(of: message) {
         case .nothing: return
         case .all(let rule): if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
