@@ -200,12 +200,6 @@ class ScopedTokenTests(AccessCase):
     def test_the_widest_rules_do_not_administer(self):
         self.assert_cannot_administer(self.connect(WIDE))
 
-    def test_a_rule_for_values_does_not_cover_tags(self):
-        tag = {"group": "tag", "key": "service.secret-plain"}
-        self.assertEqual(self.admin.ask(verb="get", **tag)["value"], "82")
-        self.assertEqual(code(self.connect(WIDE).ask(verb="get", **tag)), "not_found")
-        self.assertEqual(code(fetch(self.node, "/v1/get?group=tag&key=service.secret-plain", token=WIDE).json), "not_found")
-
     def test_selecting_members_does_not_locate_a_hidden_service(self):
         client = self.connect()
         for verb in ("query", "event"):

@@ -60,10 +60,10 @@ public final class Announcement: Service {
         var withdrawal: Task<Void, Never>?
         var reported = ContinuousClock.now
 
-        /// Reconnecting must not count as a report.
+        /// Reconnecting must not count as a report. A worker that never reports leaves the health to the others.
         var currentMessage: ClientRequestMessage {
             var message = self.message
-            if self.link != nil, let time = message.instance?.ttlMilliseconds, self.reported + .milliseconds(time) < .now {
+            if message.health != nil, let time = message.instance?.ttlMilliseconds, self.reported + .milliseconds(time) < .now {
                 (message.health, message.output) = (ServiceInstance.Health.failing.rawValue, "no report within the TTL")
             }
             return message
@@ -134,7 +134,7 @@ public final class Announcement: Service {
     fileprivate func send(on link: ClientLink) async throws(ClientFailure) {
         let exchange = self.state.withLock { state -> ClientLink.Exchange? in
             guard state.withdrawal == nil else { return nil }
-            defer { state.link = link }
+            state.link = link
             return link.start(state.currentMessage)
         }
         guard let exchange else { return }

@@ -190,12 +190,11 @@ extension GossipNode: ClientBackend {
 }
 
 extension NodeHandle {
-    func clientValue(node: String?, group: DeltaLabel, key: DeltaLabel, seesCluster: Bool = true) throws(ClientFailure) -> DeltaAnswer {
+    func clientValue(node: String?, group: DeltaLabel, key: DeltaLabel) throws(ClientFailure) -> DeltaAnswer {
         let owner = node ?? self.name
         // Facts of machines stand in a lane of their own, with a group that applications can't use; whoever did all the same, in
         // a journal of an earlier version say, hides no fact.
-        // The other groups of that lane hold tags and services, which a rule for values does not cover.
-        let lanes: [DeltaLane] = group == SystemFacts.group ? [.system, .user] : seesCluster ? [.user, .system] : [.user]
+        let lanes: [DeltaLane] = group == SystemFacts.group ? [.system, .user] : [.user, .system]
         for lane in lanes where lane == .user || !group.bytes.starts(with: SharedName.carrierPrefix) {
             if let delta = self.delta(lane: lane, group: group, key: key, from: owner) {
                 return DeltaAnswer(delta, owner: self.member(named: owner))

@@ -284,9 +284,7 @@ package final class ClientDoor: Sendable {
         case .leave: return try ClientJSON.encode(backend.clientLeaveAnswer())
         case .get:
             let (group, key) = try message.groupAndKey()
-            if access.seesCluster { return try ClientJSON.encode(try backend.clientValue(node: message.node, group: group, key: key)) }
-            let handle = try backend.clientMessaging.node().handle
-            return try ClientJSON.encode(try handle.clientValue(node: message.node, group: group, key: key, seesCluster: false))
+            return try ClientJSON.encode(try backend.clientValue(node: message.node, group: group, key: key))
         case .sharedGet:
             let (group, key) = try message.groupAndKey()
             return try ClientJSON.encode(try await backend.clientMessaging.sharedValue(SharedName(group: group, key: key)))

@@ -54,7 +54,7 @@ final class ClientFastPath: LoopServing {
             return nil
         }
         switch message.verb {
-        case .get: return self.get(node: message.node, group: group, key: key, access: access)
+        case .get: return self.get(node: message.node, group: group, key: key)
         case .set: return self.set(message, group: group, key: key)
         case .delete:
             guard self.handle.writeOnLoop(group: group, key: key, value: nil) != nil else { return nil }
@@ -80,10 +80,10 @@ final class ClientFastPath: LoopServing {
         }
     }
 
-    private func get(node: String?, group: DeltaLabel, key: DeltaLabel, access: ClientAccess) -> [UInt8]? {
+    private func get(node: String?, group: DeltaLabel, key: DeltaLabel) -> [UInt8]? {
         guard self.handle.valueSize(group: group, key: key, from: node ?? self.handle.name) <= Self.valueSizeMax else { return nil }
         do {
-            return try self.handle.clientValue(node: node, group: group, key: key, seesCluster: access.seesCluster).json()
+            return try self.handle.clientValue(node: node, group: group, key: key).json()
         } catch {
             return try? ClientJSON.encode(error)
         }
