@@ -17,7 +17,8 @@ def until_synced(client, **request):
 
 def instances(node):
     with StreamClient(node.socket) as client:
-        return {item.get("id", item["service"]): item["health"] for item in until_synced(client, verb="services_watch")}
+        latest = {item.get("id", item["service"]): item for item in until_synced(client, verb="services_watch")}
+    return {name: item["health"] for name, item in latest.items() if item["event"] == "set"}
 
 
 class AnnouncementTests(Case):
