@@ -66,6 +66,19 @@ class InstanceTests(ServiceCase):
         self.assertEqual(states(a), {"api": "draining", "web": "draining"})
         self.assertIn('services 1\n{"added":{"api":90},"drained":["api","web"]', (self.place.folder / "data/services").read_text())
 
+    def test_a_hand_over_survives_a_failed_start_and_a_new_data_directory(self):
+        arguments = ("--service", "web=80", "--config", self.place.file("a.conf", "RestartGrace = 1m"))
+        a = self.place.found("a", *arguments)
+        self.assert_exit(a.ask("services", "add", "api=90"), 0)
+        self.assert_exit(a.ask("services", "drain", "web"), 0)
+        interrupt(a, signal.SIGUSR2)
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            failed = self.place.launch("a", "--node-port", "0", "--seed", a.address, "--dns", str(taken.getsockname()[1]), *arguments)
+            self.assertNotEqual(failed.end(), 0)
+        a = self.place.found("a", *arguments, "--data-directory", str(self.place.folder / "data"))
+        self.assertEqual(states(a), {"web": "draining", "api": "healthy"})
+        self.assertEqual(list(self.place.folder.rglob("*handover")), [])
+
     def test_a_strict_drain_fails_if_a_dns_server_does_not_confirm(self):
         self.place.detect_only_crashes()
         a = self.place.found("a", "--dns", "0")

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a process leaves for the next one at an announced restart: a StoredLine in JSON, which is read once.
+// What a process leaves for the next one at an announced restart: a StoredLine in JSON, which one start uses up.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -63,27 +63,33 @@ struct HandOver: Codable, Sendable {
         return Array("goferbroke-handover 1 \(String(decoding: boot.prefix(36), as: UTF8.self)) \(node.name)\n".utf8)
     }
 
-    /// The node has exclusive use of its data directory and its socket.
-    private static func path(for node: GossipNode) -> String? {
+    /// The node has exclusive use of its data directory and its socket. The previous process may have had only the socket.
+    private static func paths(for node: GossipNode) -> [String] {
         let directory = node.nodeConfiguration.dataDirectory
-        return directory.isEmpty ? node.clientSocketPath.map { $0 + ".handover" } : directory + "/handover"
+        return [directory.isEmpty ? nil : directory + "/handover", node.clientSocketPath.map { $0 + ".handover" }].compactMap { $0 }
     }
 
     func write(for node: GossipNode) throws {
-        guard let path = Self.path(for: node) else { throw ClientFailure(.failed, "the node has no data directory and no client socket") }
+        guard let path = Self.paths(for: node).first else {
+            throw ClientFailure(.failed, "the node has no data directory and no client socket")
+        }
         unlink(path)
         // The socket's folder may be open to other users, so this must not follow a link.
         let bytes = try Self.header(for: node) + StoredLine.make(ClientJSON.encode(self))
         try DurableFile.write(bytes, to: path, options: [.create, .exclusiveCreate], sync: false)
     }
 
-    /// Deletes the file, and returns its contents if they still count.
-    static func take(for node: GossipNode) -> HandOver? {
+    static func delete(for node: GossipNode) {
+        for path in self.paths(for: node) { unlink(path) }
+    }
+
+    /// Returns the file's contents if they still count.
+    static func read(for node: GossipNode) -> HandOver? {
         var status = stat()
-        guard let path = self.path(for: node), lstat(path, &status) == 0 else { return nil }
+        guard let path = self.paths(for: node).first(where: { lstat($0, &status) == 0 }) else { return nil }
         let isOwn = status.st_mode & S_IFMT == S_IFREG && status.st_uid == geteuid() && status.st_mode & 0o002 == 0
         let bytes = isOwn ? try? LocalConfigurationFileSystem().contents(of: path, limit: ServiceFile.sizeMax) : nil
-        guard unlink(path) == 0, let bytes, let header = try? self.header(for: node),
+        guard let bytes, let header = try? self.header(for: node),
             let found: HandOver = ServiceFile.decode(bytes, after: header), found.changes.isValid, CoreClock.nanoseconds < found.deadline
         else {
             node.logger.notice("ignoring a hand-over that is too old, damaged or not this node's", metadata: ["path": "\(path)"])

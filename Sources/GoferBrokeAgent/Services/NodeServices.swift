@@ -38,6 +38,11 @@ package final class NodeServices: Sendable {
         self.storeLater()
     }
 
+    /// Until this call, a start that fails leaves the previous process's state to the next attempt.
+    package func confirmStart() {
+        HandOver.delete(for: self.node)
+    }
+
     package func configure(_ configuration: NodeConfiguration) throws(GoferBrokeError) {
         try self.monitor.configure(configuration)
         self.storeLater()

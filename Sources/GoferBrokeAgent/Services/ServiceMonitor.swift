@@ -35,7 +35,7 @@ final class ServiceMonitor: Sendable {
     init(node: GossipNode, configuration: NodeConfiguration, stored: ServiceChanges, environment: [String: String]) throws(GoferBrokeError)
     {
         try ServiceTable(configuration).validateFiles()
-        let handOver = HandOver.take(for: node)
+        let handOver = HandOver.read(for: node)
         let (changes, former) = (handOver?.changes ?? stored, handOver?.instances ?? [:])
         let table = ServiceTable(configuration, added: changes.registrations)
         (self.node, self.runtime) = (node, try node.requireRuntime(for: "check services"))

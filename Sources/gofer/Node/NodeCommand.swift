@@ -225,6 +225,7 @@ struct NodeCommand: AsyncParsableCommand {
         }
         let dns = try await NodeDNS.start(on: node)
         let http = try await NodeHTTP.start(on: node)
+        services.confirmStart()
         NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.addresses)
         let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager, services: services) {
