@@ -70,7 +70,7 @@ func (c *Client) Announce(ctx context.Context, definition catalog.Definition) (*
 		return nil, err
 	}
 	t := c.newTask(context.Background(), fmt.Sprintf("announce %q", definition.Service))
-	a := &Announcement{task: t, instance: instance, ttl: definition.TTL, turn: make(chan struct{}, 1), reported: time.Now()}
+	a := &Announcement{task: t, instance: instance, ttl: definition.TTL, turn: make(chan struct{}, 1)}
 	if c.reconnects() {
 		err = t.start(ctx, a.hold)
 	} else {
@@ -136,9 +136,9 @@ func (a *Announcement) hold(conn *Client) error {
 
 func (a *Announcement) send(ctx context.Context, conn *Client) error {
 	fields := request{"instance": a.instance, "lease_ms": milliseconds(maxUnanswered * conn.options.HeartbeatInterval)}
-	if a.holder != nil && a.ttl > 0 && time.Since(a.reported) > a.ttl {
-		// Reconnecting must not pass for a report.
-		fields["health"], fields["output"] = catalog.Failing, fmt.Sprintf("no report for %v", a.ttl)
+	if a.health != "" && a.ttl > 0 && time.Since(a.reported) > a.ttl {
+		// Reconnecting must not count as a report. A worker that never reports leaves the health to the others.
+		fields["health"], fields["output"] = catalog.Failing, "no report within the TTL"
 	} else if a.health != "" {
 		fields["health"], fields["output"] = a.health, a.output
 	}

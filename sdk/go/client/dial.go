@@ -42,8 +42,8 @@ type Options struct {
 	// SettleTime is how long Withdraw and Close wait after they have removed an instance, so that its callers learn
 	// of that. The default is 1 second, and a negative time means none.
 	SettleTime time.Duration
-	// Logf gets the failures that no call can return. The default is log.Printf.
-	Logf func(format string, arguments ...any)
+	// Logger gets the failures that no call can return. The default is log.Default().
+	Logger interface{ Printf(string, ...any) }
 }
 
 // Dial connects to a node. The target is one of:
@@ -84,8 +84,8 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 	if o.SettleTime == 0 {
 		o.SettleTime = time.Second
 	}
-	if o.Logf == nil {
-		o.Logf = log.Printf
+	if o.Logger == nil {
+		o.Logger = log.Default()
 	}
 	if o.Reconnect {
 		return dialReconnecting(ctx, target, o)

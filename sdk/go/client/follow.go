@@ -39,7 +39,7 @@ func (c *Client) followShared(ctx context.Context, filter Filter) (*follow.Group
 	if err := t.start(ctx, fill); err != nil {
 		return nil, err
 	}
-	return follow.NewGroup(filter.Group, values, c.options.Logf), nil
+	return follow.NewGroup(filter.Group, values, c.options.Logger.Printf), nil
 }
 
 func decodeShared(item []byte) (event, key string, value any, err error) {

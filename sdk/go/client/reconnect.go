@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,8 +83,12 @@ func (c *Client) redialLoop(target string, conn *Client, err error) {
 	life, stop := c.lifetime(context.Background())
 	defer stop()
 	var pauses backoff
-	for wasRefused := false; ; {
+	for wasRefused, wasLogged := false, false; ; {
 		if err == nil {
+			// Another node of this machine must not take its place while it restarts.
+			if target == "" && !strings.ContainsAny(conn.node, "/:") {
+				target = conn.node
+			}
 			began := time.Now()
 			select {
 			case <-conn.done:
@@ -96,11 +101,12 @@ func (c *Client) redialLoop(target string, conn *Client, err error) {
 		}
 		pause, isRefused := pauses.next(), isRefusedCredential(err)
 		if isRefused {
-			if pause += refusalPause; !wasRefused {
-				c.options.Logf("goferbroke: cannot reconnect, and will keep trying: %v", err)
-			}
+			pause += refusalPause
 		}
-		if wasRefused = isRefused; sleep(life, pause) != nil {
+		if err != nil && life.Err() == nil && (!wasLogged || isRefused != wasRefused) {
+			c.options.Logger.Printf("goferbroke: cannot connect, and will keep trying: %v", err)
+		}
+		if wasRefused, wasLogged = isRefused, err != nil; sleep(life, pause) != nil {
 			return
 		}
 		conn, err = dialOnce(life, target, c.options)

@@ -23,7 +23,7 @@ func TestEverythingResumesOnANewConnection(t *testing.T) {
 	ctx, admin, node := oneNode(t)
 	// The client can reach the node only while this link exists.
 	link := newPlace(t).path("link")
-	c := dial(t, link, &Options{Reconnect: true, SettleTime: -1, Logf: t.Logf})
+	c := dial(t, link, &Options{Reconnect: true, SettleTime: -1})
 	brief := func() context.Context {
 		brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 		t.Cleanup(cancel)
@@ -88,6 +88,38 @@ func TestEverythingResumesOnANewConnection(t *testing.T) {
 	listOf(0)
 	fails(t, server.Wait(), ErrClosed)
 	fails(t, errorOf(watch.Next()), ErrClosed)
+}
+
+// Programs for release 0.3 may compare Options, which a field of a function type would prevent.
+var _ = Options{} == Options{}
+
+func TestReconnectStaysWithItsNode(t *testing.T) {
+	p := newPlace(t)
+	t.Setenv("XDG_RUNTIME_DIR", p.folder)
+	t.Setenv("GOFER_NODE", "")
+	p.start("a")
+	c := dial(t, "", &Options{Reconnect: true})
+	p.start("b")
+	c.latest().socket.Close()
+	check(t, errorOf(c.Members(testContext(t))))
+	equal(t, c.Node(), "a")
+}
+
+func TestReconnectOfAWorkerThatNeverReportsKeepsTheHealth(t *testing.T) {
+	ctx, plain, node := oneNode(t)
+	c := dial(t, node.socket, &Options{Reconnect: true, SettleTime: -1})
+	a, err := c.Announce(ctx, catalog.Definition{Service: "cart", Port: 80, TTL: time.Hour})
+	check(t, err)
+	check(t, a.lock(ctx))
+	defer a.unlock()
+	a.reported = time.Now().Add(-2 * time.Hour)
+	for _, step := range []struct{ last, want catalog.Health }{{"", catalog.Healthy}, {catalog.Healthy, catalog.Failing}} {
+		a.health = step.last
+		check(t, a.send(ctx, c.latest()))
+		list, err := plain.Instances(ctx, "cart")
+		check(t, err)
+		equal(t, list[0].Health, step.want)
+	}
 }
 
 func TestRefusalsAndTwins(t *testing.T) {

@@ -94,7 +94,7 @@ func openResumed[T any](ctx context.Context, c *Client, verb string, fields requ
 		fields["mark_synced"] = true
 		w := resumedWatch{deliver: deliver, known: map[valueID][sha256.Size]byte{}}
 		go t.run(func(conn *Client) error {
-			if len(w.known) > 0 {
+			if w.hasBegun {
 				w.held = map[valueID]watchItem{}
 			}
 			return conn.each(t.life, classMarked, verb, fields, w.receive)
@@ -123,7 +123,8 @@ type resumedWatch struct {
 	deliver func(json.RawMessage) error
 	known   map[valueID][sha256.Size]byte // what the consumer has
 	// held has the elements before `synced`, because a node that is catching up can have outdated values.
-	held map[valueID]watchItem
+	held     map[valueID]watchItem
+	hasBegun bool
 }
 
 func (w *resumedWatch) receive(raw json.RawMessage) error {
@@ -135,6 +136,7 @@ func (w *resumedWatch) receive(raw json.RawMessage) error {
 	if err := unmarshal(raw, &v); err != nil {
 		return err
 	}
+	w.hasBegun = true
 	id := valueID{string(v.Group), string(v.Key), v.Node}
 	item := watchItem{raw, sha256.Sum256(fmt.Appendf(nil, "%d %s %s", v.Stamp, v.Type, v.Value)), v.Event == "deleted"}
 	switch {

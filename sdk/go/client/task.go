@@ -42,7 +42,7 @@ func (t *task) start(ctx context.Context, work func(conn *Client) error) error {
 			t.stop()
 			return wait.Err()
 		}
-		t.client.options.Logf("goferbroke: cannot %s yet, and will keep trying: no node is ready", t.what)
+		t.client.options.Logger.Printf("goferbroke: cannot %s yet, and will keep trying: no node is ready", t.what)
 	}
 	if t.markReady(); !isClosed(t.ready) {
 		<-t.done
@@ -86,7 +86,7 @@ func (t *task) repeat(work func(conn *Client) error) error {
 			}
 			if err.Error() != logged {
 				logged = err.Error()
-				c.options.Logf("goferbroke: cannot %s, and will keep trying: %v", t.what, err)
+				c.options.Logger.Printf("goferbroke: cannot %s, and will keep trying: %v", t.what, err)
 			}
 			// The node may still hold a topic for this client's previous connection.
 			if !errors.Is(err, ErrBusy) {
