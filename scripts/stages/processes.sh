@@ -120,6 +120,13 @@ stage_examples() {
         GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
 }
 
+# Examples/shop through restarts, scaling and kills. Only in a long run.
+stage_shop() {
+    cp Package.resolved Examples/shop/prices/ && GOFER=$(release_path gofer) Examples/shop/run --build || return 1
+    PRICES=$swift_scratch/debug/Prices STOREFRONT=$c_scratch/storefront GUNICORN=$c_scratch/gunicorn/bin/gunicorn \
+        PYTHONPATH=sdk/python/src integration_tests test_shop
+}
+
 stage_demo() {
     local obstacle
     GOFER=$(release_path gofer) scripts/demo && GOFER=$(release_path gofer) scripts/demo --secure || return 1
