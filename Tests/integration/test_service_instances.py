@@ -66,6 +66,32 @@ class InstanceTests(ServiceCase):
         self.assertEqual(states(a), {"api": "draining", "web": "draining"})
         self.assertIn('services 1\n{"added":{"api":90},"drained":["api","web"]', (self.place.folder / "data/services").read_text())
 
+    def test_a_wait_does_not_trust_a_state_that_was_taken_over(self):
+        arguments = (*WEB, *QUICK, "--config", self.place.file("a.conf", "RestartGrace = 1m"), "--check-failures", "100")
+        a = self.place.found("a", *arguments)
+        self.assert_exit(a.ask("wait", "--service", "web", "--own"), 0)
+        interrupt(a, signal.SIGUSR2)
+        self.place.file("broken", "down")
+        a = self.place.found("a", *arguments)
+        self.assert_exit(a.ask("wait", "--service", "web", "--own", "--timeout", "1s"), 1, "has just failed")
+        (self.place.folder / "broken").unlink()
+        self.assert_exit(a.ask("wait", "--service", "web", "--own"), 0)
+
+    def test_only_a_report_after_the_resume_counts(self):
+        a = self.place.found("a", "--service", "job=70", "--check", "job=ttl:1h")
+        for command in ("report", "drain", "report"):
+            self.assert_exit(a.ask("services", command, "job"), 0)
+        self.assert_exit(a.ask("services", "resume", "job"), 75)
+        self.assert_exit(a.ask("services", "report", "job"), 0)
+        self.assertEqual(states(a), {"job": "healthy"})
+
+    def test_a_drain_is_unconfirmed_while_members_offer_what_a_lost_hand_over_had(self):
+        a = self.place.found("a", "--dns", "0")
+        b = self.place.join("b", a, arguments=("--service", "web=80", "--config", self.place.file("b.conf", "RestartGrace = 1m")))
+        interrupt(b, signal.SIGUSR2)
+        next(self.place.folder.rglob("*handover")).unlink()
+        self.assert_exit(self.place.join("b", a).ask("services", "drain", "--strict"), 75, "have not confirmed")
+
     def test_a_hand_over_survives_a_failed_start_and_a_new_data_directory(self):
         arguments = ("--service", "web=80", "--config", self.place.file("a.conf", "RestartGrace = 1m"))
         a = self.place.found("a", *arguments)

@@ -45,8 +45,9 @@ extension NodeServices {
             return Self.answer(self.instances.filter { !$0.output.isEmpty && (names.isEmpty || names.contains($0.service)) })
         case .confirm:
             let ids = request.ids.map { Set($0) }
-            _ = try await self.instances(of: member, within: nil) {
-                !$0.health.isOffered || !(ids?.contains($0.id) ?? names.contains($0.service))
+            _ = try await self.instances(of: member, within: nil) { instance in
+                let isCovered = request.services.map { $0.isEmpty || $0.contains(instance.service) } == true
+                return !instance.health.isOffered || !(isCovered || ids?.contains(instance.id) ?? names.contains(instance.service))
             }
             var answer = ServiceAnswer()
             if ids != nil { answer.checkedIDs = true }
@@ -55,6 +56,8 @@ extension NodeServices {
             throw ClientFailure(.forbidden, "only this node's own clients can change its services")
         case .outputs:
             return try await self.outputs(of: names)
+        case .unverified:
+            return Self.answer(self.monitor.unverified.filter { names.contains($0.service) })
         case .add, .register:
             return try await self.add(request)
         case .report:
@@ -99,7 +102,7 @@ extension NodeServices {
         if chosen.isEmpty {
             notes.append("node \(self.node.name.quoted) has no services" + (isDrain ? "; later ones will be drained" : ""))
         }
-        if isDrain { notes += try await self.awaitDNSServers(chosen) }
+        if isDrain { notes += try await self.awaitDNSServers(chosen, services: request.names.map { $0.lowercased() }) }
         return Self.answer(try await self.awaitFirstChecks(Set(chosen.map(\.id))), notes: notes)
     }
 
@@ -150,15 +153,15 @@ extension NodeServices {
     }
 
     /// Only those members are asked, because others might run a catch-all script for the query. The instances are of one member.
-    private func awaitDNSServers(_ instances: [ServiceInstance]) async throws -> [String] {
-        guard let member = instances.first?.node else { return [] }
+    private func awaitDNSServers(_ instances: [ServiceInstance], services: [String]? = nil) async throws -> [String] {
+        guard let member = instances.first?.node ?? services.map({ _ in self.node.name }) else { return [] }
         // Members that this node does not know yet may still offer the instances of its previous process.
         let isSynced = (try? await self.node.waitUntilSynced(timeout: Self.syncTime)) != nil
         // Release 0.3 reads only the names, and waits until the sender's tags no longer offer them. No tag has an address.
         let offered = Set(self.instances.filter { $0.health.isOffered && $0.address == nil }.map(\.service))
         let needsIDs = instances.contains { $0.address == nil && (member != self.node.name || offered.contains($0.service)) }
         var request = ServiceRequest(op: .confirm, names: Array(Set(instances.map(\.service)).subtracting(offered)))
-        (request.ids, request.member) = (instances.map(\.id), member)
+        (request.ids, request.member, request.services) = (instances.map(\.id), member, services)
         let servers = self.node.members(matching: .live).map(\.name).filter { self.node.fact(Self.dnsFact, of: $0) != nil }
         let answers = try await self.ask(servers, request, timeout: Self.confirmationTime)
         var silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }

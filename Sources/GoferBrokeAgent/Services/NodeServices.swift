@@ -22,7 +22,7 @@ package final class NodeServices: Sendable {
 
     let node: GossipNode
     let runtime: any NodeRuntime
-    private let monitor: ServiceMonitor
+    let monitor: ServiceMonitor
     private let file: ServiceFile?
 
     /// The node must not have joined yet, so that no member sees it with the wrong services.

@@ -10,6 +10,8 @@ package struct ServiceRequest: Codable, Sendable {
         /// As `add`, with `instances`. Release 0.3 would ignore that field, but refuses this operation.
         case register
         case report
+        /// The instances of these services whose probes have not just passed.
+        case unverified
         /// These two wait for the effect of a request that `member` has taken on the topic `gofer.drain`.
         case awaitDrain, awaitResume
         /// Collects `output` from the members that have a failing instance.
@@ -43,6 +45,8 @@ package struct ServiceRequest: Codable, Sendable {
     /// For `confirm`, these two take the place of the sender and of `names`.
     package var member: String?
     var ids: [String]?
+    /// For `confirm`: whole services, or all if it is empty. They cover instances that only the member's previous process knew.
+    var services: [String]?
 
     package init(op: Operation, names: [String] = [], ports: [String: UInt16] = [:]) {
         (self.op, self.names, self.ports) = (op, names, ports)

@@ -13,6 +13,8 @@ final class ServiceMonitor: Sendable {
         var tasks: [Task<Void, Never>]?
         /// The latest of each check that did not pass. The catalog has only the first, because later ones would cause gossip.
         var outputs: [String: String] = [:]
+        /// The checks whose latest run in this process did not fail.
+        var verified: Set<String> = []
     }
 
     private struct State {
@@ -79,6 +81,14 @@ final class ServiceMonitor: Sendable {
         }
     }
 
+    /// The instances with a probe that has not run in this process, or failed its latest run. They may be offered all the same.
+    var unverified: [ServiceInstance] {
+        let announced = self.state.withLock { $0.announced }
+        return self.own().filter { instance in
+            instance.checks.contains { $0.timeToLive == nil && announced[instance.id]?.verified.contains($0.id) == false }
+        }
+    }
+
     private func own(service: String? = nil, id: String? = nil) -> [ServiceInstance] {
         (try? self.node.instances(on: self.node.name, of: service, id: id)) ?? []
     }
@@ -136,6 +146,8 @@ final class ServiceMonitor: Sendable {
                 let reason = found == nil ? "this node has no instance with that id" : "it has no such TTL check"
                 throw GoferBrokeError(code: .notFound, operation: "report the health of \(id.quoted)", reason: reason)
             }
+            // During a drain, a pass may come from the process that is about to be replaced.
+            let health = health.isOffered && state.logged[found.id]?.health == .draining ? .starting : health
             try self.node.apply(.report(id: found.id, check: check, health: health, output: output))
             self.log(self.own(service: found.service, id: found.id), &state)
         }
@@ -310,7 +322,7 @@ final class ServiceMonitor: Sendable {
         }
         let isDrained = instance.health == .draining
         // At the end of a drain, the report begins the start-up grace again.
-        for (_, check) in probes where isDrained ? check.health != .starting : state.logged[instance.id]?.health == .draining {
+        for check in instance.checks where isDrained ? check.health != .starting : state.logged[instance.id]?.health == .draining {
             try self.node.apply(.report(id: instance.id, check: check.id, health: .starting, output: ""))
         }
         if isDrained {
@@ -341,6 +353,11 @@ final class ServiceMonitor: Sendable {
             }
             let warns = result.status != nil && result.status == check.warningStatus
             let health: ServiceInstance.Health = warns ? .warning : result.passed ? .healthy : .failing
+            self.state.withLock { state in
+                guard !Task.isCancelled else { return }
+                state.announced[instance.id]?.verified.remove(id)
+                if health.isOffered { state.announced[instance.id]?.verified.insert(id) }
+            }
             if streak.add(health) { self.record(health, output: health == .healthy ? nil : result.output, check: id, of: instance) }
             try? await self.runtime.sleep(for: max(start + settings.interval - self.runtime.now, .milliseconds(1)))
         }

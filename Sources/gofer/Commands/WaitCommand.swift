@@ -123,8 +123,26 @@ struct WaitCommand: AsyncParsableCommand {
         // The answer came from the process that is about to stop.
         if self.own, instances.contains(where: { $0.flags.contains(.restarting) }) { return "\(members.selfName) is restarting" }
         let missing = instances.filter { !$0.health.isOffered }
+        if self.own, missing.isEmpty, instances.flatMap(\.checks).contains(where: { $0.timeToLive == nil && $0.kind != "report" }) {
+            return try self.unverified(of: service)
+        }
         guard self.own ? !missing.isEmpty : missing.count == instances.count else { return nil }
         return "\(service) is \(ServiceDiagnosis.states(of: missing))".shown()
+    }
+
+    /// A restarted node offers an instance with the state of its previous process, until enough checks have failed.
+    private func unverified(of service: String) throws(CommandFailure) -> String? {
+        do {
+            let answer = try ServicesCommand.ask(ServiceRequest(op: .unverified, names: [service]), through: self.client)
+            return answer.services.first.map { "a check of \(($0.id ?? $0.service).shown()) has not run yet, or has just failed" }
+        } catch let error as CommandFailure {
+            // An embedded node runs no probes.
+            if error.failure.code == .noHandler { return nil }
+            guard error.status == .noNode || [.timedOut, .closed].contains(error.failure.code) else { throw error }
+            return error.description
+        } catch {
+            return "\(error)"
+        }
     }
 
     /// Nil if the node is synced.
