@@ -19,7 +19,7 @@ def all_tests():
     tests = []
     for kind in (item for item in [*classes, GuideTable] if isinstance(item, type) and issubclass(item, unittest.TestCase)):
         for name in unittest.defaultTestLoader.getTestCaseNames(kind):
-            for language in LANGUAGES if issubclass(kind, Scenario) else [None]:
+            for language in getattr(kind, "languages", [None]):
                 tests.append(kind(name))
                 tests[-1].language = language
     return tests
@@ -41,7 +41,8 @@ class GuideTable(unittest.TestCase):
     def test_each_name_in_a_cell_is_used_by_the_driver_or_is_a_setting_of_a_scenario(self):
         scenarios = "".join(path.read_text() for path in FOLDER.glob("scenarios/*.py"))
         for language in LANGUAGES:
-            source = "".join(path.read_text() for path in (DRIVERS / language).iterdir() if path.suffix in (".c", ".go", ".py", ".swift"))
+            paths = [path for path in (DRIVERS / language).iterdir() if "client" not in path.name.lower()]
+            source = "".join(path.read_text() for path in paths if path.suffix in (".c", ".go", ".py", ".swift"))
             for (feature, _), cell in (item for item in self.cells.items() if item[0][1] == language and item[0][0] != SWIFT_ONLY):
                 names = re.findall(r"`([^`]+)`", cell)
                 self.assertTrue(names or cell == "automatic", f"{feature} in {language} names nothing")

@@ -60,22 +60,19 @@ class Refusal(Exception):
         self.message = message
 
 
-class Member(Process):
-    """A driver and its node. `settings` are configuration keys, and `within` are words before the command."""
+class Driver(Process):
+    """A process that speaks the driver protocol."""
 
-    def __init__(self, place, language, name, settings, within=()):
+    def __init__(self, place, name, command, settings):
         self.name = name
         self._arrival = threading.Condition()
         self._words = collections.defaultdict(list)
         self._has_ended = False
         self._numbers = itertools.count(1)
-        given = {"Name": name, "ClusterName": "test", "Host": "127.0.0.1", "Port": 0, **settings}
-        command = [*within, *command_of(language), *(f"{key}={value}" for key, value in given.items())]
+        command = [*command, *(f"{key}={value}" for key, value in settings.items())]
         # Go's race detector would sleep for a second at each exit.
         super().__init__(command, {**place.environment, "GORACE": "atexit_sleep_ms=0"}, subprocess.PIPE)
         place.processes.append(self)
-        self.port = int(self.expect_event("ready")[0])
-        self.address = f"127.0.0.1:{self.port}"
 
     def _read(self):
         for data in self.popen.stdout:
@@ -97,8 +94,6 @@ class Member(Process):
             result = condition()
         assert result, f"{self.name} printed no {what}; its exit status is {self.popen.poll()}:\n{self.text[-4000:]}"
         return result
-
-    # Commands
 
     def begin(self, *words):
         """Sends a command, and returns its number for `result`."""
@@ -122,6 +117,35 @@ class Member(Process):
 
     def do(self, *words):
         return self.result(self.begin(*words))
+
+    def close(self):
+        """Ends the input, so that the driver closes its client, or its node without leaving. Returns the exit status."""
+        self.popen.stdin.close()
+        return self.end()
+
+    def events(self, *start):
+        """The events so far that begin with these words, each without them."""
+        with self._arrival:
+            return [words[len(start) :] for words in self._words["*"] if tuple(words[: len(start)]) == start]
+
+    def expect_event(self, *start):
+        return self._wait(lambda: self.events(*start), f"event {' '.join(start)!r}")[0]
+
+    def until(self, condition, what):
+        # Each try costs CPU time in two processes, and many tests run at once.
+        return wait_until(lambda: condition() or time.sleep(0.04), lambda: f"{self.name} {what}:\n{self.text[-4000:]}")
+
+
+class Member(Driver):
+    """A driver and its node. `settings` are configuration keys, and `within` are words before the command."""
+
+    def __init__(self, place, language, name, settings, within=()):
+        given = {"Name": name, "ClusterName": "test", "Host": "127.0.0.1", "Port": 0, **settings}
+        super().__init__(place, name, [*within, *command_of(language)], given)
+        self.port = int(self.expect_event("ready")[0])
+        self.address = f"127.0.0.1:{self.port}"
+
+    # Commands
 
     def set(self, group, key, value, kind="string", ttl_ms=0):
         self.do("set", group, key, kind, to_word(value), ttl_ms)
@@ -210,20 +234,7 @@ class Member(Process):
         """Returns whether a member confirmed the leave."""
         return self.do("leave") == [["true"]]
 
-    def close(self):
-        """Ends the input, so that the driver closes its node without leaving. Returns the exit status."""
-        self.popen.stdin.close()
-        return self.end()
-
     # Events
-
-    def events(self, *start):
-        """The events so far that begin with these words, each without them."""
-        with self._arrival:
-            return [words[len(start) :] for words in self._words["*"] if tuple(words[: len(start)]) == start]
-
-    def expect_event(self, *start):
-        return self._wait(lambda: self.events(*start), f"event {' '.join(start)!r}")[0]
 
     def changes(self):
         """What the watch has reported: (owner, key, text), with None for a deletion."""
@@ -246,10 +257,6 @@ class Member(Process):
         return [level for level, *words in self.events("log") if code in " ".join(words)]
 
     # Conditions
-
-    def until(self, condition, what):
-        # Each try costs CPU time in two processes, and many tests run at once.
-        return wait_until(lambda: condition() or time.sleep(0.04), lambda: f"{self.name} {what}:\n{self.text[-4000:]}")
 
     def expect_value(self, owner, group, key, value):
         self.until(lambda: self.value(owner, group, key) == value, f"has {value!r} as {group}/{key} of {owner}")
@@ -293,6 +300,7 @@ class Scenario(ClusterCase):
     """The tests of one row of the table in docs/GUIDE.md. run.py runs each of them once for every language."""
 
     feature = ""
+    languages = LANGUAGES
     language = ""
 
     def id(self):

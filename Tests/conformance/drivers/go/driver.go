@@ -342,9 +342,18 @@ func configuration(arguments []string) goferbroke.Config {
 func main() {
 	log.SetFlags(0)
 	log.SetOutput(logLines{})
+	if len(os.Args) > 1 && os.Args[1] == "client" {
+		runClient(os.Args[2:])
+		return
+	}
 	node = must(goferbroke.Start(configuration(os.Args[1:])))
 	close(started)
 	say("* ready", node.Port())
+	answerCommands(perform)
+	_ = node.Close() // This fails after a leave and on a full disk, which are parts of scenarios.
+}
+
+func answerCommands(perform func(verb string, word []string, item func(...any)) error) {
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 4<<20)
 	for lines.Scan() {
@@ -357,5 +366,4 @@ func main() {
 			}
 		}(strings.Split(lines.Text(), " "))
 	}
-	_ = node.Close() // This fails after a leave and on a full disk, which are parts of scenarios.
 }

@@ -34,22 +34,21 @@ final class Driver: Sendable {
     private let server = Mutex<HTTPServer?>(nil)
 
     static func main() async throws {
-        let driver = try Driver(arguments: CommandLine.arguments.dropFirst())
-        try await driver.start()
-        while let line = readLine() {
-            let words = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
-            Task.detached { await driver.answer(words[0], verb: words[1], Array(words.dropFirst(2))) }
+        var settings: [String: String] = [:]
+        for argument in CommandLine.arguments.dropFirst() {
+            let key = argument.prefix { $0 != "=" }
+            settings[String(key)] = String(argument.dropFirst(key.count + 1))
         }
+        if settings["client"] != nil { return try await ClientDriver.run(settings: settings) }
+        let driver = try Driver(settings: settings)
+        try await driver.start()
+        answerCommands { try await driver.perform($0, $1) }
         await driver.server.withLock { $0 }?.stop()
         await driver.node.shutdown()
     }
 
-    private init(arguments: some Sequence<String>) throws {
-        var settings: [String: String] = [:]
-        for argument in arguments {
-            let key = argument.prefix { $0 != "=" }
-            settings[String(key)] = String(argument.dropFirst(key.count + 1))
-        }
+    private init(settings: [String: String]) throws {
+        var settings = settings
         let cluster = ClusterConfiguration(name: settings.removeValue(forKey: "ClusterName") ?? "default")
         let file = settings.map { "\($0) = \"\($1)\"\n" }.joined()
         var configuration = GossipNode.Configuration(cluster: cluster, node: try NodeConfiguration.parse(file.utf8).configuration)
@@ -97,17 +96,6 @@ final class Driver: Sendable {
             say(["* member status"] + words(of: member))
         case .lagged: say(["* lagged"])
         default: break
-        }
-    }
-
-    private func answer(_ number: String, verb: String, _ word: [String]) async {
-        do {
-            for item in try await self.perform(verb, word) {
-                say([number, "item"] + item)
-            }
-            say([number, "ok"])
-        } catch {
-            say([number, "error", (error as? GoferBrokeError)?.code.description ?? "other", hex("\(error)".utf8)])
         }
     }
 

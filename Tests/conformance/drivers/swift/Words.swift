@@ -13,6 +13,23 @@ func say(_ words: [String]) {
     _ = output.withLock { try? $0.writeAll((words.joined(separator: " ") + "\n").utf8) }
 }
 
+/// Runs each command in its own task, and returns at the end of the input.
+func answerCommands(with perform: @escaping @Sendable (_ verb: String, [String]) async throws -> [[String]]) {
+    while let line = readLine() {
+        let words = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
+        Task.detached {
+            do {
+                for item in try await perform(words[1], Array(words.dropFirst(2))) {
+                    say([words[0], "item"] + item)
+                }
+                say([words[0], "ok"])
+            } catch {
+                say([words[0], "error", (error as? GoferBrokeError)?.code.description ?? "other", hex("\(error)".utf8)])
+            }
+        }
+    }
+}
+
 struct BadCommand: Error {
     let word: String
 }

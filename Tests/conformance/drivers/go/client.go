@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+	"github.com/kristianJW54/GoferBroke/sdk/go/client"
+	"github.com/kristianJW54/GoferBroke/sdk/go/follow"
+)
+
+// application is the driver as a client of `gofer node`.
+type application struct {
+	*client.Client
+	announcement atomic.Pointer[client.Announcement]
+	followers    atomic.Pointer[followers]
+}
+
+type followers struct {
+	flag    *follow.Value[bool]
+	group   *follow.Group
+	service *follow.Service
+}
+
+func runClient(arguments []string) {
+	given := map[string]string{}
+	for _, argument := range arguments {
+		key, value, _ := strings.Cut(argument, "=")
+		given[key] = value
+	}
+	options := client.Options{
+		Reconnect: true, WaitTimeout: milliseconds(given["Timeout"]),
+		HeartbeatInterval: milliseconds(given["Heartbeat"]), SettleTime: milliseconds(given["Settle"]),
+	}
+	if given["CA"] != "" {
+		options.TLS = must(client.LoadTLS(client.TLSFiles{CA: given["CA"], Cert: given["Cert"], Key: given["Key"], CRL: given["CRL"]}))
+	}
+	a := application{Client: must(client.Dial(context.Background(), given["Node"], &options))}
+	defer a.Close()
+	say("* ready")
+	answerCommands(a.perform)
+}
+
+func (a *application) perform(verb string, word []string, item func(...any)) error {
+	ctx := context.Background()
+	switch verb {
+	case "announce":
+		announcement, err := a.Announce(ctx, catalog.Definition{Service: word[0], Port: must(strconv.Atoi(word[1]))})
+		a.announcement.Store(announcement)
+		return err
+	case "report":
+		return a.announcement.Load().Report(ctx, catalog.Health(word[0]), word[1])
+	case "withdraw":
+		return a.announcement.Load().Withdraw(ctx)
+	case "follow":
+		flag := must(client.Follow(ctx, a.Client, word[0], word[1], false))
+		a.followers.Store(&followers{flag, must(a.FollowGroup(ctx, word[0])), must(a.FollowService(ctx, word[2]))})
+	case "read":
+		value, err := client.GetShared[string](ctx, a.Client, word[0], word[1])
+		item(value)
+		return err
+	case "write":
+		_, err := a.SetShared(ctx, word[0], word[1], word[2], nil)
+		return err
+	case "call":
+		answer, err := a.Request(ctx, word[0], word[1], []byte(word[2]), nil)
+		item(string(answer))
+		return err
+	case "watch":
+		filter := client.Filter{Group: word[0]}
+		go reportStream("own", must(a.Watch(ctx, filter)), func(e client.Entry) (string, any) { return e.Key, e.Value })
+		go reportStream("shared", must(a.WatchShared(ctx, filter)), func(e client.SharedEntry) (string, any) { return e.Key, e.Value })
+	case "serve":
+		must(a.Serve(ctx, word[0], echo))
+	case "release":
+		close(released)
+	case "close":
+		return a.Close()
+	default:
+		return a.followers.Load().read(verb, word, item)
+	}
+	return nil
+}
+
+func (f *followers) read(verb string, word []string, item func(...any)) error {
+	switch verb {
+	case "followed":
+		var keys, ids []any
+		for key := range f.group.Snapshot() {
+			keys = append(keys, key)
+		}
+		for _, instance := range f.service.Instances() {
+			ids = append(ids, instance.ID)
+		}
+		item(f.flag.Value())
+		item(keys...)
+		item(ids...)
+	case "ages":
+		item(f.flag.Age().Seconds(), f.group.Age().Seconds(), f.service.Age().Seconds())
+	case "pick":
+		instance, err := f.service.Pick()
+		item(instance.HostPort())
+		return err
+	case "convert":
+		switch fallback := parsers[word[0]](word[2]).(type) {
+		case bool:
+			item(follow.Get(f.group, word[1], fallback))
+		case int:
+			item(follow.Get(f.group, word[1], fallback))
+		case float64:
+			item(follow.Get(f.group, word[1], fallback))
+		case string:
+			item(toHex(follow.Get(f.group, word[1], fallback)))
+		}
+	case "spin":
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		count := 0
+		say("* spinning")
+		for left := must(strconv.Atoi(word[0])); left > 0; left-- {
+			if f.flag.Value() {
+				count++
+			}
+		}
+		say("* spun", count)
+	default:
+		return fmt.Errorf("unknown command %s", verb)
+	}
+	return nil
+}
+
+func reportStream[T any](kind string, stream *client.Stream[T], parts func(T) (string, any)) {
+	for entry, err := stream.Next(); err == nil; entry, err = stream.Next() {
+		key, value := parts(entry)
+		if value == nil {
+			value = "deleted"
+		}
+		say("*", kind, key, value)
+	}
+}
+
+func echo(ctx context.Context, call client.Incoming) ([]byte, error) {
+	say("* handling", string(call.Payload))
+	if string(call.Payload) == "hold" {
+		<-released
+	}
+	return call.Payload, ctx.Err()
+}

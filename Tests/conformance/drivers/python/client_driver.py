@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Python driver as a client of `gofer node`. The first argument is `python` for Client, or `asyncio` for AsyncClient."""
+
+import asyncio
+import contextlib
+import logging
+import os
+import sys
+import threading
+
+from driver import PARSERS, LogLines, error_word, released, say, spawn, to_word
+
+import goferbroke
+from goferbroke.client import AsyncClient, Client
+
+
+def echo(request):
+    say("* handling", request.payload.decode())
+    if request.payload == b"hold":
+        released.wait()
+    return request.payload
+
+
+class Application:
+    client_class = Client
+
+    def __init__(self, given):
+        files = {f"{key.lower()}_file": given[key] for key in ("CA", "Cert", "Key", "CRL") if key in given}
+        self.client = self.client_class(
+            given["Node"],
+            reconnect=True,
+            timeout=int(given["Timeout"]) / 1000,
+            heartbeat_interval=int(given["Heartbeat"]) / 1000,
+            settle_time=int(given["Settle"]) / 1000,
+            tls=goferbroke.TLS(**files) if files else None,
+        )
+
+    def finish(self, result):
+        return result
+
+    def items(self, stream):
+        return stream
+
+    def handle(self, request):
+        return echo(request)
+
+    def report(self, kind, stream):
+        for change in self.items(stream):
+            say("*", kind, change.key, change.value or "deleted")
+
+    def perform(self, words):
+        client, finish = self.client, self.finish
+        match words:
+            case ["announce", service, port]:
+                self.announcement = finish(client.announce(service, int(port)))
+            case ["report", health, output]:
+                finish(self.announcement.report(health, output))
+            case ["withdraw"]:
+                finish(self.announcement.withdraw())
+            case ["follow", group, key, service]:
+                self.flag = finish(client.follow(group, key, False))
+                self.group = finish(client.follow_group(group))
+                self.service = finish(client.follow_service(service))
+            case ["read", group, key]:
+                return [[finish(client.get_shared(group, key))]]
+            case ["write", group, key, value]:
+                finish(client.set_shared(group, key, value))
+            case ["call", member, topic, payload]:
+                return [[finish(client.request(member, topic, payload)).decode()]]
+            case ["watch", group]:
+                spawn(self.report, "own", finish(client.watch(group)))
+                spawn(self.report, "shared", finish(client.watch_shared(group)))
+            case ["serve", topic]:
+                finish(client.serve(topic, self.handle))
+            case ["release"]:
+                released.set()
+            case ["close"]:
+                finish(client.close())
+            case _:
+                return self.read_memory(words)
+        return []
+
+    def read_memory(self, words):
+        match words:
+            case ["followed"]:
+                return [[to_word(self.flag.value)], self.group.snapshot(), [instance.id for instance in self.service.instances]]
+            case ["ages"]:
+                return [[self.flag.age, self.group.age, self.service.age]]
+            case ["pick"]:
+                return [[self.service.pick().host_port]]
+            case ["convert", kind, key, default]:
+                return [[to_word(self.group.get(key, PARSERS.get(kind, int)(default)))]]
+            case ["spin", count]:
+                # say() makes several system calls.
+                os.write(1, b"* spinning\n")
+                os.write(1, b"* spun %d\n" % sum(self.flag.value for _ in range(int(count))))
+                return []
+        raise ValueError(f"unknown command {words}")
+
+    def answer(self, number, *words):
+        try:
+            for item in self.perform(words):
+                say(number, "item", *item)
+            say(number, "ok")
+        except goferbroke.Error as error:
+            say(number, "error", error_word(error), to_word(error.message))
+
+
+class AsyncApplication(Application):
+    client_class = AsyncClient
+
+    def __init__(self, given):
+        super().__init__(given)
+        self.loop = asyncio.new_event_loop()
+        threading.Thread(target=self.loop.run_forever, daemon=True).start()
+
+    def finish(self, result):
+        return asyncio.run_coroutine_threadsafe(result, self.loop).result()
+
+    def items(self, stream):
+        with contextlib.suppress(StopAsyncIteration):
+            while True:
+                yield self.finish(anext(stream))
+
+    async def handle(self, request):
+        return await asyncio.to_thread(echo, request)
+
+
+def main():
+    logging.getLogger("goferbroke").addHandler(LogLines())
+    kind = AsyncApplication if sys.argv[1] == "asyncio" else Application
+    application = kind(dict(argument.split("=", 1) for argument in sys.argv[2:]))
+    say("* ready")
+    for line in sys.stdin:
+        spawn(application.answer, *line.rstrip("\n").split(" "))
+    application.perform(["close"])
+
+
+if __name__ == "__main__":
+    main()
