@@ -25,7 +25,7 @@ type redialer struct {
 	mu       sync.Mutex
 	latest   *Client       // nil until the first connection
 	failure  error         // of the last attempt
-	replaced chan struct{} // closed when latest changes
+	replaced chan struct{} // closed after each attempt
 }
 
 func (r *redialer) state() (*Client, <-chan struct{}, error) {
@@ -38,9 +38,10 @@ func (r *redialer) record(conn *Client, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failure = err; err == nil {
-		close(r.replaced)
-		r.latest, r.replaced = conn, make(chan struct{})
+		r.latest = conn
 	}
+	close(r.replaced)
+	r.replaced = make(chan struct{})
 }
 
 type backoff time.Duration
@@ -154,7 +155,7 @@ func (c *Client) limitWait(ctx context.Context) (context.Context, context.Cancel
 	return context.WithTimeout(ctx, c.options.WaitTimeout)
 }
 
-// connection waits for an open connection.
+// connection waits for an open connection, unless the last attempt was refused.
 func (c *Client) connection(ctx context.Context) (*Client, error) {
 	for c.reconnects() && c.Err() == nil {
 		conn, replaced, cause := c.redial.state()
@@ -163,7 +164,7 @@ func (c *Client) connection(ctx context.Context) (*Client, error) {
 			return conn, nil
 		case ctx.Err() == context.Canceled:
 			return nil, ctx.Err()
-		case ctx.Err() != nil && isRefusedCredential(cause):
+		case isRefusedCredential(cause):
 			return nil, cause
 		case ctx.Err() != nil:
 			if cause == nil {

@@ -74,6 +74,14 @@ func (t *task) repeat(work func(conn *Client) error) error {
 		if !c.reconnects() || c.Err() != nil {
 			return err
 		}
+		if conn == nil {
+			// A credential was refused. The redialer logs that, so only a waiting start needs to know.
+			if t.once.Do(func() {}); !isClosed(t.ready) {
+				return err
+			}
+			_ = sleep(t.life, longestPause)
+			continue
+		}
 		if conn.Err() != nil {
 			pauses, logged = 0, ""
 			continue
