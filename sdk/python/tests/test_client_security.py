@@ -35,6 +35,14 @@ class Security(ClientTest):
         for command in ("init --cluster shop", "issue a --dns a.example", "client writer"):
             self.gofer("cert", *command.split(), "--dir", "ca")
 
+    def test_a_revoked_node_and_the_list_of_another_ca_are_refused(self):
+        self.make_ca()
+        self.gofer("cert", "init", "--cluster", "shop", "--dir", "other")
+        self.assertFalse(self.accepts("ca/a.crt", "ca/a.key", self.tls(crl_file=self.home / "other/ca.crl")))
+        for revoked, is_accepted in (("writer", True), ("a", False)):
+            self.gofer("cert", "revoke", revoked, "--dir", "ca")
+            self.assertEqual(self.accepts("ca/a.crt", "ca/a.key", self.tls(crl_file=self.home / "ca/ca.crl")), is_accepted)
+
     def accepts(self, certificate, key, tls):
         """Whether the client sends its HELLO, which has the token, to a TLS server with that certificate."""
         context, received = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []

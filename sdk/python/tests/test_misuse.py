@@ -54,6 +54,7 @@ class Misuse(NodeTest):
             ("timeout must be a number of seconds", lambda: a.watch().get(second)),
             ("ttl must be a number of seconds", lambda: a.set("g", "k", 1, ttl=second)),
             ("tls must be a goferbroke.TLS", lambda: self.node("b", tls=True)),
+            ("tag 'service.web' must be a str, not int", lambda: self.node("b", tags={"service.web": 8000})),
             ("tags must be a mapping", lambda: self.node("b", tags=["k=v"])),
             ("tags must be a mapping", lambda: a.query("t", tags="k=v")),
             ("settings must be a mapping", lambda: self.node("b", settings=["Relay"])),

@@ -25,6 +25,7 @@ from ._errors import (
     UnknownMemberError,
     WrongTypeError,
 )
+from ._following import FollowedGroup, FollowedService, FollowedValue
 from ._instances import Check, Health, Instance, ServiceDefinition
 from ._monitoring import METRICS_CONTENT_TYPE, Problem, Severity, Statistics
 from ._types import (
@@ -80,6 +81,9 @@ __all__ = [
     "ClosedError",
     "Entry",
     "Error",
+    "FollowedGroup",
+    "FollowedService",
+    "FollowedValue",
     "HandlerError",
     "Health",
     "IncompleteError",

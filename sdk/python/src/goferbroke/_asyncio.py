@@ -11,6 +11,7 @@ from typing import Any
 
 from ._base import BaseNode
 from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
+from ._following import FollowedGroup, FollowedService, FollowedValue, V
 from ._process import close_file, open_duplicate
 from ._serving import Job
 from ._threads import Flusher
@@ -151,6 +152,24 @@ class AsyncNode(BaseNode):
         deadline = deadline_after(timeout)
         await self.wait_joined(timeout)
         await self._run(Call(SYNC, time_until(deadline)))
+
+    async def follow(self, group: str, key: str, default: V, *, timeout: float = 10) -> FollowedValue[V]:
+        """See Node.follow."""
+        with self._following(followed := FollowedValue(group, key, default)) as ready:
+            await ready.wait_async(timeout)
+        return followed
+
+    async def follow_group(self, group: str, *, timeout: float = 10) -> FollowedGroup:
+        """See Node.follow_group."""
+        with self._following(followed := FollowedGroup(group)) as ready:
+            await ready.wait_async(timeout)
+        return followed
+
+    async def follow_service(self, service: str, *, timeout: float = 10) -> FollowedService:
+        """See Node.follow_service."""
+        with self._following(followed := FollowedService(service, self.pick)) as ready:
+            await ready.wait_async(timeout)
+        return followed
 
     async def flush(self) -> None:
         """See Node.flush."""

@@ -7,7 +7,7 @@ import datetime
 import os
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
 from ._calls import Calls
@@ -15,6 +15,8 @@ from ._catalog import ServiceBuffer, ServiceWatch, definition_fields, health_num
 from ._closing import Closer, Steps
 from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
 from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
+from ._feeding import Feed
+from ._following import Followed, FollowedShared
 from ._instances import Health, Instance, ServiceDefinition
 from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, shared_watch_bit, watch_bit
@@ -75,6 +77,8 @@ class BaseNode:
             named |= {f"TLS.{key}": value for key, value in dataclasses.asdict(tls).items()}
         pairs = [*pairs_of("settings", settings), ("Name", name), *(pair for pair in named.items() if pair[1] is not None)]
         texts, tag_pairs = tuple((key, _setting_text(key, value)) for key, value in pairs), pairs_of("tags", tags)
+        for key, value in tag_pairs:
+            _check_tag(key, value)
         self._handle = start_handle(lambda: Handle(texts, tag_pairs), self._check_cancelled)
         self._handle.watch(0)
         self.name, self.cluster, self.port, descriptor = self._handle.describe()
@@ -82,7 +86,7 @@ class BaseNode:
         self._lock = threading.RLock()
         self._stop_error: Error | None = None
         # By event kind; each buffer has its watch bits. Only its stream keeps a buffer alive.
-        self._buffers: dict[int, dict[weakref.ref[Buffer[Any] | SharedBuffer | ServiceBuffer], int]] = {
+        self._buffers: dict[int, dict[weakref.ref[Buffer[Any] | SharedBuffer | ServiceBuffer | Feed], int]] = {
             kind: {} for kind in (Kind.DELTA, Kind.SHARED, Kind.SERVICE, Kind.MEMBER, Kind.USER)
         }
         self._joined: Outcome[None] = Outcome("the node has not joined a cluster yet")
@@ -280,6 +284,7 @@ class BaseNode:
 
     def set_tag(self, key: str, value: str) -> None:
         """Adds or replaces one of this node's tags."""
+        _check_tag(key, value)
         self._handle.set_tag(key, value)
 
     def delete_tag(self, key: str) -> bool:
@@ -351,10 +356,22 @@ class BaseNode:
 
         return self._stream(Kind.USER, Buffer(buffer, wants))
 
+    @contextlib.contextmanager
+    def _following(self, followed: Followed[Any]) -> Iterator[Outcome[None]]:
+        """The block waits for the first complete state, and its timeout is only logged."""
+        feed = Feed(self._handle, followed)
+        followed._unsubscribe, followed._check_blocking = feed.stop, self._check_blocking
+        kind, bits = (Kind.SHARED, shared_watch_bit()) if isinstance(followed, FollowedShared) else (Kind.SERVICE, 0)
+        feed.start(self._subscribe(kind, feed, bits))
+        try:
+            yield feed.ready
+        except TimeoutError:
+            followed._log_late()
+
     def _stream(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
         return Stream(buffer, self._subscribe(kind, buffer, bits), self._check_blocking)
 
-    def _subscribe(self, kind: Kind, buffer: Buffer[Any] | SharedBuffer | ServiceBuffer, bits: int) -> Callable[[], None]:
+    def _subscribe(self, kind: Kind, buffer: Buffer[Any] | SharedBuffer | ServiceBuffer | Feed, bits: int) -> Callable[[], None]:
         """Returns the function that ends the subscription."""
         reference = weakref.ref(buffer)
 
@@ -506,6 +523,14 @@ class BaseNode:
         self._calls.fail_all(error)
         self._stop(error)
         open_nodes.pop(self._closer, None)
+
+
+def _check_tag(key: object, value: object) -> None:
+    if not isinstance(key, str | bytes):
+        raise TypeError(f"a tag's key must be a str, not {type(key).__name__}")
+    if not isinstance(value, str | bytes):
+        advice = "; to offer a service, use announce()" if str(key).startswith("service.") else ""
+        raise TypeError(f"the value of tag {key!r} must be a str, not {type(value).__name__}{advice}")
 
 
 def _check_filters(*filters: str | None) -> None:

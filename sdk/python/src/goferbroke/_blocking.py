@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from ._base import BaseNode
 from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
+from ._following import FollowedGroup, FollowedService, FollowedValue, V
 from ._process import close_file, open_duplicate, open_pipe
 from ._serving import Job
 from ._threads import interruptibly
@@ -90,6 +91,24 @@ class Node(BaseNode):
         deadline = deadline_after(timeout)
         self.wait_joined(timeout)
         self._run(Call(SYNC, time_until(deadline)))
+
+    def follow(self, group: str, key: str, default: V, *, timeout: float = 10) -> FollowedValue[V]:
+        """Keeps a shared value in memory. It waits for a synced node; after `timeout` it returns with the default, and keeps trying."""
+        with self._following(followed := FollowedValue(group, key, default)) as ready:
+            ready.wait(timeout)
+        return followed
+
+    def follow_group(self, group: str, *, timeout: float = 10) -> FollowedGroup:
+        """As follow(), for all shared values of a group."""
+        with self._following(followed := FollowedGroup(group)) as ready:
+            ready.wait(timeout)
+        return followed
+
+    def follow_service(self, service: str, *, timeout: float = 10) -> FollowedService:
+        """As follow(), for the instances of a service."""
+        with self._following(followed := FollowedService(service, self.pick)) as ready:
+            ready.wait(timeout)
+        return followed
 
     def flush(self) -> None:
         """Waits until this node's values are in the data directory (fsync). Raises StorageError."""

@@ -8,7 +8,7 @@ from ._errors import EINVAL, ClosedError, error_for
 from ._instances import Check, Health, Instance, ServiceDefinition
 from ._native import Handle
 from ._types import Lagged
-from ._values import pairs_of, ticks, ttl_ms
+from ._values import pairs_of, ticks, ttl_ms, uint16
 from ._waiting import Reader, Source
 
 
@@ -25,14 +25,6 @@ def health_number(health: str) -> int:
     return list(Health).index(Health(health))
 
 
-def _uint16(what: str, number: int) -> int:
-    if not isinstance(number, int):
-        raise TypeError(f"{what} must be an int, not {type(number).__name__}")
-    if not 1 <= number <= 65535:
-        raise error_for(EINVAL, f"expected a {what} from 1 to 65535, found {number}")
-    return number
-
-
 def _check_fields(check: Check) -> tuple[Any, ...]:
     if not isinstance(check, Check):
         raise TypeError(f"a check must be a goferbroke.Check, not {type(check).__name__}")
@@ -46,8 +38,8 @@ def definition_fields(given: ServiceDefinition) -> tuple[Any, ...]:
     if isinstance(given.tags, str | dict):
         raise TypeError(f"an instance's tags must be a list of str, not a {type(given.tags).__name__}")
     return (
-        given.service, "" if given.id is None else given.id, given.address or "", _uint16("port", given.port),
-        _uint16("weight", given.weight), 0 if given.warning_weight is None else _uint16("warning_weight", given.warning_weight),
+        given.service, "" if given.id is None else given.id, given.address or "", uint16("port", given.port),
+        uint16("weight", given.weight), 0 if given.warning_weight is None else uint16("warning_weight", given.warning_weight),
         ttl_ms(given.ttl), tuple(given.tags), tuple(sorted(pairs_of("metadata", given.metadata))), tuple(map(_check_fields, given.checks)),
     )
 

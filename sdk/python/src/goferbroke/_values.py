@@ -99,6 +99,14 @@ def pairs_of(what: str, mapping: Mapping[str, T] | None) -> tuple[tuple[str, T],
     return tuple((mapping or {}).items())
 
 
+def uint16(what: str, number: int) -> int:
+    if not isinstance(number, int):
+        raise TypeError(f"{what} must be an int, not {type(number).__name__}")
+    if not 1 <= number <= 65535:
+        raise error_for(EINVAL, f"expected a {what} from 1 to 65535, found {number}")
+    return number
+
+
 def check_seconds(what: str, seconds: object) -> None:
     if not isinstance(seconds, numbers.Real):
         raise TypeError(f"{what} must be a number of seconds, not {seconds!r}")

@@ -4,8 +4,9 @@
 The data types and the other exceptions are those of the package goferbroke.
 """
 
+from ._announcing import Announcement, AsyncAnnouncement
 from ._clients import AsyncClient, Client
 from ._errors import DisconnectedError, NoNodeError, ProtocolError
 from ._stream import Stream
 
-__all__ = ["AsyncClient", "Client", "DisconnectedError", "NoNodeError", "ProtocolError", "Stream"]
+__all__ = ["Announcement", "AsyncAnnouncement", "AsyncClient", "Client", "DisconnectedError", "NoNodeError", "ProtocolError", "Stream"]

@@ -7,8 +7,11 @@ import ssl
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
+from .._following import FollowedValue, V
+from .._instances import Health, ServiceDefinition
 from .._types import TLS, Path, Request
 from .._values import Payload
+from ._announcing import Announcement
 from ._operations import Operations
 from ._waiters import ASYNCIO, BLOCKING, run_blocking
 
@@ -66,7 +69,7 @@ def _blocking(method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T
 class Client:
     """A client of a running node. Any number of threads may share it, and a forked child gets connections of its own.
 
-    After the node has restarted, the next call connects again. A request is never sent twice. Timeouts are in seconds.
+    After the node has restarted, the next call connects again. A write or call never runs twice. Timeouts are in seconds.
     """
 
     def __init__(
@@ -79,10 +82,12 @@ class Client:
         timeout: float = 10,
         max_connections: int = 16,
         heartbeat_interval: float = 5,
+        reconnect: bool = False,
+        settle_time: float = 1,
     ) -> None:
         self._operations = _BlockingOperations(
             node, token=token, token_file=token_file, tls=tls, timeout=timeout, max_connections=max_connections,
-            heartbeat_interval=heartbeat_interval,
+            heartbeat_interval=heartbeat_interval, reconnect=reconnect, settle_time=settle_time,
         )
 
     __init__.__doc__ = Operations.__init__.__doc__
@@ -108,6 +113,16 @@ class Client:
 
         run_blocking(self._operations._serve(topic, run, concurrency))
 
+    def announce(
+        self, service: str | ServiceDefinition, port: int | None = None, *, health: Health | str | None = None, output: str = ""
+    ) -> Announcement:
+        """See AsyncClient.announce."""
+        return Announcement(run_blocking(self._operations.announce(service, port, health=health, output=output)))
+
+    def follow(self, group: str, key: str, default: V, *, timeout: float | None = None) -> FollowedValue[V]:
+        """See AsyncClient.follow."""
+        return run_blocking(self._operations.follow(group, key, default, timeout=timeout))
+
     close = _blocking(Operations.close)
     set = _blocking(Operations.set)
     delete = _blocking(Operations.delete)
@@ -123,6 +138,11 @@ class Client:
     shared_entries = _blocking(Operations.shared_entries)
     scan_shared = _blocking(Operations.scan_shared)
     watch_shared = _blocking(Operations.watch_shared)
+    follow_group = _blocking(Operations.follow_group)
+    follow_service = _blocking(Operations.follow_service)
+    instances = _blocking(Operations.instances)
+    pick = _blocking(Operations.pick)
+    watch_service = _blocking(Operations.watch_service)
     members = _blocking(Operations.members)
     member_events = _blocking(Operations.member_events)
     events = _blocking(Operations.events)

@@ -10,9 +10,11 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, TypeAlias, TypeVar
 
 from .._errors import ClosedError, Error, IncompleteError
+from .._following import Candidate, checked_name
+from .._instances import Check, Health, Instance, ServiceDefinition
 from .._monitoring import Problem, Severity
 from .._types import Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, SharedChange, SharedEntry, Status, UserEvent
-from .._values import Payload, Value, ValueType, decode, encode, pairs_of, payload_bytes
+from .._values import Payload, Value, ValueType, decode, encode, pairs_of, payload_bytes, ttl_ms, uint16
 from ._errors import disconnected, failure, malformed, node_error
 from ._wire import PAYLOAD_MAX
 
@@ -232,3 +234,58 @@ def complete_receipt(answer: Json) -> Report:
             error.report = report
         raise error
     return report
+
+
+# Services and followed values
+
+
+def definition(service: str | ServiceDefinition, port: int | None) -> Json:
+    if isinstance(service, str) and port is not None:
+        given = ServiceDefinition(service, port)
+    elif isinstance(service, ServiceDefinition) and port is None:
+        given = service
+    else:
+        raise TypeError('give a service and its port, as in announce("web", 8000), or only a ServiceDefinition')
+    if given.checks or given.warning_weight is not None:
+        raise failure("GB_EINVAL", "a client's instance takes neither checks nor warning_weight; use report() and ttl")
+    if isinstance(given.tags, str | dict):
+        raise TypeError(f"an instance's tags must be a list of str, not a {type(given.tags).__name__}")
+    fields: Json = {"service": checked_name("service", given.service), "port": uint16("port", given.port), "id": given.id}
+    fields |= {"address": given.address, "tags": list(given.tags), "metadata": dict(pairs_of("metadata", given.metadata))}
+    fields |= {"weight": uint16("weight", given.weight), "ttl_ms": ttl_ms(given.ttl)}
+    if len(request("announce", fields)) > PAYLOAD_MAX // 2:  # It must fail here, and not on the thread that sends it.
+        raise failure("GB_ETOOBIG", "an instance may have 16 KiB of text")
+    return {name: value for name, value in fields.items() if value}
+
+
+def health_state(health: str, output: str) -> Json:
+    if health not in ("healthy", "warning", "starting", "failing"):
+        raise failure("GB_EINVAL", f"health must be healthy, warning, starting or failing, not {health!r}")
+    return {"health": health, "output": text("output", output)[:1024].encode(errors="replace").decode() or None}
+
+
+def service_filter(service: str | None) -> Json:
+    return {} if service is None else {"name": checked_name("service", service)}
+
+
+def _check(fields: Json) -> Check:
+    return Check(
+        fields["id"], Health(fields["health"]), fields.get("output", ""), fields.get("name", ""), fields.get("kind", ""),
+        fields.get("ttl_ms", 0) / 1000 or None, fields.get("grace_ms", 0) / 1000,
+    )
+
+
+def keyed_instance(item: Json) -> tuple[object, Candidate | None]:
+    key = item["service"], item["node"], item.get("id", item["service"])
+    if item["event"] == "deleted":
+        return key, None
+    weight = item.get("weight", 1)
+    instance = Instance(
+        *key, item.get("address", ""), item["port"], Health(item["health"]), item.get("output", ""), item.get("zone", ""), weight, weight,
+        tuple(item.get("tags", ())), item.get("metadata", {}), tuple(map(_check, item.get("checks", ()))),
+    )
+    return key, Candidate(instance, item.get("same_zone", False))
+
+
+def keyed_value(item: Json) -> tuple[str, Value | None]:
+    return _name_of(item["key"]), _value_of(item)[0] if item["event"] == "set" else None

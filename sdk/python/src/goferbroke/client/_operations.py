@@ -5,23 +5,31 @@ import contextlib
 import math
 import os
 import ssl
+import threading
 import time
-from collections.abc import Callable, Iterable, Mapping
+import weakref
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
-from .._errors import Error, NotFoundError, NotSyncedError
+from .._errors import ClosedError, Error, NotFoundError, NotSyncedError
+from .._following import Candidate, Followed, FollowedGroup, FollowedService, FollowedValue, V, checked_name, pick_among, sorted_instances
+from .._instances import Health, Instance, ServiceDefinition
 from .._monitoring import Problem
 from .._types import TLS, Change, Entry, Lagged, Member, MemberEvent, Path, Report, SharedChange, SharedEntry, Status, UserEvent
 from .._values import Payload, Value, ValueType, pairs_of, ticks, ttl_ms
 from . import _messages, _wire
+from ._announcing import AsyncAnnouncement, withdraw_all
 from ._connection import Connection
 from ._dialing import Dialer
-from ._errors import DisconnectedError, failure, malformed
+from ._errors import DisconnectedError, NoNodeError, failure, malformed, no_node
 from ._messages import Json, Wait, text, whole
 from ._pool import Pool, closed_error
+from ._resuming import Gap, ResumingStream, ServiceCopy, ValueGap
+from ._retrying import Backoff, may_repeat
 from ._serving import Handler, Server
+from ._session import Hold, Session
 from ._stream import Stream
-from ._waiters import Waiter
+from ._waiters import BLOCKING, Waiter, sleep_until
 
 T = TypeVar("T")
 # The node ends a call at its timeout and says which members are missing. The client waits this much longer for that.
@@ -32,12 +40,30 @@ def _deadline(timeout: float) -> float:
     return time.monotonic() + ticks("timeout", timeout, 1000, 86_400) / 1000
 
 
+def _is_absent(error: Error) -> bool:
+    return isinstance(error, NoNodeError | DisconnectedError | ClosedError)
+
+
 class _Process:
     """What a forked child must not share with its parent, including every lock."""
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.servers: dict[str, Server] = {}
+        self.session: Session | None = None
+        self.lock = threading.RLock()
+
+
+_followers: "weakref.WeakSet[Operations]" = weakref.WeakSet()
+
+
+def _follow_in_child() -> None:
+    """A read from memory cannot notice a fork, so the child starts to follow at once."""
+    for client in list(_followers):
+        client._process()
+
+
+os.register_at_fork(after_in_child=_follow_in_child)
 
 
 class Operations:
@@ -53,6 +79,8 @@ class Operations:
         timeout: float = 10,
         max_connections: int = 16,
         heartbeat_interval: float = 5,
+        reconnect: bool = False,
+        settle_time: float = 1,
     ) -> None:
         """Makes a client, which connects when it is first used.
 
@@ -61,12 +89,18 @@ class Operations:
         none of their own. At most `max_connections` reads and writes run at once, and as many calls; further ones wait.
         Calls and streams send a heartbeat every `heartbeat_interval` seconds (0.01 to 3,600), and raise DisconnectedError if the
         node sends nothing for four of them.
+
+        With `reconnect`, methods wait for an absent node within their timeout, and watches resume. After an instance is removed,
+        withdraw() and close() wait `settle_time` seconds.
         """
         _deadline(timeout)
         if not isinstance(max_connections, int) or max_connections < 1:
             raise failure("GB_EINVAL", f"max_connections must be a whole number from 1 up, not {max_connections!r}")
         if not 0.01 <= heartbeat_interval <= 3600:
             raise failure("GB_EINVAL", f"heartbeat_interval must be from 0.01 to 3600 seconds, not {heartbeat_interval!r}")
+        if not 0 <= settle_time <= 3600:
+            raise failure("GB_EINVAL", f"settle_time must be from 0 to 3600 seconds, not {settle_time!r}")
+        self._reconnect, self._settle_time = reconnect, settle_time
         self._dialer = Dialer(node, token, token_file, tls, heartbeat_interval)
         self._timeout, self._max_connections = timeout, max_connections
         self._processes: dict[int, _Process] = {}
@@ -78,25 +112,68 @@ class Operations:
         if own not in self._processes:
             self._processes.setdefault(own, _Process(Pool(self._dialer, self._waiter, self._max_connections)))
             for other in self._processes.copy().keys() - {own}:
-                self._processes.pop(other, None)
+                if (parent := self._processes.pop(other, None)) is not None and parent.session is not None:
+                    for followed in parent.session.release():
+                        self._session().follow(followed)
             if self._is_closed:
                 self._processes[own].pool.close()
         return self._processes[own]
 
+    def _session(self) -> Session:
+        process = self._process()
+        with process.lock:
+            if self._is_closed:
+                raise closed_error()
+            if process.session is None:
+                process.session = Session(Pool(self._dialer, BLOCKING, 1), self._timeout, self._reconnect)
+                _followers.add(self)
+            return process.session
+
+    def _wake_session(self) -> None:
+        if (session := self._process().session) is not None:
+            session.wake()
+
+    async def _retry(self, attempt: Callable[[], Awaitable[T]], deadline: float, is_safe: Callable[[Error], bool] = _is_absent) -> T:
+        backoff = Backoff()
+        while True:
+            try:
+                return await attempt()
+            except Error as error:
+                if not self._reconnect or self._is_closed or not is_safe(error):
+                    raise
+                await sleep_until(self._waiter, min(backoff.next_attempt(error), deadline))
+                if time.monotonic() >= deadline:
+                    raise
+
     async def _exchange(
         self, verb: str, fields: Json, convert: Callable[[Json], T], *, timeout: float | None = None, is_call: bool = False,
-        on_item: Callable[[Json], T | None] | None = None,
+        on_item: Callable[[Json], T | None] | None = None, reset: Callable[[], object] = lambda: None, partial: bool = False,
+    ) -> T:
+        """With `reconnect`, it repeats a request where that is safe. `reset` drops what `on_item` has collected."""
+        deadline = _deadline(self._timeout if timeout is None else timeout)
+
+        def attempt() -> Awaitable[T]:
+            reset()
+            return self._exchange_once(verb, fields, convert, deadline, is_call, on_item)
+
+        def is_safe(error: Error) -> bool:
+            return may_repeat(verb, fields, error) and not (partial and isinstance(error, NotSyncedError))
+
+        return await self._retry(attempt, deadline, is_safe)
+
+    async def _exchange_once(
+        self, verb: str, fields: Json, convert: Callable[[Json], T], deadline: float, is_call: bool,
+        on_item: Callable[[Json], T | None] | None,
     ) -> T:
         """Sends one request, and never sends it again. A call gets the rest of the timeout as its `timeout_ms`.
 
         If `on_item` returns a result for an element of a stream, the rest of the stream is cancelled.
         """
         waiter, pool = self._waiter, self._process().pool
-        deadline = _deadline(self._timeout if timeout is None else timeout)
         with (pool.call_turns if is_call or "timeout_ms" in fields else pool.plain_turns).ticket() as ticket:
             if ticket is not None:
                 await waiter.result(ticket, deadline)
-            connection, is_reusable = await pool.take(deadline), False
+            connection, is_reusable, request_id = await pool.take(deadline), False, 0
             connection.is_patient = True
             try:
                 if is_call:
@@ -114,9 +191,11 @@ class Operations:
                 if on_item is not None:
                     _messages.check_complete(frame.payload, verb)
                 return _messages.parse(frame.payload, convert, verb)
-            except DisconnectedError:
+            except DisconnectedError as error:
                 if pool.is_closed:
                     raise closed_error() from None
+                if self._reconnect and not request_id:  # The node cannot have got the whole request.
+                    raise no_node(error.message) from error
                 raise
             finally:
                 if is_reusable:
@@ -127,17 +206,41 @@ class Operations:
     async def _open(self, verb: str, fields: Json, *, skips_first: bool = False) -> tuple[Pool, Connection]:
         """Starts a stream. The first element of some streams only says that they have started."""
         pool, deadline = self._process().pool, _deadline(self._timeout)
+        return pool, await self._retry(
+            lambda: self._open_once(self._waiter, deadline, verb, fields, skips_first), deadline,
+            lambda error: verb != "leave" and _is_absent(error),
+        )
+
+    async def _open_once(self, waiter: Waiter, deadline: float, verb: str, fields: Json, skips_first: bool) -> Connection:
         with contextlib.ExitStack() as cleanup:
-            connection = await pool.dial(deadline)
+            connection = await self._process().pool.dial(deadline, waiter)
             cleanup.callback(connection.close)
-            await connection.send(self._waiter, _wire.REQUEST, _messages.request(verb, fields), deadline)
+            await connection.send(waiter, _wire.REQUEST, _messages.request(verb, fields), deadline)
             if skips_first:
-                _messages.parse((await connection.receive(self._waiter, deadline)).payload, whole)
+                _messages.parse((await connection.receive(waiter, deadline)).payload, whole)
             cleanup.pop_all()
-        return pool, connection
+        self._node_name = connection.node
+        return connection
+
+    async def _watch(
+        self, verb: str, fields: Json, convert: Callable[[Json], T | None], gap: Gap, *, skips_first: bool = False
+    ) -> Stream[T]:
+        """Starts a stream without an end, which resumes with `reconnect`."""
+        if not self._reconnect:
+            return Stream(*await self._open(verb, fields, skips_first=skips_first), convert, verb)
+        if isinstance(gap, ValueGap):
+            fields = fields | {"mark_synced": True}
+
+        def reopen(waiter: Waiter, deadline: float) -> Awaitable[Connection]:
+            return self._open_once(waiter, deadline, verb, fields, skips_first)
+
+        connection = None
+        with contextlib.suppress(NoNodeError):
+            _, connection = await self._open(verb, fields, skips_first=skips_first)
+        return ResumingStream(self._process().pool, connection, reopen, convert, gap)
 
     async def close(self, *, timeout: float = 5) -> None:
-        """Lets running handlers answer for at most `timeout` seconds, and then ends this process's calls and streams.
+        """Withdraws this process's instances, lets its handlers answer for at most `timeout` seconds, and ends its calls and streams.
 
         Waiting calls raise ClosedError. The node keeps running, and closing again does nothing.
         """
@@ -146,11 +249,15 @@ class Operations:
         try:
             for server in servers:
                 server.begin_stop(deadline)
+            if process.session is not None and not self._is_closed:
+                await withdraw_all(self._waiter, process.session, process.session.holds.copy(), deadline, self._settle_time)
             for server in servers:
                 await server.wait_stopped()
         finally:
             self._is_closed = True
             process.pool.close()
+            if process.session is not None:
+                process.session.close()
 
     # Values
 
@@ -202,7 +309,7 @@ class Operations:
             if item["event"] == "value":
                 found.append(_messages.entry(item))
 
-        await self._exchange("list", _messages.filters(group, None) | {"node": member}, lambda _: None, on_item=add)
+        await self._exchange("list", _messages.filters(group, None) | {"node": member}, lambda _: None, on_item=add, reset=found.clear)
         return sorted(found, key=lambda entry: (entry.member, entry.group, entry.key))
 
     async def scan(self, group: str | None = None, key: str | None = None, *, member: str | None = None) -> Stream[Entry]:
@@ -226,7 +333,7 @@ class Operations:
             change = _messages.change(item)
             return change if change is not None and key in (None, change.key) and member in (None, change.member) else None
 
-        return Stream(*await self._open("watch", _messages.filters(group, key)), convert)
+        return await self._watch("watch", _messages.filters(group, key), convert, ValueGap())
 
     # Shared values. A node of a release without them raises InvalidArgumentError, which says so.
 
@@ -267,7 +374,8 @@ class Operations:
                 found.append(_messages.shared_entry(item))
 
         try:
-            await self._exchange("shared_list", _messages.filters(group, None), lambda _: None, on_item=add)
+            fields = _messages.filters(group, None)
+            await self._exchange("shared_list", fields, lambda _: None, on_item=add, reset=found.clear, partial=partial)
         except NotSyncedError:
             if not partial:
                 raise
@@ -291,7 +399,70 @@ class Operations:
             change = _messages.shared_change(item)
             return change if change is not None and key in (None, change.key) else None
 
-        return Stream(*await self._open("shared_watch", _messages.filters(group, key)), convert, "shared_watch")
+        return await self._watch("shared_watch", _messages.filters(group, key), convert, ValueGap())
+
+    # Following
+
+    async def follow(self, group: str, key: str, default: V, *, timeout: float | None = None) -> FollowedValue[V]:
+        """Keeps a shared value in memory. It waits for a synced node; after `timeout` it returns with the default, and keeps trying."""
+        await self._follow(followed := FollowedValue(group, key, default), timeout)
+        return followed
+
+    async def follow_group(self, group: str, *, timeout: float | None = None) -> FollowedGroup:
+        """As follow(), for all shared values of a group."""
+        await self._follow(followed := FollowedGroup(group), timeout)
+        return followed
+
+    async def follow_service(self, service: str, *, timeout: float | None = None) -> FollowedService:
+        """As follow(), for the instances of a service."""
+        await self._follow(followed := FollowedService(service), timeout)
+        return followed
+
+    async def _follow(self, followed: Followed[Any], timeout: float | None) -> None:
+        deadline = _deadline(self._timeout if timeout is None else timeout)
+        followed._unsubscribe = self._wake_session
+        try:
+            await self._waiter.result(self._session().follow(followed), deadline)
+        except TimeoutError:
+            followed._log_late()
+        except BaseException:
+            followed.close()
+            raise
+
+    # Services
+
+    async def announce(
+        self, service: str | ServiceDefinition, port: int | None = None, *, health: Health | str | None = None, output: str = ""
+    ) -> AsyncAnnouncement:
+        """Offers an instance while this process runs, also after the node has restarted. `health` is its first state.
+
+        The default id is SERVICE-PORT, and processes with the same id share the instance. With `reconnect` and no node, it returns
+        after the client's timeout and keeps trying.
+        """
+        state = {} if health is None else _messages.health_state(health, output)
+        announcement = AsyncAnnouncement(self, Hold(_messages.definition(service, port), state))
+        await announcement._start()
+        return announcement
+
+    async def _candidates(self, service: str | None, *, synced: bool) -> Iterable[Candidate]:
+        copy, verb = ServiceCopy(), "services_watch" if synced else "services"
+        await self._exchange(verb, _messages.service_filter(service), lambda _: [], on_item=copy.add, reset=copy.on_resume)
+        return copy.candidates.values()
+
+    async def instances(self, service: str | None = None) -> list[Instance]:
+        """Lists instances in any state, by service, member and id. Without `reconnect`, some may be missing until the node is synced."""
+        return sorted_instances(await self._candidates(service, synced=self._reconnect))
+
+    async def pick(self, service: str) -> Instance:
+        """As Node.pick, but it waits for the node to be synced before it raises NotFoundError. follow_service() is faster."""
+        with contextlib.suppress(NotFoundError):
+            return pick_among(service, await self._candidates(checked_name("service", service), synced=False))
+        return pick_among(service, await self._candidates(service, synced=True))
+
+    async def watch_service(self, service: str | None = None) -> Stream[list[Instance]]:
+        """Streams the result of instances() once the node is synced, and again after each change."""
+        copy = ServiceCopy()
+        return await self._watch("services_watch", _messages.service_filter(service), copy.add, copy)
 
     # Members
 
@@ -301,13 +472,11 @@ class Operations:
 
     async def member_events(self) -> Stream[MemberEvent | Lagged]:
         """Streams later changes of members. To miss nothing, call this first and then members()."""
-        pool, connection = await self._open("events", {}, skips_first=True)
-        own_name = connection.node
-        return Stream(pool, connection, lambda item: _messages.member_event(item, own_name))
+        return await self._watch("events", {}, lambda item: _messages.member_event(item, self._node_name), Gap(), skips_first=True)
 
     async def events(self) -> Stream[dict[str, Any]]:
         """Streams a snapshot of the members and then every event of the node, as the objects of docs/CLIENT.md."""
-        return await self.call_stream("events")
+        return await self._watch("events", {}, whole, Gap())
 
     async def wait_members(self, count: int, timeout: float = 30) -> None:
         """Waits until the node has joined and at least `count` members, including the node, are alive. Raises TimedOutError."""
@@ -391,8 +560,7 @@ class Operations:
 
     async def user_events(self, topic: str | None = None) -> Stream[UserEvent | Lagged]:
         """Streams the user events that the node receives from now on; None matches every topic."""
-        pool, connection = await self._open("user_events", {"name": topic}, skips_first=True)
-        return Stream(pool, connection, _messages.user_event)
+        return await self._watch("user_events", {"name": topic}, _messages.user_event, Gap(), skips_first=True)
 
     async def _serve(self, topic: str, handler: Handler, concurrency: int) -> None:
         if not concurrency >= 1:
@@ -401,7 +569,12 @@ class Operations:
         if (earlier := process.servers.get(topic)) is not None and not earlier.has_ended:
             raise failure("GB_EBUSY", f"topic {topic!r} has a handler already; call stop_serving first")
         server = Server(process.pool, self._waiter, topic, handler, concurrency, self._timeout)
-        await server.start()
+        try:
+            await self._retry(server.start, _deadline(self._timeout))
+        except NoNodeError as absence:
+            if not self._reconnect:
+                raise
+            await server.start(absence)
         process.servers[topic] = server
 
     async def stop_serving(self, topic: str, *, timeout: float = 5) -> None:

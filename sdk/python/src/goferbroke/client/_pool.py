@@ -34,16 +34,17 @@ class Pool:
         self._idle: deque[Connection] = deque(maxlen=(size + 1) // 2)
         self._all: set[weakref.ref[Connection]] = set()
 
-    async def dial(self, deadline: float) -> Connection:
+    async def dial(self, deadline: float, waiter: Waiter | None = None) -> Connection:
+        waiter = waiter or self._waiter
         if self.is_closed:
             raise closed_error()
         with self._dial_turns.ticket() as ticket:
             try:
                 if ticket is not None:
-                    await self._waiter.result(ticket, deadline)
+                    await waiter.result(ticket, deadline)
             except TimeoutError:
                 raise no_node("the node did not answer earlier handshakes in time") from None
-            connection = await self._dialer.dial(self._waiter, deadline)
+            connection = await self._dialer.dial(waiter, deadline)
         self._all.add(weakref.ref(connection, self._all.discard))
         if self.is_closed:
             connection.close()

@@ -16,8 +16,9 @@ from .._values import Payload, payload_bytes
 from .._waiting import Outcome
 from . import _messages, _wire
 from ._connection import UNANSWERED_MAX, Connection
-from ._errors import disconnected, log, malformed
+from ._errors import NoNodeError, disconnected, log, malformed
 from ._pool import Pool
+from ._retrying import Backoff
 from ._waiters import Waiter
 
 Handler = Callable[[Request], Awaitable[Payload | None]]
@@ -27,7 +28,6 @@ _CALLS_MAX = 1024  # A node sends at most 256 unanswered calls.
 _ANSWER_MAX = 4 << 20
 # Below the node's limits on waiting requests, which are 64 and 16 MiB.
 _IN_FLIGHT_MAX, _IN_FLIGHT_BYTES = 32, 8 << 20
-_RETRY_SECONDS_MAX = 2
 
 _current: contextvars.ContextVar["Server | None"] = contextvars.ContextVar("goferbroke server", default=None)
 
@@ -64,10 +64,13 @@ class Server:
         self._answered: dict[int, _Job] = {}
         self._in_flight: dict[int, _Job] = {}  # by the id of the answer
 
-    async def start(self) -> None:
+    async def start(self, absence: NoNodeError | None = None) -> None:
+        """With `absence`, it registers in the background once a node runs."""
+        self._absence = absence
         with contextlib.ExitStack() as cleanup:
-            self._connection = await self._register()
-            cleanup.callback(self._connection.close)
+            if absence is None:
+                self._connection = await self._register()
+                cleanup.callback(self._connection.close)
             self._wakeups, self._waker = (cleanup.enter_context(end) for end in socket.socketpair())
             self._wakeups.setblocking(False)
             self._waker.setblocking(False)
@@ -99,6 +102,8 @@ class Server:
         return connection
 
     async def _run(self) -> None:
+        if self._absence is not None and not await self._register_again(self._absence):
+            return
         while True:
             try:
                 await self._serve()
@@ -110,14 +115,13 @@ class Server:
 
     async def _register_again(self, cause: Error) -> bool:
         """The node has failed the calls of the old connection, so none of them can arrive again."""
-        delay, logged = 0.05, ""
+        backoff, logged = Backoff(), ""
         while self._stop_at == math.inf and not self._pool.is_closed:
             if cause.name != logged:
                 logged = cause.name
                 log.warning("cannot serve a topic; retrying topic=%r cause=%r", self._topic, str(cause))
             self._take_wakeups()
-            await self._waiter.ready([self._wakeups], time.monotonic() + delay)
-            delay = min(2 * delay, _RETRY_SECONDS_MAX)
+            await self._waiter.ready([self._wakeups], backoff.next_attempt(cause))
             try:
                 self._connection = await self._register()
                 log.info("serving a topic again topic=%r", self._topic)
@@ -127,7 +131,8 @@ class Server:
         return False
 
     def _drop_connection(self) -> None:
-        self._connection.close()
+        if hasattr(self, "_connection"):
+            self._connection.close()
         for job in self._jobs.values():
             job.cancel()
         for table in (self._jobs, self._waiting, self._answered, self._in_flight):

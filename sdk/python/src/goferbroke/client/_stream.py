@@ -33,11 +33,12 @@ class Stream(Generic[T]):
     """Read it with `for` or get(), or with `async for` or get_async(). It ends when it is closed or no longer referenced.
 
     The client reads only when you do, so it buffers at most one item and 256 KiB. Iteration ends when the stream is complete or
-    closed. If the node goes away or freezes, it raises DisconnectedError; open a new stream then.
+    closed. If the node goes away or freezes, it raises DisconnectedError, unless it resumes with `reconnect`.
     """
 
     def __init__(self, pool: Pool, connection: Connection, convert: Callable[[_messages.Json], T | None], verb: str = "") -> None:
         self._pool, self._connection, self._convert, self._verb = pool, connection, convert, verb
+        self._process = connection.process
         self._readers = Turns(1, "nothing arrived in time")
         self._end: Error | None = None
         self._ended = threading.Event()
@@ -68,19 +69,22 @@ class Stream(Generic[T]):
 
     def _finish(self, error: Error) -> None:
         self._end = self._end or copy.copy(error)
-        if self._connection.process == os.getpid():
+        if self._process == os.getpid():
             self._ended.set()
             self._connection.interrupt()
             with self._readers.ticket() as other_reader:
                 if other_reader is None:
                     self._connection.close()
 
+    def _check_process(self) -> None:
+        if self._process != os.getpid():
+            raise failure("GB_ECLOSED", "the stream belongs to the parent process; open streams after fork")
+
     async def _get(self, waiter: Waiter, timeout: float | None) -> T:
         if timeout is not None:
             check_seconds("timeout", timeout)
         deadline = math.inf if timeout is None else time.monotonic() + timeout
-        if self._connection.process != os.getpid():
-            raise failure("GB_ECLOSED", "the stream belongs to the parent process; open streams after fork")
+        self._check_process()
         with self._readers.ticket() as ticket:
             if ticket is not None:
                 await waiter.result(ticket, deadline)
@@ -123,7 +127,7 @@ class Stream(Generic[T]):
         try:
             return self.get()
         except ClosedError:
-            if self._connection.process == os.getpid():
+            if self._process == os.getpid():
                 raise StopIteration from None
             raise
 
@@ -134,6 +138,6 @@ class Stream(Generic[T]):
         try:
             return await self.get_async()
         except ClosedError:
-            if self._connection.process == os.getpid():
+            if self._process == os.getpid():
                 raise StopAsyncIteration from None
             raise

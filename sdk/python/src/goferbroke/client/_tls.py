@@ -13,6 +13,7 @@ from .._errors import Error
 from .._types import TLS, Path
 from ._credentials import CERTIFICATE, PRIVATE_KEY, CredentialFile
 from ._errors import failure, log
+from ._revocation import Revocations
 from ._wire import TOKEN_MAX
 
 _ALPN = ["goferbroke/1"]
@@ -32,8 +33,10 @@ class Credentials:
         if len(self._token) > TOKEN_MAX:
             raise failure("GB_EINVAL", f"the token has {len(self._token)} bytes, and the limit is {TOKEN_MAX}")
         paths = [tls.cluster_key_file, tls.ca_file, tls.cert_file, tls.key_file, tls.key_password_file] if isinstance(tls, TLS) else []
+        paths += [tls.crl_file] if isinstance(tls, TLS) else []
         self._paths = [path for path in (token_file, *paths) if path is not None]
         self._stamps = [_stamp(path) for path in self._paths]
+        self._revocations: Revocations | None = None
         self._loaded = self._load()
 
     def _load(self) -> tuple[bytes, ssl.SSLContext | None]:
@@ -41,6 +44,8 @@ class Credentials:
         context = _context(self._tls) if isinstance(self._tls, TLS) else self._tls
         if context is not None:
             context.set_alpn_protocols(_ALPN)
+        if isinstance(self._tls, TLS) and self._tls.crl_file is not None and self._tls.ca_file is not None:
+            self._revocations = Revocations(self._tls.crl_file, self._tls.ca_file)
         return token, context
 
     def current(self) -> tuple[bytes, ssl.SSLContext | None]:
@@ -60,6 +65,8 @@ class Credentials:
         certificate: dict[str, Any] = connection.getpeercert() or {}
         if not certificate:
             raise failure("GB_ETLS", "the node sent no certificate")
+        if self._revocations is not None:
+            self._revocations.check(connection)
         units = {value.lower() for part in certificate["subject"] for key, value in part if key == "organizationalUnitName"}
         if units & {"read-only", "read-write"}:
             raise failure("GB_ETLS", "the peer has the certificate of a client, not of a node")
@@ -87,13 +94,13 @@ def _matches(kind: str, name: str, identity: str) -> bool:
 
 
 def _context(tls: TLS) -> ssl.SSLContext:
-    if tls.crl_file is not None or tls.mode != "require":
-        raise failure("GB_EINVAL", "a client takes neither crl_file nor mode; leave them out of TLS(...)")
+    if tls.mode != "require":
+        raise failure("GB_EINVAL", "a client takes no mode; leave it out of TLS(...)")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False  # Certificates of `gofer cert` have no host name.
     if tls.cluster_key_file is not None:
-        if any((tls.ca_file, tls.cert_file, tls.key_file, tls.identity)):
+        if any((tls.ca_file, tls.cert_file, tls.key_file, tls.crl_file, tls.identity)):
             raise failure("GB_EINVAL", "give either cluster_key_file, or ca_file with the other fields")
         _use_shared_key(context, tls.cluster_key_file)
         return context

@@ -97,6 +97,11 @@ BLOCKING: Waiter = _Blocking()
 ASYNCIO: Waiter = _Asyncio()
 
 
+async def sleep_until(waiter: Waiter, deadline: float) -> None:
+    while time.monotonic() < deadline:
+        await waiter.ready([], deadline)
+
+
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)

@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Keeps a followed copy current from the events of an embedded node."""
+
+import contextlib
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from ._catalog import instance_of
+from ._errors import ClosedError
+from ._following import Candidate, Followed, FollowedShared
+from ._native import Handle
+from ._shared import Place, RawShared, list_shared, name_bytes
+from ._types import Lagged
+from ._waiting import Outcome
+
+_SYNC_CHECK_SECONDS = 0.05
+
+
+class Feed:
+    def __init__(self, handle: Handle, followed: Followed[Any]) -> None:
+        self.ready: Outcome[None] = Outcome("the node is not synced yet")
+        self._handle, self._followed = handle, weakref.ref(followed)
+        self._lock = threading.RLock()
+        self._is_synced = False
+
+    def start(self, unsubscribe: Callable[[], None]) -> None:
+        self._unsubscribe = unsubscribe
+        self.put(Lagged(0))
+        if not self._is_synced:
+            threading.Thread(target=self._wait_synced, name="goferbroke follower", daemon=True).start()
+
+    def stop(self) -> None:
+        self._unsubscribe()
+        self.ready.succeed(None)
+
+    def _wait_synced(self) -> None:
+        with contextlib.suppress(ClosedError):
+            while not self.ready.ends_within(_SYNC_CHECK_SECONDS) and self._followed() is not None:
+                self.put(Lagged(0))
+
+    def fail(self, error: Exception) -> None:
+        self.ready.fail(error)
+        if (followed := self._followed()) is not None:
+            followed._end()
+
+    def put(self, item: Place | str | Lagged, size: int = 0) -> None:
+        if (followed := self._followed()) is None:
+            return
+        with self._lock:
+            if not self._is_synced and isinstance(item, Lagged):
+                _, self._is_synced = list_shared(self._handle, b"system", False)  # The listing of any group says it.
+            if not self._is_synced:
+                return
+            if isinstance(followed, FollowedShared):
+                self._read_shared(followed, item)
+            elif isinstance(item, Lagged) or item == followed._name:
+                found = self._handle.instances(followed._name, False)
+                followed._replace({index: Candidate(instance_of(fields)) for index, fields in enumerate(found)})
+            self.ready.succeed(None)
+
+    def _read_shared(self, followed: FollowedShared[Any], item: Place | str | Lagged) -> None:
+        group = name_bytes(followed._group)
+        if not isinstance(item, tuple):
+            entries = (shared.entry() for shared in list_shared(self._handle, group, True)[0])
+            followed._replace({entry.key: entry.value for entry in entries if followed._key in (None, entry.key)})
+        elif item[0] == group and followed._key in (None, key := item[1].decode(errors="surrogateescape")):
+            found = self._handle.get_shared(*item)
+            followed._put(key, None if isinstance(found, int) else RawShared._make(found).entry().value)

@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What announce() returns."""
+
+import contextlib
+import time
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Self
+
+from .._errors import Error
+from .._instances import Health
+from . import _messages
+from ._errors import failure, log
+from ._session import Hold, Session
+from ._waiters import Waiter, run_blocking, sleep_until
+
+if TYPE_CHECKING:
+    from ._operations import Operations
+
+
+async def withdraw_all(waiter: Waiter, session: Session, holds: Iterable[Hold], deadline: float, settle_time: float) -> None:
+    is_removed = False
+    for outcome in [session.withdraw(hold, deadline) for hold in holds]:
+        with contextlib.suppress(Error):  # Without a connection, the hold ends by itself.
+            is_removed |= await waiter.result(outcome, deadline)
+    if is_removed:
+        await sleep_until(waiter, time.monotonic() + settle_time)
+
+
+class AsyncAnnouncement:
+    """An instance that is offered until withdraw(), or the end of its client or process."""
+
+    def __init__(self, client: "Operations", hold: Hold) -> None:
+        self._client, self._hold, self._session = client, hold, client._session()
+
+    @property
+    def id(self) -> str:
+        return self._hold.name
+
+    async def _start(self) -> None:
+        try:
+            await self._send()
+        except BaseException:
+            self._session.withdraw(self._hold, 0)
+            raise
+
+    async def _send(self) -> None:
+        try:
+            await self._client._waiter.result(self._session.update(self._hold), time.monotonic() + self._client._timeout)
+        except TimeoutError:
+            if not self._client._reconnect:
+                raise
+            log.warning("no node has answered yet; the instance is announced when one does id=%r", self.id)
+
+    async def report(self, health: Health | str = Health.HEALTHY, output: str = "") -> None:
+        """Reports the instance as healthy, warning, starting or failing, and renews its TTL. The state outlasts a reconnect."""
+        state, session = _messages.health_state(health, output), self._client._session()
+        if self._hold.withdraw_by is not None:
+            raise failure("GB_ECLOSED", f"the instance {self.id!r} is withdrawn")
+        is_inherited = session is not self._session
+        if is_inherited:  # Only a holder can report, so a forked child becomes one.
+            self._session, self._hold = session, Hold(self._hold.instance, state)
+        for hold in (self._hold, *session.holds):
+            if hold.name == self.id:
+                hold.state, hold.reported_at = state, time.monotonic()
+        if is_inherited or not (session.is_away and self._client._reconnect):
+            await self._send()
+
+    async def withdraw(self) -> None:
+        """Ends this process's hold. If it was the last, this waits for `settle_time`, so that the callers learn of it first."""
+        client = self._client
+        if client._process().session is self._session and not client._is_closed:
+            await withdraw_all(client._waiter, self._session, [self._hold], time.monotonic() + client._timeout, client._settle_time)
+        else:
+            self._hold.withdraw_by = 0
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.withdraw()
+
+
+class Announcement:
+    """The blocking form of AsyncAnnouncement."""
+
+    def __init__(self, inner: AsyncAnnouncement) -> None:
+        self._inner = inner
+
+    @property
+    def id(self) -> str:
+        return self._inner.id
+
+    def report(self, health: Health | str = Health.HEALTHY, output: str = "") -> None:
+        """See AsyncAnnouncement.report."""
+        run_blocking(self._inner.report(health, output))
+
+    def withdraw(self) -> None:
+        """See AsyncAnnouncement.withdraw."""
+        run_blocking(self._inner.withdraw())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.withdraw()

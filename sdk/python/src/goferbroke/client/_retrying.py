@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: Apache-2.0
+"""When to try again, and which requests may be repeated."""
+
+import random
+import time
+
+from .._errors import ClosedError, Error, NetworkError, NotSyncedError
+from ._errors import DisconnectedError, NoNodeError
+from ._messages import Json
+
+_READS = {"get", "list", "shared_get", "shared_list", "members", "tags", "info", "services", "services_watch", "wait_synced"}
+_WRITES = {"set", "delete", "shared_set", "shared_delete", "tags_set", "tags_delete"}
+_FIRST_SECONDS, _LAST_SECONDS, _REFUSED_SECONDS = 0.02, 0.5, 5
+
+
+def is_passing(error: Error) -> bool:
+    """Whether the node is away or busy, and has not refused."""
+    return isinstance(error, NetworkError | ClosedError | NotSyncedError | TimeoutError) or error.name == "GB_EBUSY"
+
+
+def may_repeat(verb: str, fields: Json, error: Error) -> bool:
+    if verb in _READS:
+        return isinstance(error, NoNodeError | DisconnectedError | ClosedError | NotSyncedError)
+    # A write that waits can get `closed` after it has made its change.
+    is_immediate = verb in _WRITES and fields.get("wait") is None and not fields.get("sync")
+    return isinstance(error, NoNodeError) or (is_immediate and isinstance(error, ClosedError))
+
+
+class Backoff:
+    def __init__(self) -> None:
+        self._delay = _FIRST_SECONDS
+
+    def next_attempt(self, error: Error) -> float:
+        delay, self._delay = self._delay, min(2 * self._delay, _LAST_SECONDS)
+        return time.monotonic() + (delay if is_passing(error) else _REFUSED_SECONDS) * random.uniform(0.5, 1)

@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Looks the node's certificates up in revocation lists.
+
+The check of the ssl module would refuse a CA without a list and an outdated list, which nodes accept. That module cannot verify
+a signature alone, so the file is trusted as the CA file is, and a list belongs to the CA whose name and key id it has.
+"""
+
+import ssl
+from typing import Any, NamedTuple
+
+from .._types import Path
+from ._credentials import CERTIFICATE, CredentialFile
+from ._errors import failure
+
+_INTEGER, _SEQUENCE, _KEY_ID, _TAGGED_0, _TAGGED_3 = 0x02, 0x30, 0x80, 0xA0, 0xA3
+_AUTHORITY_KEY, _REASON, _REMOVE_FROM_LIST = b"\x55\x1d\x23", b"\x55\x1d\x15", b"\x0a\x01\x08"
+
+
+class _Issued(NamedTuple):
+    """A certificate, or the entries of a list."""
+
+    issuer: list[bytes]
+    key_id: bytes | None
+    serials: set[bytes]
+
+
+def _elements(der: bytes) -> list[tuple[int, bytes]]:
+    """The tags and contents of consecutive DER elements. Raises ValueError."""
+    found, at = [], 0
+    while at < len(der):
+        tag, size = der[at : at + 2]
+        start = at + 2 + max(size - 0x80, 0)
+        at = start + (int.from_bytes(der[at + 2 : start]) if size > 0x80 else size)
+        if at > len(der):
+            raise ValueError("an element is cut short")
+        found.append((tag, der[start:at]))
+    return found
+
+
+def _contents(der: bytes) -> list[bytes]:
+    return [content for _, content in _elements(der)]
+
+
+def _name(der: bytes) -> list[bytes]:
+    """Names match whatever their case, spacing and string types."""
+    return [b" ".join(_contents(pair)[1].lower().split()) for part in _contents(der) for pair in _contents(part)]
+
+
+def _extension(extensions: bytes, wanted: bytes) -> bytes | None:
+    return next((parts[-1] for parts in map(_contents, _contents(extensions)) if parts[0] == wanted), None)
+
+
+def _key_id(tagged_extensions: bytes | None) -> bytes | None:
+    authority = tagged_extensions and _extension(_contents(tagged_extensions)[0], _AUTHORITY_KEY)
+    return dict(_elements(_contents(authority)[0])).get(_KEY_ID) if authority else None
+
+
+def _signed_fields(der: bytes, version_tag: int) -> list[tuple[int, bytes]]:
+    fields = _elements(_contents(_contents(der)[0])[0])
+    return fields[1:] if fields[0][0] == version_tag else fields
+
+
+def _certificate(der: bytes) -> _Issued:
+    (_, serial), _, (_, issuer), *rest = _signed_fields(der, _TAGGED_0)
+    return _Issued(_name(issuer), _key_id(dict(rest).get(_TAGGED_3)), {serial})
+
+
+def _list(der: bytes) -> _Issued:
+    _, (_, issuer), *rest = _signed_fields(der, _INTEGER)
+    entries = map(_contents, _contents(dict(rest).get(_SEQUENCE, b"")))
+    serials = {serial for serial, _, *extensions in entries if _extension(b"".join(extensions), _REASON) != _REMOVE_FROM_LIST}
+    return _Issued(_name(issuer), _key_id(dict(rest).get(_TAGGED_0)), serials)
+
+
+class Revocations:
+    def __init__(self, path: Path, ca_path: Path) -> None:
+        self._file = CredentialFile("CRL", path)
+        lists, cas = self._file.blocks("CRL"), CredentialFile("CA", ca_path).blocks(CERTIFICATE)
+        try:
+            self._lists = [_list(block.der) for block in lists]
+            self._trusted_names = [_name(_signed_fields(block.der, _TAGGED_0)[4][1]) for block in cas]
+        except (ValueError, IndexError) as error:
+            raise self._file.refusal("a CRL is damaged; copy or export it again as PEM") from error
+
+    def check(self, connection: Any) -> None:
+        try:
+            chain = [_certificate(der) for der in _verified_chain(connection)]
+        except (ValueError, IndexError) as error:
+            raise failure("GB_ETLS", "the node's certificate is not valid DER") from error
+        # A wrong file would silently revoke nothing. With intermediate CAs, a list may be that of an unknown sibling.
+        if len(chain) <= 2 and not any(each.issuer in self._trusted_names for each in self._lists):
+            raise self._file.refusal("none of its CRLs is from a trusted CA; use the current CA's CRL")
+        for certificate in chain:
+            named = [each for each in self._lists if each.issuer == certificate.issuer]
+            own = [each for each in named if None in (each.key_id, certificate.key_id) or each.key_id == certificate.key_id]
+            if named and not own and self._trusted_names.count(certificate.issuer) == 1:
+                raise self._file.refusal("its CRL is from another CA of the same name; use the current CA's CRL")
+            if any(certificate.serials <= each.serials for each in own):
+                raise failure("GB_ETLS", "the node's certificate, or that of its CA, is revoked")
+
+
+def _verified_chain(connection: Any) -> list[bytes]:
+    if hasattr(connection, "get_verified_chain"):  # It is public from Python 3.13.
+        return list(connection.get_verified_chain())
+    return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in connection._sslobj.get_verified_chain()]

@@ -1,0 +1,287 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One connection and one thread for all that a process follows and announces.
+
+Callers record what they want and wake the thread, which brings the node up to date. So a new connection needs no other steps.
+"""
+
+import contextlib
+import math
+import socket
+import time
+import weakref
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from .._errors import Error
+from .._following import Followed, FollowedShared, put_or_delete
+from .._waiting import Outcome
+from . import _messages, _wire
+from ._connection import UNANSWERED_MAX, Connection
+from ._errors import disconnected, failure, log
+from ._messages import Json
+from ._pool import Pool, closed_error
+from ._retrying import Backoff, is_passing
+from ._waiters import BLOCKING
+
+_FOLLOWED_MAX = 960  # The node ends a connection that has 1,024 unanswered requests.
+
+
+class _Wish:
+    """Something that each new connection must ask for."""
+
+    def __init__(self, name: str) -> None:
+        self.name, self.due = name, 0.0
+        self.waiting: deque[Outcome[bool]] = deque()
+        self._backoff, self._logged = Backoff(), ""
+
+    def expect(self) -> Outcome[bool]:
+        self.waiting.append(outcome := Outcome[bool]("the node did not answer in time"))
+        return outcome
+
+    def succeed(self, count: int, result: bool = False) -> None:
+        self._backoff, self._logged = Backoff(), ""
+        for _ in range(count):
+            self.waiting.popleft().succeed(result)
+
+    def fail(self, error: Error) -> None:
+        while self.waiting:
+            self.waiting.popleft().fail(error)
+
+    def postpone(self, error: Error) -> None:
+        self.due = self._backoff.next_attempt(error)
+        if not is_passing(error):
+            if not self.waiting and self._logged != error.name:
+                self._logged = error.name
+                log.error("the node refused to resume; retrying name=%r cause=%r", self.name, str(error))
+            self.fail(error)
+
+
+class Hold(_Wish):
+    """This process's hold on an instance."""
+
+    def __init__(self, instance: Json, state: Json) -> None:
+        parts = instance["service"].lower(), instance.get("address"), instance["port"]
+        super().__init__(instance.get("id") or "-".join(str(part) for part in parts if part))
+        self.instance, self.state, self.reported_at = instance, state, time.monotonic()
+        self.was_sent = self.is_held = False
+        self.withdraw_by: float | None = None
+
+    def fields(self) -> Json:
+        has_expired = self.state and time.monotonic() - self.reported_at > self.instance.get("ttl_ms", math.inf) / 1000
+        return {"instance": self.instance} | ({"health": "failing", "output": "no report within the TTL"} if has_expired else self.state)
+
+
+class _Watch(_Wish):
+    def __init__(self, followed: Followed[Any]) -> None:
+        super().__init__(followed._name)
+        self.followed, self.stream_id = weakref.ref(followed), 0
+        self.fresh: dict[Any, Any] | None = None  # the copy that is being filled
+        self._convert: Callable[[Json], tuple[object, object]]
+        if isinstance(followed, FollowedShared):
+            self.request = _messages.request("shared_watch", _messages.filters(followed._group, followed._key) | {"mark_synced": True})
+            self._convert = _messages.keyed_value
+        else:
+            self.request = _messages.request("services_watch", {"name": self.name})
+            self._convert = _messages.keyed_instance
+
+    def on_item(self, item: Json) -> None:
+        if (followed := self.followed()) is None:
+            return
+        if item["event"] in ("set", "deleted"):
+            if self.fresh is None:
+                followed._put(*self._convert(item))
+            else:
+                put_or_delete(self.fresh, *self._convert(item))
+        elif item["event"] == "synced" and self.fresh is not None:
+            followed._replace(self.fresh)
+            self.fresh = None
+            self.succeed(len(self.waiting))
+
+    def interrupt(self) -> None:
+        self.stream_id, self.due = 0, 0
+        if (followed := self.followed()) is not None:
+            followed._interrupt()
+
+
+class Session:
+    def __init__(self, pool: Pool, timeout: float, waits_for_node: bool) -> None:
+        self._pool, self._timeout, self._waits_for_node = pool, timeout, waits_for_node
+        self.is_away = False
+        self.holds: list[Hold] = []
+        self._watches: list[_Watch] = []
+        self._streams: dict[int, _Watch] = {}
+        self._has_news = False
+        self._wakeups, self._waker = socket.socketpair()
+        self._wakeups.setblocking(False)
+        self._waker.setblocking(False)
+        BLOCKING.spawn("goferbroke session", self._run, self._end)
+
+    # For any thread
+
+    def follow(self, followed: Followed[Any]) -> Outcome[bool]:
+        if len(self._followed()) >= _FOLLOWED_MAX:
+            raise failure("GB_EFULL", f"a client can follow {_FOLLOWED_MAX} values, groups and services; use follow_group")
+        outcome = (watch := _Watch(followed)).expect()
+        self._watches.append(watch)
+        self.wake()
+        return outcome
+
+    def update(self, hold: Hold) -> Outcome[bool]:
+        """Sends the hold's state. The result says whether that removed the instance."""
+        outcome, hold.due = hold.expect(), 0
+        if hold not in self.holds:
+            self.holds.append(hold)
+        self.wake()
+        return outcome
+
+    def withdraw(self, hold: Hold, deadline: float) -> Outcome[bool]:
+        hold.withdraw_by = deadline
+        outcome = self.update(hold)
+        if self.is_away and not hold.was_sent:
+            outcome.succeed(False)
+        return outcome
+
+    def wake(self) -> None:
+        self._has_news = True
+        with contextlib.suppress(OSError):  # It is full, so a wake-up is pending, or the session has ended.
+            self._waker.send(b"x")
+
+    def close(self) -> None:
+        self._pool.close()
+        for followed in self._followed():
+            followed._end()
+        self.wake()
+
+    def release(self) -> list[Followed[Any]]:
+        """For when the thread is gone, as in a forked child. Returns what is still followed."""
+        self._wakeups.close()
+        self._waker.close()
+        for watch in self._watches.copy():
+            watch.interrupt()
+        return self._followed()
+
+    def _followed(self) -> list[Followed[Any]]:
+        return [followed for watch in self._watches.copy() if (followed := watch.followed()) is not None and not followed._is_closed]
+
+    # The session's thread
+
+    def _end(self) -> None:
+        self.close()
+        self.release()
+        for wish in (*self.holds, *self._watches):
+            wish.fail(closed_error())
+
+    async def _run(self) -> None:
+        backoff, logged = Backoff(), ""
+        while not self._pool.is_closed:
+            connected_at = math.inf
+            try:
+                with contextlib.closing(await self._pool.dial(time.monotonic() + self._timeout)) as connection:
+                    self.is_away, connected_at = False, time.monotonic()
+                    await self._serve(connection)
+            except Error as error:
+                if self._pool.is_closed:
+                    return
+                if time.monotonic() - connected_at > 1:
+                    backoff, logged = Backoff(), ""
+                if logged != (kind := "away" if is_passing(error) else error.name):
+                    logged = kind
+                    log.warning("no connection to the node; retrying cause=%r", str(error))
+                self._on_lost(error)
+                await BLOCKING.ready([self._wakeups], backoff.next_attempt(error))
+                self._take_wakeups()
+
+    def _on_lost(self, error: Error) -> None:
+        self.is_away = True
+        self._streams.clear()
+        for watch in self._watches.copy():
+            watch.interrupt()
+            if not is_passing(error):
+                watch.fail(error)
+        for hold in self.holds.copy():
+            hold.is_held, hold.due = False, 0
+            if not (is_passing(error) and self._waits_for_node):
+                hold.fail(error)
+
+    def _take_wakeups(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            self._wakeups.recv(4096)
+
+    async def _serve(self, connection: Connection) -> None:
+        renew_at = time.monotonic() + connection.heartbeat_interval
+        while True:
+            self._has_news = False
+            for hold in self.holds.copy():
+                if hold.due <= time.monotonic():
+                    await self._send_hold(connection, hold)
+            for watch in self._watches.copy():
+                await self._send_watch(connection, watch)
+            if time.monotonic() >= renew_at:
+                renew_at = time.monotonic() + connection.heartbeat_interval
+                if self.holds and isinstance(await self._ask(connection, "announce_renew", {}), Error):
+                    for hold in self.holds.copy():
+                        hold.due = 0  # Announcing shows which one the node refuses.
+            due = min([renew_at, *(wish.due for wish in (*self.holds, *self._watches))])
+            await self._receive(connection, 0)
+            while not self._has_news and time.monotonic() < due:
+                await self._receive(connection, due)
+
+    async def _send_hold(self, connection: Connection, hold: Hold) -> None:
+        hold.due = math.inf
+        count, withdraw_by = len(hold.waiting), hold.withdraw_by
+        answer: Json | Error = {}
+        # A restarted node may have taken the instance over, and only a holder can withdraw it.
+        if withdraw_by is None or (hold.was_sent and not hold.is_held and time.monotonic() < withdraw_by):
+            hold.was_sent, lease_ms = True, math.ceil(UNANSWERED_MAX * connection.heartbeat_interval * 1000)
+            answer = await self._ask(connection, "announce", hold.fields() | {"lease_ms": lease_ms})
+            if not isinstance(answer, Error):
+                hold.name, hold.is_held = answer.get("id", hold.name), True
+        # The node counts connections, so announcements of one id in this process share their hold.
+        is_shared = any(other is not hold and other.is_held and other.name == hold.name for other in self.holds.copy())
+        if withdraw_by is not None and hold.is_held and not is_shared:
+            answer = await self._ask(connection, "withdraw", {"id": hold.name})
+        if isinstance(answer, Error):
+            hold.postpone(answer)
+        elif withdraw_by is None:
+            hold.succeed(count)
+        else:
+            hold.is_held = hold.was_sent = False
+            self.holds.remove(hold)
+            hold.succeed(len(hold.waiting), bool(answer.get("removed")))
+
+    async def _send_watch(self, connection: Connection, watch: _Watch) -> None:
+        if (followed := watch.followed()) is None or followed._is_closed:
+            self._watches.remove(watch)
+            if self._streams.pop(watch.stream_id, None) is not None:
+                await connection.send(BLOCKING, _wire.CANCEL, b"{}", math.inf, watch.stream_id)
+        elif watch.due <= time.monotonic():
+            watch.due, watch.fresh = math.inf, {}
+            watch.stream_id = await connection.send(BLOCKING, _wire.REQUEST, watch.request, math.inf)
+            self._streams[watch.stream_id] = watch
+            await self._receive(connection, 0)
+
+    async def _ask(self, connection: Connection, verb: str, fields: Json) -> Json | Error:
+        """Returns the node's refusal, and raises the connection's failure."""
+        request_id = await connection.send(BLOCKING, _wire.REQUEST, _messages.request(verb, fields), math.inf)
+        while (frame := await self._receive(connection, math.inf)) is None or frame[:2] != (_wire.RESPONSE, request_id):
+            pass
+        try:
+            return _messages.parse(frame.payload, _messages.whole, verb)
+        except Error as error:
+            return error
+
+    async def _receive(self, connection: Connection, deadline: float) -> _wire.Frame | None:
+        if (frame := await connection.poll(BLOCKING, deadline, [self._wakeups])) is None:
+            self._take_wakeups()
+        elif frame.kind == _wire.ITEM and frame.id in self._streams:
+            _messages.parse(frame.payload, self._streams[frame.id].on_item)
+        elif (watch := self._streams.pop(frame.id, None)) is not None:
+            watch.interrupt()
+            self._has_news = True
+            try:
+                _messages.check_complete(frame.payload)
+                watch.postpone(disconnected("the node has ended the stream"))
+            except Error as error:
+                watch.postpone(error)
+        return frame

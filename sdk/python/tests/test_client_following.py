@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+import asyncio
+import math
+import os
+import signal
+import socket
+import subprocess
+import unittest
+
+import goferbroke as gb
+from client_support import ClientTest
+from goferbroke.client import AsyncClient, NoNodeError
+from support import PATIENCE
+
+APPLICATION = """
+import os
+from goferbroke.client import Client
+gofer = Client("a", reconnect=True)
+gofer.announce("cart", 8000)
+flag = gofer.follow("g", "k", 0)
+def application(environ, start_response):
+    start_response("200 OK", [])
+    return [b"%d %d" % (os.getpid(), flag.value)]
+"""
+
+
+class Following(ClientTest):
+    def test_a_client_may_start_before_its_node(self):
+        self.assertRaises(NoNodeError, self.client("a").announce, "other", 1)
+        client = self.client("a", reconnect=True, timeout=0.3, settle_time=0)
+        cart = client.follow_service("cart")
+        client.announce("cart", 8000)
+        client.serve("t", lambda _: b"ok")
+        self.assertEqual(cart.age, math.inf)
+        self.assertRaises(gb.NotSyncedError, cart.pick)
+        other = self.client(self.start().socket)
+        self.until(lambda: cart.instances and other.query("t").answers)
+        self.assertEqual((other.instances(), other.pick("cart")), (cart.instances, cart.pick()))
+        client.close()
+        self.assertRaises(gb.NotFoundError, other.pick, "cart")
+
+    def test_asyncio_resumes_after_a_restart(self):
+        async def main(node):
+            async with AsyncClient("a", reconnect=True, settle_time=0, timeout=PATIENCE) as client:
+                with self.assertRaises(gb.InvalidArgumentError):
+                    await client.announce("not a name", 1)
+                await client.set_shared("g", "k", "on")
+                flag, watch, events = await client.follow("g", "k", False), await client.watch_shared("g"), await client.user_events()
+                cart = await client.announce("cart", 8000)
+                await cart.report("failing", "no database")
+                self.assertEqual((await watch.get_async(PATIENCE)).value, "on")
+                self.kill(node)
+                self.until(lambda: flag.age > 0)
+                self.assertIs(flag.value, True)
+                self.assertIsNone((await asyncio.gather(client.get_shared("g", "k"), asyncio.to_thread(self.start)))[0])
+                self.assertEqual(await watch.get_async(PATIENCE), gb.SharedChange("g", "k"))
+                self.assertEqual(await events.get_async(PATIENCE), gb.Lagged(0))
+                self.until(lambda: (flag.value, flag.age) == (False, 0))
+                lists = await client.watch_service("cart")
+                self.assertEqual([each.health for each in await lists.get_async(PATIENCE)], ["failing"])
+                await cart.withdraw()
+                self.assertEqual(await lists.get_async(PATIENCE), [])
+
+        asyncio.run(main(self.start()))
+
+    def test_a_child_keeps_following_and_does_not_hold_the_instance(self):
+        self.start()
+        output = self.run_program("""
+            import os
+            from goferbroke.client import Client
+            client = Client("a")
+            client.announce("cart", 8000)
+            carts = client.follow_service("cart")
+            assert carts.instances
+            if os.fork():
+                os._exit(0)
+            changes = carts.changes()
+            while changes.get(15):  # less than the lease
+                pass
+            print("gone")
+            client.close()
+        """)
+        self.assertEqual(output, "gone\n")
+
+    @unittest.skipUnless(os.environ.get("GUNICORN"), "set GUNICORN to the path of gunicorn")
+    def test_gunicorn_workers_share_an_instance(self):
+        client = self.client(self.start().socket)
+        (self.home / "cart.py").write_text(APPLICATION)
+        for flags in ([], ["--preload"]):
+            with self.subTest(flags), socket.create_server(("127.0.0.1", 0)) as listener:
+                self.check_gunicorn(client, listener, flags)
+
+    def check_gunicorn(self, client, listener, flags):
+        workers = {}
+
+        def ask():
+            # The first connection occupies one worker, so the other worker must answer the second.
+            for connection in reversed([socket.create_connection(listener.getsockname(), PATIENCE) for _ in range(2)]):
+                with connection, connection.makefile() as answer:
+                    connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+                    if words := answer.read().split():
+                        workers[int(words[-2])] = int(words[-1])
+            return list(workers.values())
+
+        client.set_shared("g", "k", 1)
+        command = [os.environ["GUNICORN"], "-w2", "--log-level=error", f"--bind=fd://{listener.fileno()}", *flags, "cart"]
+        server = self.enterContext(subprocess.Popen(command, cwd=self.home, pass_fds=[listener.fileno()]))
+        self.addCleanup(server.terminate)
+        self.until(lambda: ask() == [1, 1])
+        lists = client.watch_service("cart")
+        self.assertEqual(len(lists.get(PATIENCE)), 1)
+        client.set_shared("g", "k", 2)
+        self.until(lambda: ask() == [2, 2])
+        os.kill(next(iter(workers)), signal.SIGTERM)
+        self.until(lambda: ask() == [2, 2, 2])
+        self.assertRaises(gb.TimedOutError, lists.get, 0.05)
+        server.terminate()
+        self.assertEqual(lists.get(PATIENCE), [])

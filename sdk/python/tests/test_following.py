@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: Apache-2.0
+import asyncio
+import math
+
+import goferbroke as gb
+from support import PATIENCE, NodeTest, options
+
+
+class Following(NodeTest):
+    def test_a_value_takes_the_type_of_its_default(self):
+        node = self.node("a")
+        cases = [(" Off ", True, False), (1, False, True), (2, False, False), (3.0, 0, 3), (3.5, 0, 0), ("1_0", 0, 0), (True, 7, 7)]
+        for stored, default, expected in [*cases, ("1e3", 0.0, 1000.0), ("nan", 1.0, 1.0), (True, "", "true"), (b"\xff", "x", "x")]:
+            node.set_shared("g", "k", stored)
+            self.assertEqual(repr(node.follow("g", "k", default).value), repr(expected))
+
+    def test_defaults_hold_until_the_node_is_synced(self):
+        a = self.node("a", settings={"MinimumMembers": 2})
+        a.set_shared("g", "k", 1)
+        group = a.follow_group("g", timeout=0.01)
+        self.assertEqual((group.get("k", 0), group.age), (0, math.inf))
+        self.node("b", a)
+        self.until(lambda: (group.get("k", 0), group.age) == (1, 0))
+        a.delete_shared("g", "k")
+        self.until(lambda: not group.snapshot())
+
+    def test_changes_end_with_the_node(self):
+        async def main():
+            async with gb.AsyncNode("a", **options()) as node:
+                web = await node.follow_service("web")
+                changes = web.changes()
+                self.assertEqual(await changes.get_async(PATIENCE), [])
+                node.announce(gb.ServiceDefinition("web", 80))
+                self.assertEqual(await changes.get_async(PATIENCE), [web.pick()])
+            self.assertEqual([each async for each in changes], [])
+
+        asyncio.run(main())
