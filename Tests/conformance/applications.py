@@ -25,7 +25,8 @@ def ask(node, verb, **fields):
 def instances(node):
     with StreamClient(node.socket) as client:
         stream = client.send({"verb": "services_watch", "name": "cart"})
-        return {item["id"]: item["health"] for item in iter(lambda: client.item(stream), {"event": "synced"})}
+        latest = {item["id"]: item for item in iter(lambda: client.item(stream), {"event": "synced"})}
+    return {name: item["health"] for name, item in latest.items() if item["event"] == "set"}
 
 
 class Application(Driver):
@@ -108,6 +109,7 @@ class ClientScenario(ClusterCase):
         given = {"Node": self.place.folder / "local.sock", "Timeout": TIMEOUT_MS, "Heartbeat": 5000, "Settle": 1, **settings}
         application = Application(self.place, self.language, given, within)
         self.addCleanup(self._assert_clean_exit, application)
+        self.addCleanup(application.send, signal.SIGCONT)
         return application
 
     def holder(self, **settings):

@@ -68,7 +68,6 @@ class Announcing(ClientScenario):
         self.start_clock(3000)
         self.assertEqual(history(event="deleted"), {"warning"})
         application.send(signal.SIGSTOP)
-        self.addCleanup(application.send, signal.SIGCONT)
         self.expect_cart(None, seconds=4)
         application.send(signal.SIGCONT)
         self.expect_cart("warning")

@@ -14,6 +14,8 @@ actor ClientDriver {
     private var service: FollowedService?
     private var isReleased = false
 
+    /// Reading the input blocks, which must not take a thread from the tasks.
+    @MainActor
     static func run(settings: [String: String]) async throws {
         let driver = try ClientDriver(settings: settings)
         say(["* ready"])
