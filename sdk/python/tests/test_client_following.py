@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import unittest
+from unittest import mock
 
 import goferbroke as gb
 from client_support import ClientTest
@@ -38,6 +39,28 @@ class Following(ClientTest):
         self.assertEqual((other.instances(), other.pick("cart")), (cart.instances, cart.pick()))
         client.close()
         self.assertRaises(gb.NotFoundError, other.pick, "cart")
+
+    def test_topics_are_served_until_the_withdrawal_has_settled(self):
+        other, client = self.client(self.start().socket), self.client("a")
+        client.announce("cart", 8000)
+        client.serve("t", lambda _: b"ok")
+        answers = []
+
+        async def settle(*_):
+            answers.append((other.instances(), len(other.query("t").answers)))
+
+        with mock.patch("goferbroke.client._announcing.sleep_until", settle):
+            client.close()
+        self.assertEqual(answers, [([], 1)])
+
+    def test_another_node_does_not_replace_one_that_is_away(self):
+        folders = [(str(self.home / "goferbroke"), os.getuid())]
+        self.enterContext(mock.patch("goferbroke.client._dialing.socket_folders", lambda: folders))
+        node, client = self.start(), self.client(None, reconnect=True)
+        client.set("g", "k", 1)
+        self.start("b")
+        self.kill(node)
+        self.assertRaises(NoNodeError, client.set, "g", "k", 2, timeout=0.5)
 
     def test_asyncio_resumes_after_a_restart(self):
         async def main(node):

@@ -67,6 +67,9 @@ def _list_sockets(folders: list[tuple[str, int]], notes: list[str]) -> list[str]
 
 
 class Dialer:
+    keeps_node = False
+    """Whether it waits for the first node that it found, so that another one cannot take its place during a restart."""
+
     def __init__(
         self, target: Path | None, token: str | None, token_file: Path | None, tls: TLS | ssl.SSLContext | None, heartbeat_interval: float
     ) -> None:
@@ -159,6 +162,8 @@ class Dialer:
                     notes.append(f"{connection.node} runs at {connection.name}")
             if chosen is not None:
                 self._found = chosen.name
+                if self.keeps_node:
+                    self.target = chosen.node
                 return chosen
             notes += silent
             if matches:

@@ -102,6 +102,7 @@ class Operations:
             raise failure("GB_EINVAL", f"settle_time must be from 0 to 3600 seconds, not {settle_time!r}")
         self._reconnect, self._settle_time = reconnect, settle_time
         self._dialer = Dialer(node, token, token_file, tls, heartbeat_interval)
+        self._dialer.keeps_node = reconnect
         self._timeout, self._max_connections = timeout, max_connections
         self._processes: dict[int, _Process] = {}
         self._is_closed = False
@@ -247,10 +248,11 @@ class Operations:
         process, deadline = self._process(), _deadline(timeout)
         servers = list(process.servers.values())
         try:
-            for server in servers:
-                server.begin_stop(deadline)
             if process.session is not None and not self._is_closed:
                 await withdraw_all(self._waiter, process.session, process.session.holds.copy(), deadline, self._settle_time)
+            # The topics come second, because callers may find them through the instances.
+            for server in servers:
+                server.begin_stop(_deadline(timeout))
             for server in servers:
                 await server.wait_stopped()
         finally:
