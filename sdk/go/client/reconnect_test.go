@@ -61,9 +61,11 @@ func TestEverythingResumesOnANewConnection(t *testing.T) {
 	eventually(t, func() bool { return limit.Age() == 0 })
 
 	check(t, os.Remove(link))
+	c.redial.record(nil, ErrUnauthorized) // A refused attempt must end nothing that has begun.
 	c.latest().socket.Close()
 	listOf(0)
 	eventually(t, func() bool { return limit.Age() > 0 })
+	eventually(t, func() bool { _, _, cause := c.redial.state(); return !isRefusedCredential(cause) })
 	check(t, a.Report(ctx, catalog.Failing, "down"))
 	check(t, errorOf(admin.SetShared(ctx, "g", "changed", "2", nil)))
 	check(t, errorOf(admin.DeleteShared(ctx, "g", "deleted", nil)))

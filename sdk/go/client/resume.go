@@ -74,7 +74,10 @@ func openResumed[T any](ctx context.Context, c *Client, verb string, fields requ
 	}
 	switch verb {
 	case "events":
-		go t.run(func(conn *Client) error { return conn.each(t.life, classStream, verb, fields, deliver) })
+		go t.run(func(conn *Client) error {
+			t.markReady()
+			return conn.each(t.life, classStream, verb, fields, deliver)
+		})
 	case "user_events":
 		err := t.start(ctx, func(conn *Client) error {
 			hasStarted := false
@@ -94,6 +97,7 @@ func openResumed[T any](ctx context.Context, c *Client, verb string, fields requ
 		fields["mark_synced"] = true
 		w := resumedWatch{deliver: deliver, known: map[valueID][sha256.Size]byte{}}
 		go t.run(func(conn *Client) error {
+			t.markReady()
 			if w.hasBegun {
 				w.held = map[valueID]watchItem{}
 			}
