@@ -565,6 +565,123 @@ gb_slice gb_cluster_ids_encode(const gb_cluster_ids *ids, uint8_t memory[GB_CLUS
 bool gb_cluster_ids_decode(gb_slice bytes, gb_cluster_ids *out);
 
 #endif
+#line 1 "include/goferbroke_catalog.h"
+
+
+
+#ifndef GB_CATALOG_H
+#define GB_CATALOG_H
+
+
+
+
+enum {
+    GB_DRAIN_NODE = 0,
+    GB_DRAIN_SERVICE = 1,
+    GB_DRAIN_INSTANCE = 2,
+    GB_DRAIN_NAMED = 3,
+};
+
+
+enum {
+    GB_SERVICE_ANNOUNCE = 1,
+    GB_SERVICE_WITHDRAW = 2,
+    GB_SERVICE_REPORT = 3,
+
+
+    GB_SERVICE_DRAIN = 4,
+    GB_SERVICE_RESUME = 5,
+
+    GB_SERVICE_ADD_DRAIN = 6,
+    GB_SERVICE_REMOVE_DRAIN = 7,
+    GB_SERVICE_RESTART = 8,
+
+    GB_SERVICE_LEAVE = 9,
+    GB_SERVICE_CANCEL_RESTART = 10,
+};
+
+typedef struct gb_service_change {
+    uint8_t kind;
+    uint8_t scope;
+    uint8_t health;
+    uint32_t grace_ms;
+    const gb_instance *instance;
+    gb_slice name;
+    gb_slice check;
+    gb_slice output;
+} gb_service_change;
+
+
+typedef void gb_drain_visitor(void *user, const gb_service_change *change);
+
+
+gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *change,
+                         gb_err_info *info);
+
+void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *user);
+
+
+gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,
+                       void *user);
+gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
+                       gb_instance_visitor *visit, void *user);
+uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
+
+
+gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info);
+
+void gb_service_tags_visit(const gb_tag *tags, size_t count, gb_instance_visitor *visit,
+                           void *user);
+
+const char *gb_service_tag_mistake(gb_tag tag);
+
+#endif
+#line 1 "csrc/engine/membership/tags.h"
+
+
+#ifndef GB_ENGINE_MEMBERSHIP_TAGS_H
+#define GB_ENGINE_MEMBERSHIP_TAGS_H
+
+
+
+
+typedef struct gb_tag_changes {
+    const gb_tag *sets;
+    size_t set_count;
+    const gb_tag *deletes;
+    size_t delete_count;
+} gb_tag_changes;
+
+
+
+gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
+
+#endif
+#line 1 "csrc/engine/catalog/catalog.h"
+
+
+#ifndef GB_ENGINE_CATALOG_CATALOG_H
+#define GB_ENGINE_CATALOG_CATALOG_H
+
+
+
+
+
+
+void gb_catalog_work(gb_engine *e);
+
+void gb_catalog_hand_over(gb_engine *e);
+
+gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload);
+void gb_catalog_close(gb_engine *e);
+
+
+gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
+
+
+bool gb_catalog_take_mistakes(gb_engine *e, char *out, size_t capacity);
+
+#endif
 #line 1 "csrc/engine/core/authorizer.h"
 
 
@@ -604,27 +721,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define GB_CALL_ID_RESERVED (UINT64_C(1) << 63)
 
 #define GB_EVENT_IS_RESERVED 0x80000000u
-
-#endif
-#line 1 "csrc/engine/membership/tags.h"
-
-
-#ifndef GB_ENGINE_MEMBERSHIP_TAGS_H
-#define GB_ENGINE_MEMBERSHIP_TAGS_H
-
-
-
-
-typedef struct gb_tag_changes {
-    const gb_tag *sets;
-    size_t set_count;
-    const gb_tag *deletes;
-    size_t delete_count;
-} gb_tag_changes;
-
-
-
-gb_err gb_engine_change_tags(gb_engine *engine, gb_time_us now, const gb_tag_changes *changes);
 
 #endif
 #line 1 "csrc/platform/limits.h"
@@ -2122,6 +2218,7 @@ void gb_map_check(const gb_map *map);
 #define ENGINE_BUFFERS_KEPT 16u
 
 #define ENGINE_IDS_GROUP "cluster"
+#define ENGINE_ABANDONED_IDS_KEY "abandoned"
 #define ENGINE_IDS_KEY "ids"
 #define ENGINE_FORMER_MAX 64u
 
@@ -2151,6 +2248,7 @@ typedef struct gb_seed {
     bool is_listed;
     bool is_refused;
     bool is_unwilling;
+    bool is_foreign;
     gb_time_us dial_at;
     gb_time_us reported_at;
     uint32_t failures;
@@ -2274,7 +2372,11 @@ struct gb_engine {
 
     struct {
         gb_cluster_ids ids;
+        gb_cluster_ids abandoned;
+        gb_time_us stays_until;
         bool was_restored;
+        bool has_old_ids;
+        bool has_moved;
         bool has_directory;
         bool has_stored_values;
         bool is_guarded;
@@ -2447,6 +2549,17 @@ struct gb_engine {
         void *observer_user;
         gb_shared_limits own_limits;
     } shared;
+
+
+    struct {
+        _Atomic(struct gb_catalog *) state;
+        struct gb_catalog_marks *marks;
+        gb_time_us due_at;
+        gb_time_us former_until;
+        bool is_dirty;
+        bool has_records;
+        bool are_tags_unchecked;
+    } catalog;
 
 
     gb_stall_streak stall_streaks[ENGINE_STALL_STREAKS];
@@ -3486,6 +3599,9 @@ uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
 
 #define GB_PROCESS_BELOW_PURGE (UINT64_C(1) << 62)
 
+#define GB_PROCESS_DEPTH_SHIFT 58
+#define GB_PROCESS_DEPTH_MAX 16u
+
 
 enum {
     GB_WRITE_MARK = 253,
@@ -3510,6 +3626,24 @@ typedef struct gb_write {
 static inline bool gb_write_id_equal(gb_write_id a, gb_write_id b)
 {
     return a.process == b.process && a.number == b.number;
+}
+
+
+static inline uint32_t gb_process_depth(uint64_t process)
+{
+    bool is_below =
+        (process & GB_PROCESS_MARKS_ALL) != 0 && (process & GB_PROCESS_BELOW_PURGE) != 0;
+    return is_below ? (uint32_t)(process >> GB_PROCESS_DEPTH_SHIFT) % GB_PROCESS_DEPTH_MAX + 1 : 0;
+}
+
+static inline gb_write_id gb_depth_bound(uint32_t depth, uint64_t stamp)
+{
+    uint64_t second = stamp / 1000000 + 1;
+    return (gb_write_id){UINT64_MAX - depth, second < UINT32_MAX ? (uint32_t)second : UINT32_MAX};
+}
+static inline bool gb_is_depth_bound(gb_write_id id)
+{
+    return id.process >= UINT64_MAX - GB_PROCESS_DEPTH_MAX;
 }
 
 static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)
@@ -3685,6 +3819,8 @@ void gb_purge_record_encode(gb_buf *out, const gb_buf *obsolete, const gb_buf *k
 
 bool gb_purge_names(const gb_engine *e, gb_write_id id);
 
+uint32_t gb_purge_depth_at(const gb_engine *e, uint64_t stamp);
+
 bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write);
 
 void gb_purge_collect_known(const gb_engine *e, gb_buf *set);
@@ -3767,7 +3903,7 @@ typedef struct gb_shared_values {
 
     uint64_t clock;
 
-    gb_write_id last_ids[2];
+    gb_write_id last_ids[GB_PROCESS_DEPTH_MAX + 1];
     uint64_t writes;
     uint64_t refused;
 
@@ -3859,6 +3995,7 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 
 
 
+
 typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_count);
 
 
@@ -3880,6 +4017,15 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
 
 gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
                              const gb_tag *deletes, size_t delete_count);
+
+
+gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
+gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
+
+
+
+bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
+                           char scope[GB_CLIENT_SCOPE_SIZE_MAX]);
 
 #define GB_BRIDGE_CLUSTER_ID_SIZE 17
 
@@ -4429,6 +4575,7 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 #ifndef GB_TRANSPORT_LOOP_OS_H
 #define GB_TRANSPORT_LOOP_OS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -4452,6 +4599,8 @@ ssize_t gb_os_send(int fd, const void *bytes, size_t size);
 void gb_os_keep_alive(int fd, int idle, int interval);
 
 int gb_os_peer_user(int fd, uid_t *out);
+
+bool gb_os_peer_has_group(int fd, gid_t group);
 
 
 
@@ -4623,6 +4772,8 @@ typedef enum gb_access {
     GB_ACCESS_NONE,
     GB_ACCESS_READ_ONLY,
     GB_ACCESS_READ_WRITE,
+    GB_ACCESS_SCOPED,
+    GB_ACCESS_APPLICATION,
 } gb_access;
 
 
@@ -4632,6 +4783,7 @@ typedef struct gb_security_policy {
     uint32_t client_access;
     bool has_certificate;
     bool has_tokens;
+    bool enforces_scopes;
     bool is_client_tls_required;
 
     bool has_limits;
@@ -4639,6 +4791,7 @@ typedef struct gb_security_policy {
     uint32_t handshake_count_max;
     uint32_t handshake_count_per_address_max;
     uint64_t handshake_timeout_us;
+    uint32_t socket_group_id;
     uint32_t socket_user_count;
     uint32_t socket_user_ids[GB_SOCKET_USERS_MAX];
 } gb_security_policy;
@@ -4662,6 +4815,8 @@ bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
 
 
 gb_access gb_security_check_token(const gb_security *security, gb_slice token);
+
+const char *gb_security_token_scope(const gb_security *security, gb_slice token);
 
 gb_slice gb_security_first_token(const gb_security *security);
 
@@ -4773,6 +4928,7 @@ typedef struct gb_conn {
     bool is_shut;
     bool has_output;
     bool is_authorized;
+    uint8_t access;
     bool is_member_link;
     union {
         uv_handle_t handle;
@@ -5174,9 +5330,11 @@ typedef enum gb_problem_id {
     GB_PROBLEM_REVOCATION_LIST_OUTDATED,
     GB_PROBLEM_REVOCATION_LIST_UNMATCHED,
     GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE,
+    GB_PROBLEM_SERVICE_TAG_INVALID,
     GB_PROBLEM_SHARED_CLOCK_SKEW,
     GB_PROBLEM_SHARED_VALUES_OUTDATED,
     GB_PROBLEM_SHARED_NEAR_LIMIT,
+    GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -5380,6 +5538,8 @@ bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
 
 void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                        const char *gossip_address, const char *client_address);
+
+void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line);
 
 
 int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,
@@ -6034,6 +6194,7 @@ struct gb_node {
 
     uint64_t socket_device;
     uint64_t socket_inode;
+    bool is_socket_shared;
     mode_t socket_folder_mode;
     char bound_host[64];
     char client_host[64];
@@ -6057,6 +6218,7 @@ struct gb_node {
     _Atomic uint32_t given_value_size_max;
     _Atomic uint64_t leave_timeout_us;
     bool owns_loop;
+    _Atomic uint64_t pick_count;
     gb_epoch epoch;
     _Atomic(gb_members *) members;
     _Atomic(struct gb_config_snapshot *) config;
@@ -6589,6 +6751,9 @@ typedef struct gb_identity {
     bool is_to_known_seed;
 
     bool is_guarded;
+
+    bool is_tentative;
+    bool has_moved;
     bool is_new;
     gb_cluster_ids ids;
     gb_slice expected;
@@ -7483,6 +7648,432 @@ void gb_fd_on_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *even
 void gb_fd_on_tick(gb_detector *d);
 
 #endif
+#line 1 "csrc/engine/catalog/instance_form.h"
+
+
+#ifndef GB_ENGINE_CATALOG_INSTANCE_FORM_H
+#define GB_ENGINE_CATALOG_INSTANCE_FORM_H
+
+
+
+
+
+
+typedef struct gb_instance_form {
+    gb_instance instance;
+    gb_slice tags[GB_INSTANCE_TAGS_MAX];
+    gb_tag metadata[GB_INSTANCE_METADATA_MAX];
+    gb_instance_check checks[GB_INSTANCE_CHECKS_MAX];
+} gb_instance_form;
+
+typedef struct gb_service_name {
+    uint8_t size;
+    uint8_t bytes[GB_SERVICE_NAME_SIZE_MAX];
+} gb_service_name;
+
+
+bool gb_service_name_read(gb_slice text, gb_service_name *out);
+static inline gb_slice gb_service_name_text(const gb_service_name *name)
+{
+    return gb_slice_make(name->bytes, name->size);
+}
+
+
+gb_slice gb_instance_line(gb_slice text, uint8_t memory[GB_INSTANCE_OUTPUT_SIZE_MAX]);
+
+bool gb_instance_is_simple(const gb_instance *instance);
+
+
+gb_record *gb_instance_encode(const gb_allocator *allocator, const gb_instance *instance);
+
+bool gb_instance_decode(const gb_record *record, gb_instance_form *out);
+
+bool gb_instance_is_acceptable(const gb_instance *instance);
+
+#endif
+#line 1 "csrc/engine/core/catalog_marks.h"
+
+
+#ifndef GB_ENGINE_CORE_CATALOG_MARKS_H
+#define GB_ENGINE_CORE_CATALOG_MARKS_H
+
+
+
+#define GB_OFFERED_PREFIX "service."
+#define GB_OFFLINE_PREFIX "offline."
+#define GB_SERVICE_PREFIX_SIZE 8
+
+
+typedef struct gb_catalog_marks {
+    uint64_t changed[GB_PARTICIPANTS_MAX / 64];
+    uint64_t replaced[GB_PARTICIPANTS_MAX / 64];
+} gb_catalog_marks;
+
+static inline void gb_catalog_mark(gb_engine *e, uint32_t slot, bool is_replaced)
+{
+    if (e->catalog.marks != NULL) {
+        e->catalog.is_dirty = true;
+        e->catalog.marks->changed[slot / 64] |= UINT64_C(1) << slot % 64;
+        e->catalog.marks->replaced[slot / 64] |= (uint64_t)is_replaced << slot % 64;
+    }
+}
+
+static inline bool gb_has_service_prefix(gb_slice key)
+{
+    return key.len >= GB_SERVICE_PREFIX_SIZE &&
+           (memcmp(key.base, GB_OFFERED_PREFIX, GB_SERVICE_PREFIX_SIZE) == 0 ||
+            memcmp(key.base, GB_OFFLINE_PREFIX, GB_SERVICE_PREFIX_SIZE) == 0);
+}
+
+#endif
+#line 1 "csrc/engine/catalog/state.h"
+
+
+
+
+
+#ifndef GB_ENGINE_CATALOG_STATE_H
+#define GB_ENGINE_CATALOG_STATE_H
+
+
+
+
+
+#define GB_CATALOG_GROUP "catalog"
+#define GB_CATALOG_SUMMARIES "summaries"
+#define GB_CATALOG_RESTART "restart"
+#define GB_CATALOG_COUNT "count"
+
+
+typedef struct gb_mirror {
+    gb_service_name name;
+    enum { GB_MIRROR_SIMPLE, GB_MIRROR_SUMMARY, GB_MIRROR_DRAINED_TAG } kind;
+    uint16_t port;
+    uint8_t health;
+    bool is_outdated;
+} gb_mirror;
+
+typedef struct gb_catalog {
+    gb_catalog_marks marks;
+
+    gb_table services;
+    _Atomic uint64_t revision;
+    gb_list changed;
+
+    struct gb_catalog_source **sources;
+    uint32_t source_count;
+    gb_time_us sources_at;
+    bool spans_hosts;
+
+    gb_list own;
+    uint32_t own_count;
+    gb_time_us own_at;
+    bool is_own_outdated;
+    bool is_leaving;
+
+    gb_list drains;
+    uint32_t drain_count;
+
+    gb_mirror mirrors[GB_TAGS_MAX];
+    uint32_t mirror_count;
+    bool have_tags_changed;
+    bool may_lack_mirror;
+    bool is_short_of_tags;
+} gb_catalog;
+
+static inline gb_catalog *gb_catalog_of(const gb_engine *e)
+{
+    return atomic_load_explicit(&e->catalog.state, memory_order_acquire);
+}
+
+
+static inline const gb_record *gb_catalog_fact(const gb_participant *p, const char *key)
+{
+    return gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_CATALOG_GROUP),
+                      gb_slice_from_str(key));
+}
+
+static inline uint32_t gb_catalog_hash(const gb_engine *e, gb_slice name)
+{
+    return gb_map_key_hash(e->map, gb_slice_from_str(""), name);
+}
+
+#endif
+#line 1 "csrc/engine/catalog/drains.h"
+
+
+
+
+#ifndef GB_ENGINE_CATALOG_DRAINS_H
+#define GB_ENGINE_CATALOG_DRAINS_H
+
+
+
+
+uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slice *reason);
+
+gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *info);
+void gb_drains_close(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/index.h"
+
+
+#ifndef GB_ENGINE_CATALOG_INDEX_H
+#define GB_ENGINE_CATALOG_INDEX_H
+
+
+
+
+typedef struct gb_listed {
+    gb_record *record;
+
+
+    gb_record *origin;
+    struct gb_service *service;
+    uint64_t generation;
+    uint64_t revision;
+    uint32_t id_hash;
+    uint32_t hash;
+    uint16_t weight;
+    uint8_t health;
+    uint8_t flags;
+} gb_listed;
+
+
+gb_listed *gb_index_find(const gb_engine *e, const gb_table *by_id, gb_slice id);
+
+
+
+gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice service,
+                    gb_listed wanted);
+void gb_index_remove(gb_engine *e, gb_table *by_id, gb_listed *listed);
+
+void gb_index_report(gb_engine *e);
+void gb_index_close(gb_engine *e);
+
+
+typedef struct gb_service {
+    gb_table instances;
+    _Atomic uint64_t revision;
+    gb_list_node changed;
+    uint32_t hash;
+    gb_service_name name;
+} gb_service;
+gb_service *gb_index_service(const gb_engine *e, gb_slice name);
+
+#endif
+#line 1 "csrc/engine/catalog/own.h"
+
+
+#ifndef GB_ENGINE_CATALOG_OWN_H
+#define GB_ENGINE_CATALOG_OWN_H
+
+
+
+typedef struct gb_check_times {
+    gb_time_us reported_at;
+    gb_time_us started_at;
+} gb_check_times;
+
+typedef struct gb_own_instance {
+    gb_list_node node;
+    uint32_t id_hash;
+    uint8_t health;
+    bool fits_tag;
+    gb_record *record;
+    gb_slice service;
+    gb_time_us expires_at;
+    gb_check_times times[];
+} gb_own_instance;
+
+static inline gb_own_instance *gb_own_of(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_own_instance, node);
+}
+
+gb_own_instance *gb_own_find(const gb_engine *e, gb_slice id);
+
+gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info);
+gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change *report,
+                     gb_err_info *info);
+gb_err gb_own_withdraw(gb_engine *e, gb_own_instance *own);
+
+void gb_own_work(gb_engine *e);
+void gb_own_close(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/mirror.h"
+
+
+
+
+
+#ifndef GB_ENGINE_CATALOG_MIRROR_H
+#define GB_ENGINE_CATALOG_MIRROR_H
+
+
+
+
+void gb_mirror_note(gb_engine *e, const gb_own_instance *own);
+
+gb_err gb_mirror_work(gb_engine *e);
+
+bool gb_mirror_make_room(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/sources.h"
+
+
+#ifndef GB_ENGINE_CATALOG_SOURCES_H
+#define GB_ENGINE_CATALOG_SOURCES_H
+
+
+
+void gb_sources_mark_all(gb_engine *e);
+
+void gb_sources_work(gb_engine *e);
+void gb_catalog_sources_close(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/membership/self.h"
+
+
+#ifndef GB_ENGINE_MEMBERSHIP_SELF_H
+#define GB_ENGINE_MEMBERSHIP_SELF_H
+
+
+
+
+
+
+gb_err engine_publish_self(gb_engine *e);
+
+gb_err self_publish_kept(gb_engine *e);
+void self_release_kept(gb_engine *e);
+
+void self_settle(gb_engine *e);
+
+gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value);
+
+
+
+gb_err self_introduce(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/replication/admission.h"
+
+
+#ifndef GB_ENGINE_REPLICATION_ADMISSION_H
+#define GB_ENGINE_REPLICATION_ADMISSION_H
+
+
+
+
+
+
+gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                gb_slice value, uint32_t ttl_ms);
+gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
+
+gb_err admit_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
+                 gb_slice value, uint32_t ttl_ms);
+
+bool admit_is_open(gb_engine *e);
+gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
+
+gb_time_us admit_due(gb_engine *e);
+
+void admit_all(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/service_tags.h"
+
+
+#ifndef GB_ENGINE_CATALOG_SERVICE_TAGS_H
+#define GB_ENGINE_CATALOG_SERVICE_TAGS_H
+
+
+
+
+typedef struct gb_service_tag {
+    gb_service_name name;
+    gb_slice key;
+    gb_slice output;
+    uint16_t port;
+    uint16_t offered_port;
+    uint8_t health;
+} gb_service_tag;
+
+
+typedef struct gb_service_tags {
+    uint32_t count;
+    gb_service_tag items[GB_TAGS_MAX];
+} gb_service_tags;
+
+
+bool gb_service_fits_tag(gb_slice service);
+
+bool gb_service_of_tag(const gb_record *record, gb_service_name *out);
+
+void gb_service_tags_read(const gb_participant *p, gb_service_tags *out);
+const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice service);
+
+const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
+                                          gb_service_tags *memory);
+
+gb_instance gb_service_tag_instance(const gb_service_tag *tag);
+
+#endif
+#line 1 "csrc/engine/core/effects.h"
+
+
+#ifndef GB_ENGINE_CORE_EFFECTS_H
+#define GB_ENGINE_CORE_EFFECTS_H
+
+
+
+
+
+
+#define ENGINE_QUIET_KEPT ((size_t)1024)
+#define ENGINE_QUIET_BUFFERS 2u
+
+gb_event event_make(const gb_engine *e, uint32_t kind);
+
+void effect_notify(gb_engine *e, const gb_event *event);
+
+bool effect_close(gb_engine *e, uint64_t link);
+void effects_deinit(gb_engine *e);
+
+void effects_trim(gb_engine *e);
+
+
+gb_queued_effect *effect_add(gb_engine *e);
+void event_free(gb_engine *e, gb_event *event);
+
+#endif
+#line 1 "csrc/engine/catalog/origin.h"
+
+
+
+#ifndef GB_ENGINE_CATALOG_ORIGIN_H
+#define GB_ENGINE_CATALOG_ORIGIN_H
+
+
+
+bool gb_host_is_loopback(gb_slice host);
+
+gb_slice gb_origin_zone(const gb_participant *p);
+
+
+gb_err gb_origin_update(const gb_engine *e, const gb_peer__peer *peer, gb_record **origin,
+                        bool *is_changed);
+gb_slice gb_origin_host(const gb_record *origin);
+
+bool gb_origin_is_here(const gb_engine *e, const gb_peer__peer *peer, gb_slice host);
+
+#endif
 #line 1 "csrc/engine/core/addresses.h"
 
 
@@ -7525,6 +8116,207 @@ void peer_keep_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *rec
 bool peer_adopt_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *before,
                           const gb_node_record *after);
 bool are_equal(const gb_address *a, uint8_t a_count, const gb_address *b, uint8_t b_count);
+
+#endif
+#line 1 "csrc/platform/planted.h"
+
+
+
+
+#ifndef GB_PLATFORM_PLANTED_H
+#define GB_PLATFORM_PLANTED_H
+
+#include <stdbool.h>
+
+enum {
+
+    GB_PLANTED_NO_FLOOR_ADOPTION = 1,
+
+    GB_PLANTED_GENERATION_IGNORED = 2,
+
+    GB_PLANTED_PRUNE_WITHOUT_GRAFT = 3,
+
+    GB_PLANTED_KNOWN_ON_CLOSED_LINK = 4,
+
+    GB_PLANTED_RESET_CUT_SHORT = 5,
+
+    GB_PLANTED_CONNECT_IS_LIFE = 6,
+
+    GB_PLANTED_REFUTATION_LOST = 7,
+
+    GB_PLANTED_GRAVE_FORGOTTEN = 8,
+
+    GB_PLANTED_STAMP_IGNORED = 9,
+
+    GB_PLANTED_GAP_APPLIED = 10,
+
+    GB_PLANTED_NO_HANDOVER = 11,
+
+    GB_PLANTED_CONFIG_NOT_HELD = 12,
+
+    GB_PLANTED_LEAVE_SWALLOWED = 13,
+
+    GB_PLANTED_STORED_EXPIRY_TRUSTED = 14,
+
+    GB_PLANTED_PURGE_SPREADS_CLOCK = 15,
+
+    GB_PLANTED_PURGE_WITHOUT_PROOF = 16,
+
+    GB_PLANTED_DEPARTED_COPIES_KEPT = 17,
+
+    GB_PLANTED_GRACE_CUT_SHORT = 18,
+
+    GB_PLANTED_DEAD_INSTANCES_OFFERED = 19,
+};
+
+#ifdef GB_PLANTED_BUGS
+
+int gb_planted_bug(void);
+#define GB_PLANTED(bug) (gb_planted_bug() == (bug))
+#else
+#define GB_PLANTED(bug) false
+#endif
+
+#endif
+#line 1 "csrc/state/lane.h"
+
+
+
+
+
+#ifndef GB_STATE_LANE_H
+#define GB_STATE_LANE_H
+
+
+
+
+
+
+
+
+#define GB_LANE_CURSOR_COUNT 4
+
+typedef struct gb_lane_extra gb_lane_extra;
+
+struct gb_lane_state {
+    gb_table table;
+    gb_participant *participant;
+    gb_record *oldest;
+    gb_record *newest;
+    uint64_t version;
+    uint64_t floor;
+    uint64_t byte_count;
+    gb_lane_extra *extra;
+    gb_lane lane;
+    bool is_staged;
+
+};
+
+struct gb_lane_extra {
+    gb_lane_state *lane;
+    gb_lane_state *staged;
+
+
+
+    uint64_t floor_least;
+
+
+
+    uint64_t version_most;
+    uint32_t tombstone_count;
+    uint8_t cursor_next;
+    gb_record *tombstone_oldest;
+    gb_record *tombstone_newest;
+    gb_heap_node purge_node;
+
+    gb_record *cursors[GB_LANE_CURSOR_COUNT];
+};
+
+
+
+
+
+typedef struct gb_tombstone {
+    gb_record *newer;
+    gb_record *older;
+    gb_time_us since_us;
+} gb_tombstone;
+
+
+typedef struct gb_expiry {
+    gb_heap_node node;
+    gb_record *record;
+    gb_lane_state *lane;
+} gb_expiry;
+
+
+gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
+                           size_t trailer_size, gb_record **out);
+void *gb_record_trailer(gb_record *record);
+static inline gb_tombstone *gb_record_tombstone(gb_record *record)
+{
+    return gb_record_trailer(record);
+}
+static inline gb_expiry *gb_record_expiry(gb_record *record)
+{
+    return gb_record_trailer(record);
+}
+
+uint64_t gb_record_size(const gb_record *record);
+
+
+
+
+const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane);
+
+gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane);
+
+void gb_lane_init(gb_lane_state *lane, gb_participant *participant, gb_lane number);
+
+gb_err gb_lane_extend(gb_lane_state *lane, const gb_allocator *allocator);
+
+static inline gb_lane_state *gb_lane_staged(const gb_lane_state *lane)
+{
+    return lane->extra == NULL ? NULL : lane->extra->staged;
+}
+static inline gb_record *gb_lane_tombstone_oldest(const gb_lane_state *lane)
+{
+    return lane->extra == NULL ? NULL : lane->extra->tombstone_oldest;
+}
+
+
+void gb_lane_deinit(gb_lane_state *lane, const gb_allocator *allocator);
+
+uint32_t gb_lane_hash_of(const void *record);
+
+uint32_t gb_lane_key_hash(uint64_t seed, gb_slice group, gb_slice key);
+
+
+static inline gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash, gb_slice group,
+                                      gb_slice key)
+{
+    gb_table_probe probe = gb_table_probe_start(&lane->table, hash);
+    for (gb_record *record; (record = gb_table_probe_next(&probe)) != NULL;) {
+        if (record->hash == hash && gb_record_has_key(record, group, key)) {
+            return record;
+        }
+    }
+    return NULL;
+}
+
+
+
+
+
+gb_record *gb_lane_put(gb_lane_state *lane, gb_record *record);
+
+void gb_lane_take(gb_lane_state *lane, gb_record *record);
+
+
+
+gb_record *gb_lane_after(const gb_lane_state *lane, uint64_t from);
+
+void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_record *record);
 
 #endif
 #line 1 "csrc/engine/core/settings.h"
@@ -7764,31 +8556,6 @@ bool forget_unheard(gb_engine *e);
 bool forget_eldest(gb_engine *e);
 
 #endif
-#line 1 "csrc/engine/membership/self.h"
-
-
-#ifndef GB_ENGINE_MEMBERSHIP_SELF_H
-#define GB_ENGINE_MEMBERSHIP_SELF_H
-
-
-
-
-
-
-gb_err engine_publish_self(gb_engine *e);
-
-gb_err self_publish_kept(gb_engine *e);
-void self_release_kept(gb_engine *e);
-
-void self_settle(gb_engine *e);
-
-gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value);
-
-
-
-gb_err self_introduce(gb_engine *e);
-
-#endif
 #line 1 "csrc/engine/membership/status.h"
 
 
@@ -7803,32 +8570,6 @@ void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status);
 
 void plan_forgetting(gb_engine *e, const gb_peer__peer *peer);
 void announce(gb_engine *e, gb_peer__peer *peer, bool is_changed);
-
-#endif
-#line 1 "csrc/engine/replication/admission.h"
-
-
-#ifndef GB_ENGINE_REPLICATION_ADMISSION_H
-#define GB_ENGINE_REPLICATION_ADMISSION_H
-
-
-
-
-
-
-gb_err self_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                gb_slice value, uint32_t ttl_ms);
-gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
-
-gb_err admit_set(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                 gb_slice value, uint32_t ttl_ms);
-
-bool admit_is_open(gb_engine *e);
-gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
-
-gb_time_us admit_due(gb_engine *e);
-
-void admit_all(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/flow.h"
@@ -7899,6 +8640,18 @@ void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 bool gb_guard_is_cluster_of_one(const gb_engine *e);
 
 bool gb_guard_is_new(const gb_engine *e);
+
+bool gb_guard_is_on(const gb_engine *e);
+
+bool gb_guard_is_tentative(const gb_engine *e);
+
+bool gb_guard_may_move(const gb_engine *e);
+
+bool gb_guard_may_follow(const gb_engine *e);
+
+bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs);
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs);
 
 gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX]);
 
@@ -8034,34 +8787,6 @@ bool gb_cluster_settings_merge(gb_cluster_config *c);
 void gb_cluster_settings_give(gb_cluster_config *c, const gb_engine_settings *given);
 
 void gb_cluster_settings_end_override(gb_cluster_config *c, gb_slice key);
-
-#endif
-#line 1 "csrc/engine/core/effects.h"
-
-
-#ifndef GB_ENGINE_CORE_EFFECTS_H
-#define GB_ENGINE_CORE_EFFECTS_H
-
-
-
-
-
-
-#define ENGINE_QUIET_KEPT ((size_t)1024)
-#define ENGINE_QUIET_BUFFERS 2u
-
-gb_event event_make(const gb_engine *e, uint32_t kind);
-
-void effect_notify(gb_engine *e, const gb_event *event);
-
-bool effect_close(gb_engine *e, uint64_t link);
-void effects_deinit(gb_engine *e);
-
-void effects_trim(gb_engine *e);
-
-
-gb_queued_effect *effect_add(gb_engine *e);
-void event_free(gb_engine *e, gb_event *event);
 
 #endif
 #line 1 "csrc/engine/core/link_table.h"
@@ -8277,62 +9002,6 @@ void rx_clear(gb_link__link *link, uint32_t index);
 void rx_set(gb_link__link *link, uint32_t index, uint32_t slot);
 
 void rx_set_loose(gb_engine *e, gb_link__link *link, gb_loose_index loose);
-
-#endif
-#line 1 "csrc/platform/planted.h"
-
-
-
-
-#ifndef GB_PLATFORM_PLANTED_H
-#define GB_PLATFORM_PLANTED_H
-
-#include <stdbool.h>
-
-enum {
-
-    GB_PLANTED_NO_FLOOR_ADOPTION = 1,
-
-    GB_PLANTED_GENERATION_IGNORED = 2,
-
-    GB_PLANTED_PRUNE_WITHOUT_GRAFT = 3,
-
-    GB_PLANTED_KNOWN_ON_CLOSED_LINK = 4,
-
-    GB_PLANTED_RESET_CUT_SHORT = 5,
-
-    GB_PLANTED_CONNECT_IS_LIFE = 6,
-
-    GB_PLANTED_REFUTATION_LOST = 7,
-
-    GB_PLANTED_GRAVE_FORGOTTEN = 8,
-
-    GB_PLANTED_STAMP_IGNORED = 9,
-
-    GB_PLANTED_GAP_APPLIED = 10,
-
-    GB_PLANTED_NO_HANDOVER = 11,
-
-    GB_PLANTED_CONFIG_NOT_HELD = 12,
-
-    GB_PLANTED_LEAVE_SWALLOWED = 13,
-
-    GB_PLANTED_STORED_EXPIRY_TRUSTED = 14,
-
-    GB_PLANTED_PURGE_SPREADS_CLOCK = 15,
-
-    GB_PLANTED_PURGE_WITHOUT_PROOF = 16,
-
-    GB_PLANTED_DEPARTED_COPIES_KEPT = 17,
-};
-
-#ifdef GB_PLANTED_BUGS
-
-int gb_planted_bug(void);
-#define GB_PLANTED(bug) (gb_planted_bug() == (bug))
-#else
-#define GB_PLANTED(bug) false
-#endif
 
 #endif
 #line 1 "csrc/engine/core/watch.h"
@@ -8820,9 +9489,10 @@ gb_time_us pull_due(gb_engine *e);
 
 void push_own(gb_engine *e, gb_lane lane);
 
+
 static inline bool lane_uses_trees(const gb_engine *e, gb_lane lane)
 {
-    return lane != GB_LANE_SYSTEM || e->shared.is_used;
+    return lane != GB_LANE_SYSTEM || e->shared.is_used || e->catalog.has_records;
 }
 static inline bool lane_is_pushed(const gb_engine *e, gb_lane lane)
 {
@@ -9003,6 +9673,7 @@ bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_
 bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb_identity *theirs);
 
 
+
 void gb_identity_rejected(gb_engine *e, const gb_link__link *link, gb_notice *notice);
 
 
@@ -9010,7 +9681,8 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link__link *link, con
                               const gb_identity *theirs);
 
 
-void identity_merge(gb_engine *e, const gb_identity *theirs);
+
+void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *theirs);
 
 #endif
 #line 1 "csrc/engine/session/leave.h"
@@ -9156,147 +9828,6 @@ void recount_accusations(gb_engine *e, gb_peer__peer *peer);
 void incarnation_grew(gb_engine *e, gb_peer__peer *peer);
 void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record *before,
                    const gb_record *after);
-
-#endif
-#line 1 "csrc/state/lane.h"
-
-
-
-
-
-#ifndef GB_STATE_LANE_H
-#define GB_STATE_LANE_H
-
-
-
-
-
-
-
-
-#define GB_LANE_CURSOR_COUNT 4
-
-typedef struct gb_lane_extra gb_lane_extra;
-
-struct gb_lane_state {
-    gb_table table;
-    gb_participant *participant;
-    gb_record *oldest;
-    gb_record *newest;
-    uint64_t version;
-    uint64_t floor;
-    uint64_t byte_count;
-    gb_lane_extra *extra;
-    gb_lane lane;
-    bool is_staged;
-
-};
-
-struct gb_lane_extra {
-    gb_lane_state *lane;
-    gb_lane_state *staged;
-
-
-
-    uint64_t floor_least;
-
-
-
-    uint64_t version_most;
-    uint32_t tombstone_count;
-    uint8_t cursor_next;
-    gb_record *tombstone_oldest;
-    gb_record *tombstone_newest;
-    gb_heap_node purge_node;
-
-    gb_record *cursors[GB_LANE_CURSOR_COUNT];
-};
-
-
-
-
-
-typedef struct gb_tombstone {
-    gb_record *newer;
-    gb_record *older;
-    gb_time_us since_us;
-} gb_tombstone;
-
-
-typedef struct gb_expiry {
-    gb_heap_node node;
-    gb_record *record;
-    gb_lane_state *lane;
-} gb_expiry;
-
-
-gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
-                           size_t trailer_size, gb_record **out);
-void *gb_record_trailer(gb_record *record);
-static inline gb_tombstone *gb_record_tombstone(gb_record *record)
-{
-    return gb_record_trailer(record);
-}
-static inline gb_expiry *gb_record_expiry(gb_record *record)
-{
-    return gb_record_trailer(record);
-}
-
-uint64_t gb_record_size(const gb_record *record);
-
-
-
-
-const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane);
-
-gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane);
-
-void gb_lane_init(gb_lane_state *lane, gb_participant *participant, gb_lane number);
-
-gb_err gb_lane_extend(gb_lane_state *lane, const gb_allocator *allocator);
-
-static inline gb_lane_state *gb_lane_staged(const gb_lane_state *lane)
-{
-    return lane->extra == NULL ? NULL : lane->extra->staged;
-}
-static inline gb_record *gb_lane_tombstone_oldest(const gb_lane_state *lane)
-{
-    return lane->extra == NULL ? NULL : lane->extra->tombstone_oldest;
-}
-
-
-void gb_lane_deinit(gb_lane_state *lane, const gb_allocator *allocator);
-
-uint32_t gb_lane_hash_of(const void *record);
-
-uint32_t gb_lane_key_hash(uint64_t seed, gb_slice group, gb_slice key);
-
-
-static inline gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash, gb_slice group,
-                                      gb_slice key)
-{
-    gb_table_probe probe = gb_table_probe_start(&lane->table, hash);
-    for (gb_record *record; (record = gb_table_probe_next(&probe)) != NULL;) {
-        if (record->hash == hash && gb_record_has_key(record, group, key)) {
-            return record;
-        }
-    }
-    return NULL;
-}
-
-
-
-
-
-gb_record *gb_lane_put(gb_lane_state *lane, gb_record *record);
-
-void gb_lane_take(gb_lane_state *lane, gb_record *record);
-
-
-
-gb_record *gb_lane_after(const gb_lane_state *lane, uint64_t from);
-
-void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_record *record);
 
 #endif
 #line 1 "csrc/engine/membership/index_frame.h"
@@ -10003,7 +10534,7 @@ gb_shared_entry *gb_marks_find(const gb_engine *e, uint64_t process);
 gb_shared_entry *gb_marks_naming(const gb_engine *e, gb_write_id id);
 
 
-gb_err gb_marks_add(gb_engine *e, gb_write_id replaced);
+gb_err gb_marks_add(gb_engine *e, const gb_write *loser, const gb_write *winner);
 
 gb_err gb_marks_put_single(gb_engine *e, gb_write_id id);
 
@@ -10273,6 +10804,23 @@ void gb_expose_histogram(gb_exposition *text, const char *name, const gb_histogr
                          const char *help);
 
 #endif
+#line 1 "csrc/monitor/metrics/instances.h"
+
+
+#ifndef GB_MONITOR_METRICS_INSTANCES_H
+#define GB_MONITOR_METRICS_INSTANCES_H
+
+
+
+
+
+
+
+bool gb_count_instance(void *counts, const gb_instance *instance);
+
+void gb_expose_instances(gb_exposition *text, const gb_buf *counts);
+
+#endif
 #line 1 "csrc/monitor/metrics/families.h"
 
 
@@ -10280,6 +10828,7 @@ void gb_expose_histogram(gb_exposition *text, const char *name, const gb_histogr
 
 #ifndef GB_TRANSPORT_METRICS_FAMILIES_H
 #define GB_TRANSPORT_METRICS_FAMILIES_H
+
 
 
 
@@ -10313,6 +10862,7 @@ typedef struct gb_readings {
     bool is_serving;
     bool has_storage;
     gb_buf problems;
+    gb_buf instances;
     gb_engine_stats stats;
     gb_network_status network;
     gb_security_status security;
@@ -10442,7 +10992,7 @@ typedef struct gb_guard {
     uint8_t bucket;
 
 
-    gb_access access;
+    char *scope;
     uint8_t claim_size;
     uint8_t claim[GB_NAME_SIZE_MAX];
 } gb_guard;
@@ -10726,6 +11276,12 @@ void gb_node_install_authorizer(gb_node *node);
 
 gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure);
 
+gb_slice gb_node_client_scope(gb_node *node, uint64_t link);
+
+
+
+void gb_node_update_socket_mode(gb_node *node);
+
 #endif
 #line 1 "csrc/node/security.h"
 
@@ -11008,12 +11564,30 @@ void gb_node_advance_sync(gb_node *node);
 void gb_node_on_synced(void *user, int status, int shared_status);
 
 #endif
+#line 1 "csrc/tls/token_scope.h"
+
+
+
+#ifndef GB_TLS_TOKEN_SCOPE_H
+#define GB_TLS_TOKEN_SCOPE_H
+
+
+
+
+bool gb_token_mentions_rule(gb_slice text);
+
+
+
+const char *gb_token_read_scope(gb_slice rules, char out[GB_CLIENT_SCOPE_SIZE_MAX]);
+
+#endif
 #line 1 "csrc/tls/secrets.h"
 
 
 
 #ifndef GB_TRANSPORT_TLS_SECRETS_H
 #define GB_TRANSPORT_TLS_SECRETS_H
+
 
 
 
@@ -11030,11 +11604,15 @@ typedef struct gb_token {
     uint8_t bytes[GB_TOKEN_SIZE_MAX];
     uint8_t len;
     uint8_t access;
+    char scope[GB_CLIENT_SCOPE_SIZE_MAX];
 } gb_token;
 
 typedef struct gb_tokens {
     size_t count;
     gb_token *items;
+
+    unsigned unclear_count;
+    unsigned first_unclear_line;
 } gb_tokens;
 
 
@@ -11059,6 +11637,8 @@ size_t gb_tokens_count(gb_slice text);
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
 
 gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);
+
+const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token);
 
 #endif
 #line 1 "csrc/tls/identity.h"
@@ -11995,6 +12575,7 @@ FROZEN(gb_own_address, 324);
 FROZEN(gb_tag, 32);
 FROZEN(gb_member_filter, 32);
 FROZEN(gb_placement_member, 40);
+FROZEN(gb_instance_check, 80);
 
 
 #define GROWS_AFTER(type, field, size)                                                             \
@@ -12005,6 +12586,7 @@ GROWS_AFTER(gb_node_options, settings, 304);
 GROWS_AFTER(gb_engine_options, reclaim_user, 288);
 GROWS_AFTER(gb_event, before, 224);
 GROWS_AFTER(gb_known, is_self, 97);
+GROWS_AFTER(gb_instance, reserved, 208);
 
 
 
@@ -12017,12 +12599,13 @@ ENDS_WITH(gb_node_options, join_flags);
 ENDS_WITH(gb_detector_options, flags);
 ENDS_WITH(gb_network_options, strict_scope);
 ENDS_WITH(gb_network_status, reserved);
-ENDS_WITH(gb_security_options, handshake_timeout_us);
+ENDS_WITH(gb_security_options, enforces_scopes);
 ENDS_WITH(gb_security_status, plain_links);
 ENDS_WITH(gb_revocation_status, revoked_id);
 ENDS_WITH(gb_engine_options, join_flags);
 ENDS_WITH(gb_call, reserved);
 ENDS_WITH(gb_call_stats, running_count);
+ENDS_WITH(gb_instance, reserved);
 
 #endif
 #pragma pop_macro("ENDS_WITH")
@@ -12392,12 +12975,17 @@ static const struct {
     {"CheckSuccesses", NULL},
     {"CheckCAFile", NULL},
     {"CheckVerifyTLS", NULL},
+    {"RestartGrace", NULL},
     {"DNSPort", NULL},
     {"DNSHost", NULL},
+    {"DNSAddresses", NULL},
     {"DNSDomain", NULL},
     {"DNSTimeToLive", NULL},
+    {"DNSNegativeTimeToLive", NULL},
+    {"DNSMaxAddresses", NULL},
     {"ClientTokenFile", NULL},
     {"ClientSocketUsers", NULL},
+    {"ClientSocketGroup", NULL},
     {"Internal.LogOutput", NULL},
     {"Internal.DisableStartupMessage", NULL},
     {"Internal.DisableInternalGossipSystemUpdate", NULL},
@@ -15443,13 +16031,17 @@ gb_err gb_heartbeat_decode(uint8_t frame_type, gb_slice payload, gb_heartbeat *h
 #pragma push_macro("HELLO_FLAGS")
 #pragma push_macro("IDENTITY_GUARDED")
 #pragma push_macro("IDENTITY_GUARDED_TO_SEED")
+#pragma push_macro("IDENTITY_MOVED")
 #pragma push_macro("IDENTITY_NEW")
+#pragma push_macro("IDENTITY_TENTATIVE")
 #pragma push_macro("IDENTITY_TO_KNOWN_SEED")
 #pragma push_macro("IDENTITY_TO_SEED")
 #undef HELLO_FLAGS
 #undef IDENTITY_GUARDED
 #undef IDENTITY_GUARDED_TO_SEED
+#undef IDENTITY_MOVED
 #undef IDENTITY_NEW
+#undef IDENTITY_TENTATIVE
 #undef IDENTITY_TO_KNOWN_SEED
 #undef IDENTITY_TO_SEED
 #line 1 "csrc/codec/hello.c"
@@ -15467,6 +16059,8 @@ gb_err gb_heartbeat_decode(uint8_t frame_type, gb_slice payload, gb_heartbeat *h
 #define IDENTITY_GUARDED_TO_SEED 0x04u
 #define IDENTITY_NEW 0x08u
 #define IDENTITY_TO_KNOWN_SEED 0x10u
+#define IDENTITY_TENTATIVE 0x20u
+#define IDENTITY_MOVED 0x40u
 
 
 static bool name_is_valid__hello(const gb_hello *hello, gb_slice name)
@@ -15612,10 +16206,12 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
     gb_slice ids = gb_cluster_ids_encode(&identity->ids, memory);
     size_t size = 1 + gb_writer_slice_size(ids.len) + gb_writer_slice_size(identity->expected.len);
-    bool has_former = identity->is_guarded && identity->is_to_seed;
+    bool has_former = (identity->is_guarded || identity->is_tentative) && identity->is_to_seed;
     size += has_former ? gb_writer_slice_size(identity->former.len) : 0;
     unsigned flags =
         (identity->is_guarded ? IDENTITY_GUARDED : 0) | (identity->is_new ? IDENTITY_NEW : 0);
+    flags |= identity->is_tentative ? IDENTITY_TENTATIVE : 0;
+    flags |= identity->has_moved ? IDENTITY_MOVED : 0;
     if (identity->is_to_seed) {
         flags |= has_former ? IDENTITY_GUARDED_TO_SEED : IDENTITY_TO_SEED;
         flags |= identity->is_to_known_seed ? IDENTITY_TO_KNOWN_SEED : 0;
@@ -15653,6 +16249,8 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
     result.is_to_seed = (flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) != 0;
     result.is_to_known_seed = (flags & IDENTITY_TO_KNOWN_SEED) != 0;
     result.is_guarded = (flags & IDENTITY_GUARDED) != 0;
+    result.is_tentative = (flags & IDENTITY_TENTATIVE) != 0;
+    result.has_moved = (flags & IDENTITY_MOVED) != 0;
     result.is_new = (flags & IDENTITY_NEW) != 0;
     gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);
     result.expected = gb_read_bytes(&reader, GB_NAME_SIZE_MAX, GB_EMALFORMED);
@@ -15668,7 +16266,9 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
 #pragma pop_macro("HELLO_FLAGS")
 #pragma pop_macro("IDENTITY_GUARDED")
 #pragma pop_macro("IDENTITY_GUARDED_TO_SEED")
+#pragma pop_macro("IDENTITY_MOVED")
 #pragma pop_macro("IDENTITY_NEW")
+#pragma pop_macro("IDENTITY_TENTATIVE")
 #pragma pop_macro("IDENTITY_TO_KNOWN_SEED")
 #pragma pop_macro("IDENTITY_TO_SEED")
 #pragma GCC diagnostic pop
@@ -18329,6 +18929,2441 @@ bool gb_fd_is_reported(const gb_fd_member *m)
 #pragma pop_macro("make_room")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/catalog.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#include <stdio.h>
+
+static gb_catalog *open_catalog__catalog(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (c != NULL) {
+        return c;
+    }
+    c = gb_alloc_zeroed(e->allocator, sizeof *c);
+    if (c != NULL) {
+        gb_list_init(&c->changed);
+        gb_list_init(&c->own);
+        gb_list_init(&c->drains);
+        e->catalog.marks = &c->marks;
+        atomic_store_explicit(&e->catalog.state, c, memory_order_release);
+        gb_sources_mark_all(e);
+    }
+    return c;
+}
+
+void gb_catalog_close(gb_engine *e)
+{
+    if (gb_catalog_of(e) != NULL) {
+        gb_own_close(e);
+        gb_drains_close(e);
+        gb_catalog_sources_close(e);
+        gb_index_close(e);
+        gb_free(e->allocator, gb_catalog_of(e));
+        e->catalog.marks = NULL;
+    }
+}
+
+static gb_err publish_all__catalog(gb_engine *e, const gb_catalog *c)
+{
+    gb_err err = self_publish_kept(e);
+    if (err == GB_OK) {
+        gb_own_work(e);
+        err = gb_mirror_work(e);
+    }
+    if (err == GB_OK && !e->own.is_introduced && c->own_count > 0) {
+        char count[16];
+        (void)snprintf(count, sizeof count, "%u", (unsigned)c->own_count);
+        err = self_set_fact(e, gb_slice_from_str(GB_CATALOG_GROUP),
+                            gb_slice_from_str(GB_CATALOG_COUNT), gb_slice_from_str(count));
+    }
+    return err;
+}
+
+void gb_catalog_work(gb_engine *e)
+{
+    gb_catalog *c = open_catalog__catalog(e);
+    e->catalog.due_at = e->now + ENGINE_RETRY;
+    if (c == NULL) {
+        e->catalog.is_dirty = false;
+        return;
+    }
+    if (e->is_leaving) {
+        e->catalog.due_at = GB_NO_TIME;
+    } else if (publish_all__catalog(e, c) == GB_OK) {
+        e->catalog.due_at = c->own_at;
+    }
+    gb_sources_work(e);
+    gb_index_report(e);
+    e->catalog.due_at = earlier(e->catalog.due_at, c->sources_at);
+}
+
+
+
+static bool is_restart_announced__catalog(const gb_engine *e)
+{
+    const gb_record *restart = gb_catalog_fact(e->self, GB_CATALOG_RESTART);
+    return restart != NULL && !gb_record_is_tombstone(restart);
+}
+
+static gb_err change_restart__catalog(gb_engine *e, const gb_service_change *change, gb_err_info *info)
+{
+    gb_slice group = gb_slice_from_str(GB_CATALOG_GROUP);
+    gb_slice key = gb_slice_from_str(GB_CATALOG_RESTART);
+    if (change->kind == GB_SERVICE_CANCEL_RESTART) {
+        return is_restart_announced__catalog(e) ? self_delete(e, GB_LANE_MEMBERSHIP, group, key) : GB_OK;
+    }
+    if (change->grace_ms == 0 || change->grace_ms > GB_RESTART_GRACE_MAX_MS) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "the grace must be from 1 ms to 5 minutes");
+    }
+    char grace[16];
+    (void)snprintf(grace, sizeof grace, "%u", (unsigned)change->grace_ms);
+    return self_set(e, GB_LANE_MEMBERSHIP, group, key, GB_VALUE_STRING, gb_slice_from_str(grace),
+                    0);
+}
+
+static gb_err change_instance__catalog(gb_engine *e, const gb_service_change *change, gb_err_info *info)
+{
+    gb_own_instance *own = gb_own_find(e, change->name);
+    gb_service_name name;
+    if (own == NULL && gb_service_name_read(change->name, &name)) {
+
+        own = gb_own_find(e, gb_service_name_text(&name));
+        own = own != NULL && gb_slice_equal(own->service, gb_service_name_text(&name)) ? own : NULL;
+    }
+    if (own == NULL) {
+        char shown[GB_SHOWN_SIZE];
+        return gb_err_info_set(info, GB_ENOTFOUND, 0, "this node has announced no instance \"%s\"",
+                               gb_form_show(change->name, shown));
+    }
+    return change->kind == GB_SERVICE_WITHDRAW ? gb_own_withdraw(e, own)
+                                               : gb_own_report(e, own, change, info);
+}
+
+static gb_err apply_change__catalog(gb_engine *e, const gb_service_change *change, gb_err_info *info)
+{
+    gb_catalog *c = open_catalog__catalog(e);
+    if (c == NULL || self_publish_kept(e) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    switch (change->kind) {
+    case GB_SERVICE_ANNOUNCE:
+        return c->is_leaving || e->drain.is_draining ? GB_ECLOSED
+                                                     : gb_own_announce(e, change->instance, info);
+    case GB_SERVICE_WITHDRAW:
+    case GB_SERVICE_REPORT:
+        return change_instance__catalog(e, change, info);
+    case GB_SERVICE_RESTART:
+    case GB_SERVICE_CANCEL_RESTART:
+        return c->is_leaving ? GB_ECLOSED : change_restart__catalog(e, change, info);
+    case GB_SERVICE_LEAVE:
+        c->is_leaving = !is_restart_announced__catalog(e);
+        c->is_own_outdated = true;
+        return GB_OK;
+    default:
+        return gb_drains_change(e, *change, info);
+    }
+}
+
+gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *change,
+                         gb_err_info *info)
+{
+    engine_at(e, now);
+    gb_err_info_clear(info);
+    if (change->kind == GB_SERVICE_LEAVE && gb_catalog_of(e) == NULL) {
+        return GB_OK;
+    }
+    gb_err err = e->is_stopped || e->is_leaving ? GB_ECLOSED : apply_change__catalog(e, change, info);
+    if (err == GB_OK) {
+        gb_catalog_work(e);
+    } else if (info != NULL && info->text[0] == '\0') {
+        (void)gb_err_info_set(info, err, 0, "%s",
+                              err == GB_ECLOSED ? "the node is leaving" : gb_strerror(err));
+    }
+    return err;
+}
+
+void gb_catalog_hand_over(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (c == NULL || !c->is_leaving) {
+        return;
+    }
+    GB_LIST_EACH_SAFE(node, next, &c->own)
+    {
+        (void)gb_own_withdraw(e, gb_own_of(node));
+    }
+}
+
+gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload)
+{
+    size_t end = gb_form_find(payload, ' ');
+    int word = end > 0 ? gb_form_word(gb_form_part(payload, 0, end), "drain|resume") : -1;
+    if (word < 0 || end + 1 == payload.len) {
+        return GB_EHANDLER;
+    }
+    const gb_service_change change = {
+        .kind = word == 0 ? GB_SERVICE_DRAIN : GB_SERVICE_RESUME,
+        .scope = GB_DRAIN_NAMED,
+        .name = gb_form_part(payload, end < payload.len ? end + 1 : end, payload.len)};
+    gb_err err = gb_catalog_change(e, e->now, &change, NULL);
+    return err == GB_OK ? GB_OK : err == GB_ENOTFOUND ? GB_EHANDLER : GB_EOVERLOADED;
+}
+
+
+
+gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
+{
+    gb_err err = gb_tags_change(e, now, changes);
+    for (size_t i = 0; err == GB_EKEYS && i < changes->set_count && gb_mirror_make_room(e); i++) {
+        err = gb_tags_change(e, now, changes);
+    }
+    if (e->catalog.is_dirty && !e->is_stopped) {
+        if (gb_catalog_of(e) != NULL) {
+            gb_catalog_of(e)->have_tags_changed = true;
+        }
+        gb_catalog_work(e);
+    }
+    return err;
+}
+
+gb_err gb_engine_set_tag(gb_engine *engine, gb_time_us now, gb_slice key, gb_slice value)
+{
+    const gb_tag tag = {.key = key, .value = value};
+    return gb_engine_change_tags(engine, now, &(gb_tag_changes){.sets = &tag, .set_count = 1});
+}
+
+gb_err gb_engine_delete_tag(gb_engine *engine, gb_time_us now, gb_slice key)
+{
+    const gb_tag tag = {.key = key};
+    return gb_engine_change_tags(engine, now,
+                                 &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
+}
+
+bool gb_catalog_take_mistakes(gb_engine *e, char *out, size_t capacity)
+{
+    if (!e->catalog.are_tags_unchecked) {
+        return false;
+    }
+    e->catalog.are_tags_unchecked = false;
+    out[0] = '\0';
+    for (const gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        const gb_tag tag = {gb_record_key(r), gb_record_value(r)};
+        bool is_tag = !gb_record_is_tombstone(r) &&
+                      gb_slice_equal(gb_record_group(r), gb_slice_from_str(GB_GROUP_TAGS));
+        const char *mistake = is_tag ? gb_service_tag_mistake(tag) : NULL;
+        size_t size = strlen(out);
+        if (mistake != NULL && size + tag.key.len + strlen(mistake) + sizeof "; : " <= capacity) {
+            (void)snprintf(out + size, capacity - size, "%s%.*s: %s", size > 0 ? "; " : "",
+                           (int)tag.key.len, (const char *)tag.key.base, mistake);
+        }
+    }
+    return true;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/drains.c"
+
+
+
+
+
+
+
+
+
+
+typedef struct drain_rule__drains {
+    gb_list_node node;
+    gb_service_change change;
+    uint8_t name[GB_INSTANCE_ID_SIZE_MAX];
+    uint8_t reason[GB_INSTANCE_OUTPUT_SIZE_MAX];
+} drain_rule__drains;
+
+static drain_rule__drains *rule_of__drains(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, drain_rule__drains, node);
+}
+
+static drain_rule__drains *find_rule__drains(const gb_engine *e, int scope, gb_slice name)
+{
+    GB_LIST_EACH(node, &gb_catalog_of(e)->drains)
+    {
+        if (rule_of__drains(node)->change.scope == scope &&
+            gb_slice_equal(rule_of__drains(node)->change.name, name)) {
+            return rule_of__drains(node);
+        }
+    }
+    return NULL;
+}
+
+static void free_rule__drains(gb_engine *e, drain_rule__drains *rule)
+{
+    gb_catalog_of(e)->drain_count--;
+    gb_list_remove(&rule->node);
+    gb_free(e->allocator, rule);
+}
+
+uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slice *reason)
+{
+    const gb_slice names[] = {gb_slice_from_str(""), service, id};
+    uint32_t flags = 0;
+    *reason = gb_slice_from_str("");
+    for (int scope = GB_DRAIN_NODE; scope <= GB_DRAIN_INSTANCE; scope++) {
+        const drain_rule__drains *rule = find_rule__drains(e, scope, names[scope]);
+        if (rule != NULL) {
+            flags |= scope == GB_DRAIN_NODE ? GB_INSTANCE_IS_NODE_DRAINED : GB_INSTANCE_IS_DRAINED;
+            flags = rule->change.kind == GB_SERVICE_RESUME ? 0 : flags;
+            *reason = rule->change.output;
+        }
+    }
+    return flags;
+}
+
+
+static gb_slice service_of_id__drains(const gb_engine *e, gb_slice id)
+{
+    const gb_own_instance *own = gb_own_find(e, id);
+    return own != NULL ? own->service : id;
+}
+
+static bool has_own_tag__drains(const gb_engine *e, gb_slice service)
+{
+    gb_service_tags tags;
+    return gb_service_tag_read(e->self, service, &tags) != NULL;
+}
+
+static bool knows_service__drains(const gb_engine *e, gb_slice service)
+{
+    GB_LIST_EACH(node, &gb_catalog_of(e)->own)
+    {
+        if (gb_slice_equal(gb_own_of(node)->service, service)) {
+            return true;
+        }
+    }
+    return has_own_tag__drains(e, service) || find_rule__drains(e, GB_DRAIN_SERVICE, service) != NULL;
+}
+
+
+static bool resolve_target__drains(const gb_engine *e, gb_service_change *change, gb_service_name *memory)
+{
+    gb_slice name = change->name;
+    bool is_named = change->scope == GB_DRAIN_NAMED;
+    if (name.len == 0) {
+        change->scope = is_named ? GB_DRAIN_NODE : change->scope;
+        return change->scope == GB_DRAIN_NODE;
+    }
+    if (gb_service_name_read(name, memory) &&
+        (is_named ? knows_service__drains(e, gb_service_name_text(memory))
+                  : change->scope == GB_DRAIN_SERVICE)) {
+        change->scope = GB_DRAIN_SERVICE;
+        change->name = gb_service_name_text(memory);
+        return true;
+    }
+    if (is_named &&
+        (gb_own_find(e, name) != NULL || find_rule__drains(e, GB_DRAIN_INSTANCE, name) != NULL)) {
+        change->scope = GB_DRAIN_INSTANCE;
+    }
+    return change->scope == GB_DRAIN_INSTANCE && name.len <= GB_INSTANCE_ID_SIZE_MAX;
+}
+
+static bool replaces_rule__drains(const gb_engine *e, const gb_service_change *change,
+                          const gb_service_change *rule)
+{
+    if (rule->scope <= change->scope) {
+        return rule->scope == change->scope && gb_slice_equal(rule->name, change->name);
+    }
+
+    bool is_wide = change->kind == GB_SERVICE_DRAIN || change->kind == GB_SERVICE_RESUME ||
+                   (change->kind == GB_SERVICE_ADD_DRAIN && rule->kind == GB_SERVICE_RESUME);
+    bool may_be_exception = change->kind != GB_SERVICE_RESUME && rule->kind == GB_SERVICE_RESUME &&
+                            gb_own_find(e, rule->name) == NULL && !has_own_tag__drains(e, rule->name);
+    return is_wide && (change->scope == GB_DRAIN_NODE || may_be_exception ||
+                       gb_slice_equal(service_of_id__drains(e, rule->name), change->name));
+}
+
+static bool needs_rule__drains(const gb_engine *e, const gb_service_change *change)
+{
+    if (change->kind != GB_SERVICE_RESUME) {
+        return change->kind != GB_SERVICE_REMOVE_DRAIN;
+    }
+
+    GB_LIST_EACH(node, &gb_catalog_of(e)->drains)
+    {
+        const gb_service_change *rule = &rule_of__drains(node)->change;
+        if (rule->kind == GB_SERVICE_DRAIN && rule->scope < change->scope &&
+            (replaces_rule__drains(e, rule, change) || gb_own_find(e, change->name) == NULL)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *info)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_service_name service;
+    if (!resolve_target__drains(e, &change, &service)) {
+        char shown[GB_SHOWN_SIZE];
+        return gb_err_info_set(info, GB_ENOTFOUND, 0, "this node has no service or instance \"%s\"",
+                               gb_form_show(change.name, shown));
+    }
+    drain_rule__drains *added = NULL;
+    if (needs_rule__drains(e, &change)) {
+        if (c->drain_count >= GB_DRAINS_MAX && change.scope != GB_DRAIN_NODE) {
+            return gb_err_info_set(info, GB_EKEYS, 0,
+                                   "a node may have at most %d drains; resume the whole node",
+                                   GB_DRAINS_MAX);
+        }
+        added = gb_alloc_zeroed(e->allocator, sizeof *added);
+        if (added == NULL) {
+            return GB_ENOMEM;
+        }
+        if (change.name.len > 0) {
+            memcpy(added->name, change.name.base, change.name.len);
+        }
+        added->change = (gb_service_change){
+            .kind = change.kind == GB_SERVICE_RESUME ? GB_SERVICE_RESUME : GB_SERVICE_DRAIN,
+            .scope = change.scope,
+            .name = gb_slice_make(added->name, change.name.len),
+            .output = gb_instance_line(change.output, added->reason)};
+    }
+    GB_LIST_EACH_SAFE(node, next, &c->drains)
+    {
+        if (replaces_rule__drains(e, &change, &rule_of__drains(node)->change)) {
+            free_rule__drains(e, rule_of__drains(node));
+        }
+    }
+    if (added != NULL) {
+        gb_list_push_back(&c->drains, &added->node);
+        c->drain_count++;
+    }
+    c->is_own_outdated = true;
+    c->have_tags_changed = true;
+    return GB_OK;
+}
+
+void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *user)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    for (int scope = GB_DRAIN_NODE; c != NULL && scope <= GB_DRAIN_INSTANCE; scope++) {
+        GB_LIST_EACH(node, &c->drains)
+        {
+            if (rule_of__drains(node)->change.scope == scope) {
+                visit(user, &rule_of__drains(node)->change);
+            }
+        }
+    }
+}
+
+void gb_drains_close(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->drains)
+    {
+        free_rule__drains(e, rule_of__drains(node));
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/index.c"
+
+
+
+
+
+
+
+static uint32_t hash_of_service__index(const void *item)
+{
+    return ((const gb_service *)item)->hash;
+}
+
+static uint32_t hash_of_listed__index(const void *item)
+{
+    return ((const gb_listed *)item)->hash;
+}
+
+static uint32_t hash_of_id__index(const void *item)
+{
+    return ((const gb_listed *)item)->id_hash;
+}
+
+static void release_listed__index(const gb_allocator *allocator, void *object)
+{
+    gb_listed *listed = object;
+    gb_record_release(allocator, listed->record);
+    gb_record_release(allocator, listed->origin);
+    gb_free(allocator, listed);
+}
+
+static void release_service__index(const gb_allocator *allocator, void *object)
+{
+    gb_table_deinit(&((gb_service *)object)->instances, allocator);
+    gb_free(allocator, object);
+}
+
+gb_service *gb_index_service(const gb_engine *e, gb_slice name)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    gb_service_name lower;
+    if (c == NULL || !gb_service_name_read(name, &lower)) {
+        return NULL;
+    }
+    name = gb_service_name_text(&lower);
+    gb_table_probe probe = gb_table_probe_start(&c->services, gb_catalog_hash(e, name));
+    for (gb_service *service; (service = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_slice_equal(gb_service_name_text(&service->name), name)) {
+            return service;
+        }
+    }
+    return NULL;
+}
+
+gb_listed *gb_index_find(const gb_engine *e, const gb_table *by_id, gb_slice id)
+{
+    gb_table_probe probe = gb_table_probe_start(by_id, gb_catalog_hash(e, id));
+    for (gb_listed *listed; (listed = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_slice_equal(gb_record_key(listed->record), id)) {
+            return listed;
+        }
+    }
+    return NULL;
+}
+
+
+static void note_change__index(gb_catalog *c, gb_service *service)
+{
+    atomic_store(&service->revision, atomic_fetch_add(&c->revision, 1) + 1);
+    if (!gb_list_node_is_linked(&service->changed)) {
+        gb_list_push_back(&c->changed, &service->changed);
+    }
+}
+
+static bool reserve_one__index(gb_engine *e, gb_table *table, gb_table_hash_fn hash_of)
+{
+    return gb_table_reserve(table, e->allocator, 1, hash_of, gb_map_table_retire(e->map)) == GB_OK;
+}
+
+static gb_service *open_service__index(gb_engine *e, gb_slice name)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_service *service = gb_index_service(e, name);
+    if (service != NULL || !reserve_one__index(e, &c->services, hash_of_service__index)) {
+        return service;
+    }
+    service = gb_alloc_zeroed(e->allocator, sizeof *service);
+    if (service != NULL) {
+        (void)gb_service_name_read(name, &service->name);
+        service->hash = gb_catalog_hash(e, gb_service_name_text(&service->name));
+        gb_table_insert(&c->services, service->hash, service);
+        note_change__index(c, service);
+    }
+    return service;
+}
+
+static bool look_the_same__index(const gb_listed *a, const gb_listed *b)
+{
+    return a->origin == b->origin && a->health == b->health && a->flags == b->flags &&
+           gb_slice_equal(gb_record_value(a->record), gb_record_value(b->record));
+}
+
+static void unlist__index(gb_engine *e, gb_listed *listed)
+{
+    gb_table_remove(&listed->service->instances, listed->hash, listed);
+    note_change__index(gb_catalog_of(e), listed->service);
+}
+
+gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice service,
+                    gb_listed wanted)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    bool is_same = old != NULL && look_the_same__index(old, &wanted);
+    if (is_same && old->record == wanted.record) {
+        return GB_OK;
+    }
+    gb_slice id = gb_record_key(wanted.record);
+    wanted.service = open_service__index(e, service);
+    wanted.revision = is_same ? old->revision : atomic_load(&c->revision) + 1;
+    wanted.id_hash = gb_catalog_hash(e, id);
+    wanted.hash = gb_map_key_hash(e->map, gb_record_group(wanted.origin), id);
+    bool has_room = wanted.service != NULL && (old != NULL || reserve_one__index(e, by_id, hash_of_id__index)) &&
+                    reserve_one__index(e, &wanted.service->instances, hash_of_listed__index);
+    gb_listed *listed = has_room ? gb_alloc(e->allocator, sizeof *listed) : NULL;
+    if (listed == NULL) {
+        return GB_ENOMEM;
+    }
+    *listed = wanted;
+    (void)gb_record_ref(listed->record);
+    (void)gb_record_ref(listed->origin);
+    if (old != NULL && old->service == listed->service) {
+        gb_table_replace(&listed->service->instances, listed->hash, old, listed);
+    } else {
+        gb_table_insert(&listed->service->instances, listed->hash, listed);
+    }
+    if (!is_same) {
+        note_change__index(c, listed->service);
+    }
+    if (old == NULL) {
+        gb_table_insert(by_id, listed->id_hash, listed);
+        return GB_OK;
+    }
+    if (old->service != listed->service) {
+        unlist__index(e, old);
+    }
+    gb_table_replace(by_id, listed->id_hash, old, listed);
+    gb_map_retire(e->map, release_listed__index, old);
+    return GB_OK;
+}
+
+void gb_index_remove(gb_engine *e, gb_table *by_id, gb_listed *listed)
+{
+    unlist__index(e, listed);
+    gb_table_remove(by_id, listed->id_hash, listed);
+    gb_map_retire(e->map, release_listed__index, listed);
+}
+
+void gb_index_report(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_table_retire retire = gb_map_table_retire(e->map);
+    for (gb_list_node *node; (node = gb_list_pop_front(&c->changed)) != NULL;) {
+        gb_service *service = GB_CONTAINER_OF(node, gb_service, changed);
+        gb_event event = event_make(e, GB_EVENT_SERVICE);
+        event.text = gb_service_name_text(&service->name);
+        effect_notify(e, &event);
+        if (service->instances.count > 0) {
+            gb_table_shrink(&service->instances, e->allocator, hash_of_listed__index, retire);
+            continue;
+        }
+        gb_table_remove(&c->services, service->hash, service);
+        gb_map_retire(e->map, release_service__index, service);
+        gb_table_shrink(&c->services, e->allocator, hash_of_service__index, retire);
+    }
+}
+
+void gb_index_close(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_table_walk services = gb_table_walk_start(&c->services);
+    for (gb_service *service; (service = gb_table_walk_next(&services)) != NULL;) {
+        gb_table_walk walk = gb_table_walk_start(&service->instances);
+        for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+            release_listed__index(e->allocator, listed);
+        }
+        release_service__index(e->allocator, service);
+    }
+    gb_table_deinit(&c->services, e->allocator);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ENCODED_FLAGS")
+#undef ENCODED_FLAGS
+#line 1 "csrc/engine/catalog/instance_form.c"
+
+
+
+
+
+
+
+
+
+
+const char *gb_health_name(uint8_t health)
+{
+    static const char *const words[] = {"healthy",  "warning", "starting",   "failing",
+                                        "draining", "dead",    "unreachable"};
+    return health <= GB_HEALTH_UNREACHABLE ? words[health] : "unknown";
+}
+
+static bool is_word_of__instance_form(gb_slice text, const char *punctuation)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t byte = text.base[i];
+        if (!gb_form_is_letter(byte) && !gb_form_is_digit(byte) &&
+            (byte == 0 || strchr(punctuation, byte) == NULL)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool gb_service_name_read(gb_slice text, gb_service_name *out)
+{
+    if (text.len == 0 || text.len > GB_SERVICE_NAME_SIZE_MAX || !is_word_of__instance_form(text, "-_") ||
+        text.base[0] == '-' || text.base[text.len - 1] == '-') {
+        return false;
+    }
+    out->size = (uint8_t)text.len;
+    for (size_t i = 0; i < text.len; i++) {
+        out->bytes[i] = gb_form_lower(text.base[i]);
+    }
+    return true;
+}
+
+gb_slice gb_instance_line(gb_slice text, uint8_t memory[GB_INSTANCE_OUTPUT_SIZE_MAX])
+{
+    size_t size = 0;
+    size_t gap = 0;
+    for (size_t at = 0, end = 1; at < text.len; at = end++) {
+        while (text.base[at] >= 0x80 && end < text.len && (text.base[end] & 0xC0) == 0x80) {
+            end++;
+        }
+        gb_slice character = gb_form_part(text, at, end);
+        if (gb_form_space(text, at) > 0 || gb_name_validate(character) != GB_OK) {
+            gap = size > 0 ? 1 : 0;
+            continue;
+        }
+        if (size + gap + character.len > GB_INSTANCE_OUTPUT_SIZE_MAX) {
+            break;
+        }
+        memory[size] = ' ';
+        memcpy(memory + size + gap, character.base, character.len);
+        size += gap + character.len;
+        gap = 0;
+    }
+    return gb_slice_make(memory, size);
+}
+
+bool gb_instance_is_simple(const gb_instance *instance)
+{
+    return gb_slice_equal(instance->id, instance->service) && instance->address.len == 0 &&
+           instance->tag_count == 0 && instance->metadata_count == 0 && instance->weight == 1 &&
+           instance->port != 0 && instance->health != GB_HEALTH_WARNING;
+}
+
+
+
+static size_t size_of_texts__instance_form(const gb_instance *in)
+{
+    size_t size = in->service.len + in->id.len + in->address.len;
+    for (uint32_t i = 0; i < in->tag_count; i++) {
+        size += in->tags[i].len;
+    }
+    for (uint32_t i = 0; i < in->metadata_count; i++) {
+        size += in->metadata[i].key.len + in->metadata[i].value.len;
+    }
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        size += in->checks[i].id.len + in->checks[i].name.len + in->checks[i].kind.len;
+    }
+    return size;
+}
+
+static bool is_over__instance_form(const char *what, size_t count, size_t limit, gb_err_info *info)
+{
+    if (count > limit) {
+        (void)gb_err_info_set(info, GB_EVALUE_SIZE, 0,
+                              "an instance may have at most %zu %s, but this one has %zu", limit,
+                              what, count);
+    }
+    return count > limit;
+}
+
+static gb_err refuse_text__instance_form(const char *expected, gb_slice found, gb_err_info *info)
+{
+    char shown[GB_SHOWN_SIZE];
+    return gb_err_info_set(info, GB_EINVAL, 0, "expected %s, found \"%s\"", expected,
+                           gb_form_show(found, shown));
+}
+
+static bool is_label__instance_form(gb_slice text)
+{
+    return text.len == 0 || gb_name_validate(text) == GB_OK;
+}
+
+static bool is_host__instance_form(gb_slice text)
+{
+    return text.len == 0 || (text.len <= GB_HOST_SIZE_MAX && is_word_of__instance_form(text, "-_.:") &&
+                             gb_form_count(text, ':') != 1 && gb_form_word(text, "0.0.0.0|::") < 0);
+}
+
+static gb_err validate_labels__instance_form(const gb_instance *in, gb_err_info *info)
+{
+    for (uint32_t i = 0; i < in->tag_count; i++) {
+        if (!gb_utf8_is_valid(in->tags[i])) {
+            return refuse_text__instance_form("a tag in UTF-8", in->tags[i], info);
+        }
+    }
+    for (uint32_t i = 0; i < in->metadata_count; i++) {
+        const gb_tag *pair = &in->metadata[i];
+        bool is_valid = gb_name_validate(pair->key) == GB_OK;
+        for (uint32_t j = 0; j < i; j++) {
+            is_valid = is_valid && !gb_slice_equal(pair->key, in->metadata[j].key);
+        }
+        if (!is_valid) {
+            return refuse_text__instance_form("a unique metadata key of 1 to 255 printable bytes", pair->key,
+                               info);
+        }
+        if (!gb_utf8_is_valid(pair->value)) {
+            return refuse_text__instance_form("a metadata value in UTF-8", pair->value, info);
+        }
+    }
+    return GB_OK;
+}
+
+static gb_err validate_checks__instance_form(const gb_instance *in, gb_err_info *info)
+{
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        const gb_instance_check *check = &in->checks[i];
+        bool is_valid = gb_name_validate(check->id) == GB_OK;
+        for (uint32_t j = 0; j < i; j++) {
+            is_valid = is_valid && !gb_slice_equal(check->id, in->checks[j].id);
+        }
+        if (!is_valid || !is_label__instance_form(check->name) || !is_label__instance_form(check->kind)) {
+            return refuse_text__instance_form("a check with a unique id, and texts of at most 255 printable bytes",
+                               check->id, info);
+        }
+        if (check->health > GB_HEALTH_FAILING) {
+            return refuse_text__instance_form("the state healthy, warning, starting or failing",
+                               gb_slice_from_str(gb_health_name(check->health)), info);
+        }
+    }
+    return GB_OK;
+}
+
+gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
+{
+    const gb_instance *in = instance;
+    gb_service_name name;
+    if ((in->tag_count > 0 && in->tags == NULL) || (in->check_count > 0 && in->checks == NULL) ||
+        (in->metadata_count > 0 && in->metadata == NULL)) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "the instance has a count without its array");
+    }
+    if (!gb_service_name_read(in->service, &name)) {
+        return refuse_text__instance_form(
+            "a service name of 1 to 63 letters, digits, underscores and inner hyphens", in->service,
+            info);
+    }
+    if (is_over__instance_form("bytes in its id", in->id.len, GB_INSTANCE_ID_SIZE_MAX, info) ||
+        is_over__instance_form("tags", in->tag_count, GB_INSTANCE_TAGS_MAX, info) ||
+        is_over__instance_form("metadata keys", in->metadata_count, GB_INSTANCE_METADATA_MAX, info) ||
+        is_over__instance_form("checks", in->check_count, GB_INSTANCE_CHECKS_MAX, info) ||
+        is_over__instance_form("bytes of text", size_of_texts__instance_form(in), GB_INSTANCE_SIZE_MAX, info)) {
+        return GB_EVALUE_SIZE;
+    }
+    if (!is_label__instance_form(in->id)) {
+        return refuse_text__instance_form("an id in UTF-8 without control characters", in->id, info);
+    }
+    if (!is_host__instance_form(in->address)) {
+        return refuse_text__instance_form("an IP address or host name that others can dial, without a port",
+                           in->address, info);
+    }
+    if (in->port == 0 && (in->flags & GB_INSTANCE_HAS_NO_PORT) == 0) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "expected a port from 1 to 65535, found 0");
+    }
+    gb_err err = validate_labels__instance_form(in, info);
+    return err == GB_OK ? validate_checks__instance_form(in, info) : err;
+}
+
+bool gb_instance_is_acceptable(const gb_instance *instance)
+{
+    bool is_valid = instance->id.len > 0 && instance->weight > 0 && instance->warning_weight > 0 &&
+                    instance->health <= GB_HEALTH_DRAINING && is_label__instance_form(instance->output);
+    for (uint32_t i = 0; i < instance->check_count; i++) {
+        is_valid = is_valid && is_label__instance_form(instance->checks[i].output);
+    }
+    return is_valid && gb_instance_validate(instance, NULL) == GB_OK;
+}
+
+
+
+#define ENCODED_FLAGS 0x0Fu
+
+static void write_instance__instance_form(gb_writer *w, const gb_instance *in)
+{
+    gb_writer_u8(w, in->health);
+    gb_writer_u8(w, (uint8_t)(in->flags & ENCODED_FLAGS));
+    gb_writer_be16(w, in->port);
+    gb_writer_be16(w, in->weight);
+    gb_writer_be16(w, in->warning_weight);
+    gb_writer_slice(w, in->service);
+    gb_writer_slice(w, in->address);
+    gb_writer_slice(w, in->output);
+    gb_writer_u8(w, (uint8_t)in->tag_count);
+    gb_writer_u8(w, (uint8_t)in->metadata_count);
+    gb_writer_u8(w, (uint8_t)in->check_count);
+    for (uint32_t i = 0; i < in->tag_count; i++) {
+        gb_writer_slice(w, in->tags[i]);
+    }
+    for (uint32_t i = 0; i < in->metadata_count; i++) {
+        gb_writer_slice(w, in->metadata[i].key);
+        gb_writer_slice(w, in->metadata[i].value);
+    }
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        const gb_instance_check *check = &in->checks[i];
+        gb_writer_u8(w, check->health);
+        gb_writer_be32(w, check->ttl_ms);
+        gb_writer_be32(w, check->grace_ms);
+        gb_writer_slice(w, check->id);
+        gb_writer_slice(w, check->name);
+        gb_writer_slice(w, check->kind);
+        gb_writer_slice(w, check->output);
+    }
+}
+
+gb_record *gb_instance_encode(const gb_allocator *allocator, const gb_instance *instance)
+{
+
+    size_t capacity = size_of_texts__instance_form(instance) + 3 * (size_t)instance->tag_count +
+                      6 * (size_t)instance->metadata_count +
+                      300 * ((size_t)instance->check_count + 1);
+    uint8_t *bytes = gb_alloc(allocator, capacity);
+    if (bytes == NULL) {
+        return NULL;
+    }
+    gb_writer writer;
+    gb_writer_init(&writer, bytes, capacity);
+    write_instance__instance_form(&writer, instance);
+    const gb_delta delta = {
+        .type = GB_VALUE_BYTES, .key = instance->id, .value = gb_writer_slice_of(&writer)};
+    gb_record *record = NULL;
+    gb_err err = gb_record_open(allocator, &delta, &record);
+    gb_free(allocator, bytes);
+    return err == GB_OK ? record : NULL;
+}
+
+static gb_slice read_text__instance_form(gb_reader *r)
+{
+    return gb_reader_bytes(r, (size_t)gb_reader_varint(r));
+}
+
+bool gb_instance_decode(const gb_record *record, gb_instance_form *out)
+{
+    gb_instance *in = &out->instance;
+    *in = (gb_instance){.size = sizeof *in,
+                        .id = gb_record_key(record),
+                        .tags = out->tags,
+                        .metadata = out->metadata,
+                        .checks = out->checks};
+    gb_reader r;
+    gb_reader_init(&r, gb_record_value(record));
+    in->health = gb_reader_u8(&r);
+    in->flags = gb_reader_u8(&r) & ENCODED_FLAGS;
+    in->port = gb_reader_be16(&r);
+    in->weight = gb_reader_be16(&r);
+    in->warning_weight = gb_reader_be16(&r);
+    in->service = read_text__instance_form(&r);
+    in->address = read_text__instance_form(&r);
+    in->output = read_text__instance_form(&r);
+    uint8_t tag_count = gb_reader_u8(&r);
+    uint8_t metadata_count = gb_reader_u8(&r);
+    uint8_t check_count = gb_reader_u8(&r);
+    if (tag_count > GB_INSTANCE_TAGS_MAX || metadata_count > GB_INSTANCE_METADATA_MAX ||
+        check_count > GB_INSTANCE_CHECKS_MAX) {
+        return false;
+    }
+    for (; in->tag_count < tag_count; in->tag_count++) {
+        out->tags[in->tag_count] = read_text__instance_form(&r);
+    }
+    for (; in->metadata_count < metadata_count; in->metadata_count++) {
+        out->metadata[in->metadata_count].key = read_text__instance_form(&r);
+        out->metadata[in->metadata_count].value = read_text__instance_form(&r);
+    }
+    for (; in->check_count < check_count; in->check_count++) {
+        gb_instance_check *check = &out->checks[in->check_count];
+        check->health = gb_reader_u8(&r);
+        check->ttl_ms = gb_reader_be32(&r);
+        check->grace_ms = gb_reader_be32(&r);
+        check->id = read_text__instance_form(&r);
+        check->name = read_text__instance_form(&r);
+        check->kind = read_text__instance_form(&r);
+        check->output = read_text__instance_form(&r);
+    }
+    return r.err == GB_OK;
+}
+#pragma pop_macro("ENCODED_FLAGS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/mirror.c"
+
+
+
+
+
+
+
+
+
+
+#include <stdio.h>
+
+static gb_mirror *find_mirror__mirror(gb_catalog *c, gb_slice service)
+{
+    for (uint32_t i = 0; i < c->mirror_count; i++) {
+        if (gb_slice_equal(gb_service_name_text(&c->mirrors[i].name), service)) {
+            return &c->mirrors[i];
+        }
+    }
+    return NULL;
+}
+
+static void forget_mirror__mirror(gb_catalog *c, gb_mirror *mirror)
+{
+    if (mirror != NULL) {
+        *mirror = c->mirrors[--c->mirror_count];
+        c->may_lack_mirror = true;
+    }
+}
+
+static bool has_default_id__mirror(const gb_own_instance *own)
+{
+    return gb_slice_equal(gb_record_key(own->record), own->service);
+}
+
+void gb_mirror_note(gb_engine *e, const gb_own_instance *own)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_mirror *mirror = find_mirror__mirror(c, own->service);
+    if (mirror != NULL) {
+        mirror->is_outdated = true;
+    } else if ((own->fits_tag && !c->is_short_of_tags) || has_default_id__mirror(own)) {
+        c->may_lack_mirror = true;
+    }
+}
+
+
+static gb_err write_tag__mirror(gb_engine *e, const gb_mirror *wanted, gb_slice output)
+{
+    bool is_offered = wanted->health == GB_HEALTH_HEALTHY;
+    char key[GB_SERVICE_PREFIX_SIZE + UINT8_MAX + 1];
+    char value[GB_TAG_VALUE_SIZE_MAX + 1];
+    (void)snprintf(key, sizeof key, "%s%.*s", is_offered ? GB_OFFERED_PREFIX : GB_OFFLINE_PREFIX,
+                   (int)wanted->name.size, (const char *)wanted->name.bytes);
+    if (is_offered) {
+        (void)snprintf(value, sizeof value, "%u", (unsigned)wanted->port);
+    } else {
+        (void)snprintf(value, sizeof value, "%u %s%s%.*s", (unsigned)wanted->port,
+                       gb_health_name(wanted->health), output.len > 0 ? " " : "", (int)output.len,
+                       (const char *)output.base);
+    }
+    const gb_tag tag = {gb_slice_from_str(key), gb_slice_from_str(value)};
+    gb_tag deletes[GB_TAGS_MAX];
+    gb_tag_changes changes = {.sets = &tag, .set_count = wanted->port != 0, .deletes = deletes};
+    for (const gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (!gb_record_is_tombstone(r) && gb_service_of_tag(r, &name) &&
+            gb_slice_equal(gb_service_name_text(&name), gb_service_name_text(&wanted->name)) &&
+            (wanted->port == 0 || !gb_slice_equal(gb_record_key(r), tag.key)) &&
+            changes.delete_count < GB_TAGS_MAX) {
+            deletes[changes.delete_count++] = (gb_tag){.key = gb_record_key(r)};
+        }
+    }
+    return gb_tags_change(e, e->now, &changes);
+}
+
+static gb_err delete_tags__mirror(gb_engine *e, gb_service_name name)
+{
+    gb_err err = write_tag__mirror(e, &(gb_mirror){.name = name}, gb_slice_from_str(""));
+    if (err == GB_OK) {
+        forget_mirror__mirror(gb_catalog_of(e), find_mirror__mirror(gb_catalog_of(e), gb_service_name_text(&name)));
+    }
+    return err;
+}
+
+
+static bool has_spare_keys__mirror(const gb_engine *e, const gb_service_name *service)
+{
+    uint32_t count = 0;
+    for (const gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (!gb_service_of_tag(r, &name)) {
+            continue;
+        }
+        if (gb_slice_equal(gb_service_name_text(&name), gb_service_name_text(service))) {
+            return true;
+        }
+        count++;
+    }
+    return count < GB_TAG_KEYS_MAX - 2 * GB_TAGS_MAX;
+}
+
+static gb_err keep_tag__mirror(gb_engine *e, gb_mirror wanted, gb_slice output)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_mirror *mirror = find_mirror__mirror(c, gb_service_name_text(&wanted.name));
+    bool has_room =
+        mirror != NULL || (c->mirror_count < GB_TAGS_MAX && has_spare_keys__mirror(e, &wanted.name));
+    gb_err err = has_room ? write_tag__mirror(e, &wanted, output) : GB_EKEYS;
+    if (err == GB_EKEYS) {
+        c->is_short_of_tags = true;
+        return delete_tags__mirror(e, wanted.name);
+    }
+    if (err == GB_OK) {
+        *(mirror != NULL ? mirror : &c->mirrors[c->mirror_count++]) = wanted;
+    }
+    return err;
+}
+
+
+static gb_err drain_host_tag__mirror(gb_engine *e, gb_mirror *mirror, const gb_service_tag *tag)
+{
+    gb_slice service = gb_service_name_text(&tag->name);
+    gb_mirror wanted = {.name = tag->name, .kind = GB_MIRROR_DRAINED_TAG};
+
+    wanted.port = tag->offered_port != 0 ? tag->offered_port : tag->port;
+    gb_slice reason;
+    if (gb_drains_of(e, service, service, &reason) != 0) {
+        wanted.health = GB_HEALTH_DRAINING;
+        bool is_due = tag->health == GB_HEALTH_HEALTHY ||
+                      (tag->health == GB_HEALTH_DRAINING && mirror == NULL);
+        return is_due ? keep_tag__mirror(e, wanted, gb_slice_from_str("")) : GB_OK;
+    }
+    gb_err err = mirror != NULL ? write_tag__mirror(e, &wanted, gb_slice_from_str("")) : GB_OK;
+    if (err == GB_OK) {
+        forget_mirror__mirror(gb_catalog_of(e), mirror);
+    }
+    return err;
+}
+
+
+static const gb_own_instance *representative__mirror(const gb_catalog *c, gb_slice service)
+{
+    const gb_own_instance *best = NULL;
+    GB_LIST_EACH(node, &c->own)
+    {
+        const gb_own_instance *own = gb_own_of(node);
+        if (own->fits_tag && gb_slice_equal(own->service, service) &&
+            (best == NULL || own->health < best->health ||
+             (own->health == best->health &&
+              gb_slice_compare(gb_record_key(own->record), gb_record_key(best->record)) < 0))) {
+            best = own;
+        }
+    }
+    return best;
+}
+
+static gb_err update_service__mirror(gb_engine *e, gb_service_name name)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_slice service = gb_service_name_text(&name);
+    gb_service_tags tags;
+    const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
+    gb_mirror *mirror = find_mirror__mirror(c, service);
+    if (mirror != NULL &&
+        (tag == NULL || tag->port != mirror->port || tag->health != mirror->health)) {
+        forget_mirror__mirror(c, mirror);
+        mirror = NULL;
+    } else if (mirror != NULL) {
+        mirror->is_outdated = false;
+    }
+
+    if (tag != NULL && (mirror == NULL || mirror->kind == GB_MIRROR_DRAINED_TAG) &&
+        gb_own_find(e, service) == NULL) {
+        return drain_host_tag__mirror(e, mirror, tag);
+    }
+    const gb_own_instance *own = representative__mirror(c, service);
+    if (own == NULL) {
+        return tag != NULL ? delete_tags__mirror(e, name) : GB_OK;
+    }
+    gb_instance_form form;
+    (void)gb_instance_decode(own->record, &form);
+    const gb_instance *in = &form.instance;
+    const gb_mirror wanted = {
+        .name = name,
+        .kind = gb_instance_is_simple(in) ? GB_MIRROR_SIMPLE : GB_MIRROR_SUMMARY,
+        .port = in->port,
+        .health = gb_health_is_offered(in->health) ? GB_HEALTH_HEALTHY : in->health};
+    return keep_tag__mirror(e, wanted,
+                    in->health == GB_HEALTH_FAILING ? in->output : gb_slice_from_str(""));
+}
+
+
+static gb_err update_others__mirror(gb_engine *e, gb_catalog *c)
+{
+    gb_err err = GB_OK;
+    gb_service_tags tags;
+    gb_service_tags_read(e->self, &tags);
+    for (uint32_t i = 0; err == GB_OK && i < tags.count; i++) {
+        if (find_mirror__mirror(c, gb_service_name_text(&tags.items[i].name)) == NULL) {
+            err = update_service__mirror(e, tags.items[i].name);
+        }
+    }
+    c->is_short_of_tags = false;
+    GB_LIST_EACH(node, &c->own)
+    {
+        const gb_own_instance *own = gb_own_of(node);
+        gb_service_name name;
+        if (err != GB_OK || c->is_short_of_tags) {
+            break;
+        }
+        if (own->fits_tag && find_mirror__mirror(c, own->service) == NULL &&
+            gb_service_tags_find(&tags, own->service) == NULL &&
+            gb_service_name_read(own->service, &name)) {
+            err = update_service__mirror(e, name);
+        }
+    }
+    return err;
+}
+
+static gb_err publish_summaries__mirror(gb_engine *e, const gb_catalog *c)
+{
+    uint8_t names[GB_TAGS_MAX * (GB_SERVICE_NAME_SIZE_MAX + 1)];
+    gb_writer writer;
+    gb_writer_init(&writer, names, sizeof names);
+    for (uint32_t i = 0; i < c->mirror_count; i++) {
+        if (c->mirrors[i].kind == GB_MIRROR_SUMMARY) {
+            gb_writer_bytes(&writer, gb_service_name_text(&c->mirrors[i].name));
+            gb_writer_u8(&writer, ' ');
+        }
+    }
+    gb_slice value = gb_writer_slice_of(&writer);
+    return value.len == 0 && gb_catalog_fact(e->self, GB_CATALOG_SUMMARIES) == NULL
+               ? GB_OK
+               : self_set_fact(e, gb_slice_from_str(GB_CATALOG_GROUP),
+                               gb_slice_from_str(GB_CATALOG_SUMMARIES), value);
+}
+
+gb_err gb_mirror_work(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_err err = GB_OK;
+
+    for (uint32_t i = c->mirror_count; err == GB_OK && i-- > 0;) {
+        if (c->mirrors[i].is_outdated || c->have_tags_changed) {
+            err = update_service__mirror(e, c->mirrors[i].name);
+        }
+    }
+    if (err == GB_OK && (c->may_lack_mirror || c->have_tags_changed)) {
+        err = update_others__mirror(e, c);
+    }
+    err = publish_summaries__mirror(e, c) == GB_OK ? err : GB_ENOMEM;
+    c->may_lack_mirror = false;
+    c->have_tags_changed = err != GB_OK;
+    return err;
+}
+
+bool gb_mirror_make_room(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    const gb_mirror *spare = NULL;
+    for (uint32_t i = 0; c != NULL && i < c->mirror_count; i++) {
+        const gb_mirror *mirror = &c->mirrors[i];
+        if (mirror->kind == GB_MIRROR_SUMMARY ||
+            (mirror->kind == GB_MIRROR_SIMPLE && c->is_short_of_tags &&
+             (spare == NULL || spare->kind != GB_MIRROR_SUMMARY))) {
+            spare = mirror;
+        }
+    }
+    return spare != NULL && delete_tags__mirror(e, spare->name) == GB_OK;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/origin.c"
+
+
+
+
+
+
+
+
+
+
+
+bool gb_host_is_loopback(gb_slice host)
+{
+    (void)gb_form_take_prefix(&host, "::ffff:");
+    return gb_form_word(host, "localhost|localhost.|::1|0:0:0:0:0:0:0:1") >= 0 ||
+           (gb_form_take_prefix(&host, "127.") && host_is_numeric(host));
+}
+
+gb_slice gb_origin_zone(const gb_participant *p)
+{
+    const gb_record *tag = gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS),
+                                      gb_slice_from_str("zone"));
+    return tag != NULL && tag->value_size <= GB_TAG_VALUE_SIZE_MAX ? gb_record_value(tag)
+                                                                   : gb_slice_from_str("");
+}
+
+gb_slice gb_origin_host(const gb_record *origin)
+{
+    gb_slice hosts = gb_record_value(origin);
+    return gb_form_part(hosts, 0, gb_form_find(hosts, ' '));
+}
+
+static bool is_other_family__origin(gb_slice a, gb_slice b)
+{
+    return host_is_numeric(a) && host_is_numeric(b) &&
+           (gb_form_count(a, ':') == 0) != (gb_form_count(b, ':') == 0) &&
+           gb_host_is_loopback(a) == gb_host_is_loopback(b);
+}
+
+static void write_hosts__origin(const gb_engine *e, const gb_peer__peer *peer, gb_writer *w)
+{
+    gb_node_record memory;
+    const gb_address *addresses = e->addresses;
+    uint8_t count =
+        peer_is_self(e, peer) ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
+    gb_slice host =
+        count > 0 ? addresses[peer_preferred_address(peer, count)].host : gb_slice_from_str("");
+    gb_writer_bytes(w, host);
+    gb_writer_u8(w, ' ');
+    for (uint8_t i = 0; i < count; i++) {
+        if (is_other_family__origin(host, addresses[i].host)) {
+            gb_writer_bytes(w, addresses[i].host);
+            return;
+        }
+    }
+}
+
+gb_err gb_origin_update(const gb_engine *e, const gb_peer__peer *peer, gb_record **origin,
+                        bool *is_changed)
+{
+    uint8_t hosts[2 * GB_HOST_SIZE_MAX + 1];
+    gb_writer writer;
+    gb_writer_init(&writer, hosts, sizeof hosts);
+    write_hosts__origin(e, peer, &writer);
+    const gb_delta delta = {.type = GB_VALUE_BYTES,
+                            .group = peer_name(e, peer),
+                            .key = gb_origin_zone(peer_participant(e, peer)),
+                            .value = gb_writer_slice_of(&writer)};
+    if (*origin != NULL && gb_record_has_key(*origin, delta.group, delta.key) &&
+        gb_slice_equal(gb_record_value(*origin), delta.value)) {
+        return GB_OK;
+    }
+    gb_record *record;
+    gb_err err = gb_record_open(e->allocator, &delta, &record);
+    if (err == GB_OK) {
+        gb_record_release(e->allocator, *origin);
+        *origin = record;
+        *is_changed = true;
+    }
+    return err;
+}
+
+static bool is_own_host__origin(const gb_engine *e, gb_slice host)
+{
+    for (uint8_t i = 0; i < e->address_count; i++) {
+        if (gb_slice_equal(e->addresses[i].host, host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gb_origin_is_here(const gb_engine *e, const gb_peer__peer *peer, gb_slice host)
+{
+    if (peer_is_self(e, peer) ||
+        (gb_host_is_loopback(host) ? peer->is_diallable : is_own_host__origin(e, host))) {
+        return true;
+    }
+    const gb_link__link *link = peer->link;
+    if (link == NULL || link->nat.route != LINK_DIRECT) {
+        return false;
+    }
+    gb_slice remote =
+        gb_slice_from_str(link->is_dialled ? link->dial.dial_host : link->handshake.remote_host);
+    return remote.len > 0 && (gb_host_is_loopback(remote) || is_own_host__origin(e, remote));
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/own.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+gb_own_instance *gb_own_find(const gb_engine *e, gb_slice id)
+{
+    uint32_t hash = gb_catalog_hash(e, id);
+    GB_LIST_EACH(node, &gb_catalog_of(e)->own)
+    {
+        gb_own_instance *own = gb_own_of(node);
+        if (own->id_hash == hash && gb_slice_equal(gb_record_key(own->record), id)) {
+            return own;
+        }
+    }
+    return NULL;
+}
+
+static void free_own__own(gb_engine *e, gb_own_instance *own)
+{
+    gb_catalog_of(e)->own_count--;
+    gb_list_remove(&own->node);
+    gb_record_release(e->allocator, own->record);
+    gb_free(e->allocator, own);
+}
+
+
+
+static gb_time_us grace_ends_at__own(const gb_instance_check *check, const gb_check_times *times)
+{
+    return check->health == GB_HEALTH_STARTING ? times->started_at + check->grace_ms * ENGINE_MS
+                                               : 0;
+}
+
+static gb_time_us check_expires_at__own(const gb_instance_check *check, const gb_check_times *times)
+{
+    if (check->ttl_ms == 0 || check->health == GB_HEALTH_FAILING) {
+        return GB_NO_TIME;
+    }
+    gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
+    return at > grace_ends_at__own(check, times) ? at : grace_ends_at__own(check, times);
+}
+
+static gb_instance_check *find_check__own(gb_instance_form *form, gb_slice id)
+{
+    for (uint32_t i = 0; i < form->instance.check_count; i++) {
+        if (gb_slice_equal(form->checks[i].id, id)) {
+            return &form->checks[i];
+        }
+    }
+    return NULL;
+}
+
+static gb_err add_application_check__own(gb_instance_form *form, uint32_t ttl_ms, gb_err_info *info)
+{
+    gb_slice id = gb_slice_from_str(GB_CHECK_APPLICATION);
+    if (ttl_ms == 0 && find_check__own(form, id) != NULL) {
+        return GB_OK;
+    }
+    uint32_t at = form->instance.check_count++;
+    if (at < GB_INSTANCE_CHECKS_MAX) {
+        form->checks[at] = (gb_instance_check){
+            .id = id, .kind = gb_slice_from_str(ttl_ms != 0 ? "ttl" : "report"), .ttl_ms = ttl_ms};
+    }
+    return gb_instance_validate(&form->instance, info);
+}
+
+
+
+static void judge_own__own(const gb_engine *e, gb_instance *in)
+{
+    in->health = GB_HEALTH_HEALTHY;
+    in->output = gb_slice_from_str("");
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        if (in->checks[i].health > in->health) {
+            in->health = in->checks[i].health;
+            in->output = in->checks[i].output;
+        }
+    }
+    gb_slice reason;
+    uint32_t drains = gb_drains_of(e, in->service, in->id, &reason);
+    in->flags = drains | (in->port == 0 ? GB_INSTANCE_HAS_NO_PORT : 0);
+    if (drains != 0 || gb_catalog_of(e)->is_leaving) {
+        in->health = GB_HEALTH_DRAINING;
+        in->output = reason;
+    }
+}
+
+
+
+static gb_err publish_own__own(gb_engine *e, gb_own_instance *own, gb_instance_form *form)
+{
+    gb_instance *in = &form->instance;
+    judge_own__own(e, in);
+    gb_slice group = gb_slice_from_str(GB_GROUP_INSTANCES);
+    gb_record *encoded = gb_instance_encode(e->allocator, in);
+    if (encoded == NULL) {
+        return GB_ENOMEM;
+    }
+    const gb_record *old = gb_map_get(e->self, GB_LANE_SYSTEM, group, in->id);
+    gb_slice value = gb_record_value(encoded);
+    gb_err err = old != NULL && gb_slice_equal(gb_record_value(old), value)
+                     ? GB_OK
+                     : self_set(e, GB_LANE_SYSTEM, group, in->id, GB_VALUE_BYTES, value, 0);
+    gb_record_release(e->allocator, encoded);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_record *record = gb_record_ref(gb_map_get(e->self, GB_LANE_SYSTEM, group, in->id));
+    bool is_changed = record != own->record;
+    gb_record_release(e->allocator, own->record);
+    own->record = record;
+    (void)gb_instance_decode(record, form);
+    own->service = in->service;
+    own->health = in->health;
+    own->fits_tag = in->address.len == 0 && in->port != 0 && gb_service_fits_tag(in->service);
+    own->expires_at = GB_NO_TIME;
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        own->expires_at =
+            earlier(own->expires_at, check_expires_at__own(&in->checks[i], &own->times[i]));
+    }
+    gb_catalog *c = gb_catalog_of(e);
+    c->own_at = earlier(c->own_at, own->expires_at);
+    if (is_changed) {
+        gb_mirror_note(e, own);
+    }
+    return GB_OK;
+}
+
+
+
+
+static gb_err inherit_checks__own(const gb_own_instance *old, gb_own_instance *own,
+                             gb_instance_form *form, gb_err_info *info)
+{
+    gb_instance_form before;
+    (void)gb_instance_decode(old->record, &before);
+    if (before.instance.port != form->instance.port ||
+        !gb_slice_equal(before.instance.address, form->instance.address)) {
+        return GB_OK;
+    }
+    const gb_instance_check *report = find_check__own(&before, gb_slice_from_str(GB_CHECK_APPLICATION));
+    gb_err err =
+        report != NULL && report->ttl_ms == 0 ? add_application_check__own(form, 0, info) : GB_OK;
+    for (uint32_t i = 0; err == GB_OK && i < form->instance.check_count; i++) {
+        const gb_instance_check *same = find_check__own(&before, form->checks[i].id);
+        if (same != NULL) {
+            form->checks[i].health = same->health;
+            form->checks[i].output = same->output;
+            own->times[i].started_at = old->times[same - before.checks].started_at;
+        }
+    }
+    return err;
+}
+
+static gb_err replace_own__own(gb_engine *e, gb_instance_form *form, gb_err_info *info)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_own_instance *old = gb_own_find(e, form->instance.id);
+    if (old == NULL && c->own_count >= GB_INSTANCES_MAX) {
+        return gb_err_info_set(info, GB_EKEYS, 0, "a node may have at most %d instances",
+                               GB_INSTANCES_MAX);
+    }
+    size_t count = (size_t)form->instance.check_count + 1;
+    gb_own_instance *own = gb_alloc_zeroed(e->allocator, sizeof *own + count * sizeof *own->times);
+    if (own == NULL) {
+        return GB_ENOMEM;
+    }
+    own->id_hash = gb_catalog_hash(e, form->instance.id);
+    for (size_t i = 0; i < count; i++) {
+        own->times[i] = (gb_check_times){e->now, e->now};
+    }
+    gb_map_exempt_system_lane(e->map);
+    gb_err err = old != NULL ? inherit_checks__own(old, own, form, info) : GB_OK;
+    err = err == GB_OK ? publish_own__own(e, own, form) : err;
+    if (err != GB_OK) {
+        gb_free(e->allocator, own);
+        return err;
+    }
+    gb_list_push_back(&c->own, &own->node);
+    c->own_count++;
+    if (old != NULL) {
+        gb_mirror_note(e, old);
+        free_own__own(e, old);
+    }
+    return GB_OK;
+}
+
+gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info)
+{
+    gb_instance_form form;
+    gb_instance *in = &form.instance;
+    gb_err err = gb_options_copy(in, sizeof *in, given, GB_SIZE_THROUGH(gb_instance, health),
+                                 "announce", info);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_service_name name;
+    if (gb_service_name_read(in->service, &name)) {
+        in->service = gb_service_name_text(&name);
+    }
+    in->id = in->id.len > 0 ? in->id : in->service;
+    in->weight = in->weight != 0 ? in->weight : 1;
+    in->warning_weight = in->warning_weight != 0 ? in->warning_weight : in->weight;
+    err = gb_instance_validate(in, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    uint8_t outputs[GB_INSTANCE_CHECKS_MAX][GB_INSTANCE_OUTPUT_SIZE_MAX];
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        form.checks[i] = in->checks[i];
+        form.checks[i].output = gb_instance_line(in->checks[i].output, outputs[i]);
+    }
+    in->checks = form.checks;
+    err = in->ttl_ms != 0 ? add_application_check__own(&form, in->ttl_ms, info) : GB_OK;
+    return err == GB_OK ? replace_own__own(e, &form, info) : err;
+}
+
+
+static bool apply_report__own(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
+                         const gb_instance_check *report)
+{
+    bool is_found = false;
+    for (uint32_t i = 0; i < form->instance.check_count; i++) {
+        gb_instance_check *check = &form->checks[i];
+        if (report->id.len > 0 ? !gb_slice_equal(check->id, report->id) : check->ttl_ms == 0) {
+            continue;
+        }
+        is_found = true;
+        own->times[i].reported_at = e->now;
+        if (report->health == GB_HEALTH_STARTING) {
+            own->times[i].started_at = e->now;
+        }
+        if (check->health != report->health && (report->health != GB_HEALTH_FAILING ||
+                                                e->now >= grace_ends_at__own(check, &own->times[i]))) {
+            check->health = report->health;
+            check->output = report->output;
+        }
+    }
+    return is_found;
+}
+
+gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change *report,
+                     gb_err_info *info)
+{
+    if (report->health > GB_HEALTH_FAILING) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "expected the state healthy, warning, starting or failing");
+    }
+    uint8_t line[GB_INSTANCE_OUTPUT_SIZE_MAX];
+    gb_instance_check result = {.id = report->check,
+                                .health = report->health,
+                                .output = gb_instance_line(report->output, line)};
+    gb_instance_form form;
+    (void)gb_instance_decode(own->record, &form);
+    if (!apply_report__own(e, own, &form, &result)) {
+        char shown[GB_SHOWN_SIZE];
+        gb_err err = result.id.len == 0 ? add_application_check__own(&form, 0, info)
+                                        : gb_err_info_set(info, GB_ENOTFOUND, 0,
+                                                          "the instance has no check \"%s\"",
+                                                          gb_form_show(result.id, shown));
+        if (err != GB_OK) {
+            return err;
+        }
+        result.id = gb_slice_from_str(GB_CHECK_APPLICATION);
+        (void)apply_report__own(e, own, &form, &result);
+    }
+    return publish_own__own(e, own, &form);
+}
+
+gb_err gb_own_withdraw(gb_engine *e, gb_own_instance *own)
+{
+    if (self_delete(e, GB_LANE_SYSTEM, gb_record_group(own->record), gb_record_key(own->record)) ==
+        GB_ENOMEM) {
+        return GB_ENOMEM;
+    }
+    gb_mirror_note(e, own);
+    free_own__own(e, own);
+    return GB_OK;
+}
+
+static gb_err refresh_own__own(gb_engine *e, gb_own_instance *own)
+{
+    gb_instance_form form;
+    (void)gb_instance_decode(own->record, &form);
+    for (uint32_t i = 0; i < form.instance.check_count; i++) {
+        if (e->now >= check_expires_at__own(&form.checks[i], &own->times[i])) {
+            form.checks[i].health = GB_HEALTH_FAILING;
+            form.checks[i].output = gb_slice_from_str("no report within the TTL");
+        }
+    }
+    return publish_own__own(e, own, &form);
+}
+
+void gb_own_work(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (!c->is_own_outdated && e->now < c->own_at) {
+        return;
+    }
+    c->own_at = GB_NO_TIME;
+    GB_LIST_EACH(node, &c->own)
+    {
+        gb_own_instance *own = gb_own_of(node);
+        if ((c->is_own_outdated || e->now >= own->expires_at) && refresh_own__own(e, own) != GB_OK) {
+            own->expires_at = e->now + ENGINE_RETRY;
+        }
+        c->own_at = earlier(c->own_at, own->expires_at);
+    }
+    c->is_own_outdated = false;
+}
+
+void gb_own_close(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->own)
+    {
+        free_own__own(e, gb_own_of(node));
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("WALKS_MAX")
+#undef WALKS_MAX
+#line 1 "csrc/engine/catalog/reading.c"
+
+
+
+
+
+
+
+#include <stdlib.h>
+
+
+
+#define WALKS_MAX 4
+
+typedef struct found__reading {
+    const gb_allocator *allocator;
+    const gb_listed **items;
+    size_t count;
+    size_t capacity;
+} found__reading;
+
+static bool add_found__reading(found__reading *f, const gb_listed *listed)
+{
+    if (f->count == f->capacity) {
+        f->capacity = 2 * f->capacity + 16;
+        void *items = gb_realloc_array(f->allocator, (void *)f->items, f->capacity, sizeof(void *));
+        if (items == NULL) {
+            return false;
+        }
+        f->items = (const gb_listed **)items;
+    }
+    f->items[f->count++] = listed;
+    return true;
+}
+
+
+static bool collect_service__reading(found__reading *f, const gb_service *service)
+{
+    size_t start = f->count;
+    uint64_t revision = UINT64_MAX;
+    for (int i = 0; service != NULL && i < WALKS_MAX && revision != service->revision; i++) {
+        revision = service->revision;
+        f->count = start;
+        gb_table_walk walk = gb_table_walk_start(&service->instances);
+        for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+            if (!add_found__reading(f, listed)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static bool collect_all__reading(found__reading *f, const gb_catalog *c)
+{
+    gb_table_walk walk = c == NULL ? (gb_table_walk){0} : gb_table_walk_start(&c->services);
+    for (const gb_service *service; (service = gb_table_walk_next(&walk)) != NULL;) {
+        if (!collect_service__reading(f, service)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int compare_listed__reading(const void *left, const void *right)
+{
+    const gb_listed *a = *(const gb_listed *const *)left;
+    const gb_listed *b = *(const gb_listed *const *)right;
+    int order = a->service == b->service
+                    ? 0
+                    : gb_slice_compare(gb_service_name_text(&a->service->name),
+                                       gb_service_name_text(&b->service->name));
+    if (order == 0) {
+        order = gb_slice_compare(gb_record_group(a->origin), gb_record_group(b->origin));
+    }
+    return order != 0 ? order
+                      : gb_slice_compare(gb_record_key(a->record), gb_record_key(b->record));
+}
+
+static bool show_listed__reading(const gb_listed *listed, gb_instance_visitor *visit, void *user)
+{
+    gb_instance_form form;
+    (void)gb_instance_decode(listed->record, &form);
+    gb_instance *in = &form.instance;
+    gb_slice hosts = gb_record_value(listed->origin);
+    size_t space = gb_form_find(hosts, ' ');
+    in->host = in->address;
+    if (in->address.len == 0) {
+        in->host = gb_form_part(hosts, 0, space);
+        in->other_host = gb_form_part(hosts, space + 1, hosts.len);
+    }
+    in->service = gb_service_name_text(&listed->service->name);
+    in->node = gb_record_group(listed->origin);
+    in->zone = gb_record_key(listed->origin);
+    in->output.len = in->health == listed->health ? in->output.len : 0;
+    in->health = listed->health;
+    in->flags |= listed->flags;
+    in->revision = listed->revision;
+    return visit(user, in);
+}
+
+gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
+{
+    found__reading f = {.allocator = e->allocator};
+    bool is_whole = service.len == 0 ? collect_all__reading(&f, gb_catalog_of(e))
+                                     : collect_service__reading(&f, gb_index_service(e, service));
+    if (is_whole && f.count > 1) {
+        qsort((void *)f.items, f.count, sizeof(void *), compare_listed__reading);
+    }
+    for (size_t i = 0; is_whole && i < f.count; i++) {
+
+        bool is_repeated =
+            i > 0 && compare_listed__reading((const void *)&f.items[i - 1], (const void *)&f.items[i]) == 0;
+        if (!is_repeated && !show_listed__reading(f.items[i], visit, user)) {
+            break;
+        }
+    }
+    gb_free(e->allocator, (void *)f.items);
+    return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+static uint32_t share_of__reading(const gb_listed *listed, uint8_t flags)
+{
+    return gb_health_is_offered(listed->health) && (listed->flags & flags) == flags ? listed->weight
+                                                                                    : 0;
+}
+
+
+static const gb_listed *choose_listed__reading(const found__reading *f, uint8_t flags, uint64_t random)
+{
+    uint64_t total = 0;
+    for (size_t i = 0; i < f->count; i++) {
+        total += share_of__reading(f->items[i], flags);
+    }
+    uint64_t sum = 0;
+    for (size_t i = 0; total > 0 && i < f->count; i++) {
+        sum += share_of__reading(f->items[i], flags);
+        if (sum > random % total) {
+            return f->items[i];
+        }
+    }
+    return NULL;
+}
+
+gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
+                       gb_instance_visitor *visit, void *user)
+{
+    gb_err err = atomic_load(&e->shared.is_synced) ? GB_ENOTFOUND : GB_EAGAIN;
+    found__reading f = {.allocator = e->allocator};
+    const gb_listed *chosen = NULL;
+    if (collect_service__reading(&f, gb_index_service(e, service))) {
+        chosen = choose_listed__reading(&f, GB_INSTANCE_IS_IN_OWN_ZONE, random);
+        chosen = chosen != NULL ? chosen : choose_listed__reading(&f, 0, random);
+    } else {
+        err = GB_ENOMEM;
+    }
+    gb_free(e->allocator, (void *)f.items);
+    if (chosen == NULL) {
+        return err;
+    }
+    (void)show_listed__reading(chosen, visit, user);
+    return GB_OK;
+}
+
+uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    if (service.len == 0) {
+        return c == NULL ? 0 : c->revision;
+    }
+    const gb_service *named = gb_index_service(e, service);
+    return named == NULL ? 0 : named->revision;
+}
+#pragma pop_macro("WALKS_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/service_tags.c"
+
+
+
+
+
+
+
+
+bool gb_service_fits_tag(gb_slice service)
+{
+    return service.len <= GB_TAG_KEY_SIZE_MAX - GB_SERVICE_PREFIX_SIZE &&
+           gb_form_count(service, '_') == 0;
+}
+
+static gb_slice after_prefix__service_tags(gb_slice key)
+{
+    return gb_form_part(key, GB_SERVICE_PREFIX_SIZE, key.len);
+}
+
+static bool read_key__service_tags(gb_slice key, gb_service_name *out)
+{
+    return gb_has_service_prefix(key) && gb_service_fits_tag(after_prefix__service_tags(key)) &&
+           gb_service_name_read(after_prefix__service_tags(key), out);
+}
+
+static bool is_tag__service_tags(const gb_record *record)
+{
+    return gb_slice_equal(gb_record_group(record), gb_slice_from_str(GB_GROUP_TAGS));
+}
+
+bool gb_service_of_tag(const gb_record *record, gb_service_name *out)
+{
+    return is_tag__service_tags(record) && read_key__service_tags(gb_record_key(record), out);
+}
+
+
+static gb_slice take_word__service_tags(gb_slice *text)
+{
+    while (text->len > 0 && text->base[0] == ' ') {
+        *text = gb_form_part(*text, 1, text->len);
+    }
+    size_t end = gb_form_find(*text, ' ');
+    gb_slice word = gb_form_part(*text, 0, end);
+    *text = gb_form_part(*text, end < text->len ? end + 1 : end, text->len);
+    return word;
+}
+
+
+static uint16_t read_port__service_tags(gb_slice word)
+{
+    uint32_t port = 0;
+    for (size_t i = 0; i < word.len && port <= UINT16_MAX; i++) {
+        port = gb_form_is_digit(word.base[i]) ? port * 10 + word.base[i] - '0' : UINT32_MAX;
+    }
+    return port <= UINT16_MAX ? (uint16_t)port : 0;
+}
+
+static bool is_offered_key__service_tags(gb_slice key)
+{
+    return key.base[0] == (uint8_t)GB_OFFERED_PREFIX[0];
+}
+
+static bool read_tag__service_tags(gb_tag tag, gb_service_tag *out)
+{
+    if (!read_key__service_tags(tag.key, &out->name) || gb_name_validate(tag.value) != GB_OK) {
+        return false;
+    }
+    out->key = tag.key;
+    out->offered_port = 0;
+    out->output = tag.value;
+    out->port = read_port__service_tags(take_word__service_tags(&out->output));
+    gb_slice state = take_word__service_tags(&out->output);
+    if (is_offered_key__service_tags(tag.key)) {
+        out->health = GB_HEALTH_HEALTHY;
+        return out->port != 0 && state.len == 0;
+    }
+    for (out->health = GB_HEALTH_STARTING; out->health <= GB_HEALTH_DRAINING; out->health++) {
+        if (gb_slice_equal(state, gb_slice_from_str(gb_health_name(out->health)))) {
+            return out->port != 0;
+        }
+    }
+    return false;
+}
+
+const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice service)
+{
+    for (uint32_t i = 0; i < tags->count; i++) {
+        if (gb_slice_equal(gb_service_name_text(&tags->items[i].name), service)) {
+            return &tags->items[i];
+        }
+    }
+    return NULL;
+}
+
+
+static void add_tag__service_tags(gb_service_tags *tags, gb_tag tag)
+{
+    gb_service_tag read;
+    if (!read_tag__service_tags(tag, &read)) {
+        return;
+    }
+    const gb_service_tag *other = gb_service_tags_find(tags, gb_service_name_text(&read.name));
+    if (other == NULL && tags->count < GB_TAGS_MAX) {
+        tags->items[tags->count++] = read;
+    } else if (other != NULL) {
+        bool is_less = gb_slice_compare(read.key, other->key) < 0;
+        const gb_service_tag *hidden = is_less ? other : &read;
+        gb_service_tag winner = is_less ? read : *other;
+        winner.offered_port = is_offered_key__service_tags(hidden->key) ? hidden->port : 0;
+        tags->items[other - tags->items] = winner;
+    }
+}
+
+void gb_service_tags_read(const gb_participant *p, gb_service_tags *out)
+{
+    out->count = 0;
+    for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        if (r->type == GB_VALUE_STRING && is_tag__service_tags(r)) {
+            add_tag__service_tags(out, (gb_tag){gb_record_key(r), gb_record_value(r)});
+        }
+    }
+}
+
+const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
+                                          gb_service_tags *memory)
+{
+    memory->count = 0;
+    for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (r->key_size == GB_SERVICE_PREFIX_SIZE + service.len && r->type == GB_VALUE_STRING &&
+            gb_service_of_tag(r, &name) && gb_slice_equal(gb_service_name_text(&name), service)) {
+            add_tag__service_tags(memory, (gb_tag){gb_record_key(r), gb_record_value(r)});
+        }
+    }
+    return memory->count > 0 ? memory->items : NULL;
+}
+
+gb_instance gb_service_tag_instance(const gb_service_tag *tag)
+{
+    return (gb_instance){.size = sizeof(gb_instance),
+                         .service = gb_service_name_text(&tag->name),
+                         .id = gb_service_name_text(&tag->name),
+                         .port = tag->port,
+                         .weight = 1,
+                         .warning_weight = 1,
+                         .flags = GB_INSTANCE_IS_TAG,
+                         .output = tag->output,
+                         .health = tag->health};
+}
+
+void gb_service_tags_visit(const gb_tag *tags, size_t count, gb_instance_visitor *visit, void *user)
+{
+    gb_service_tags read;
+    read.count = 0;
+    for (size_t i = 0; i < count; i++) {
+        add_tag__service_tags(&read, tags[i]);
+    }
+    for (uint32_t i = 0; i < read.count; i++) {
+        const gb_instance instance = gb_service_tag_instance(&read.items[i]);
+        if (!visit(user, &instance)) {
+            return;
+        }
+    }
+}
+
+static bool seems_to_have_port__service_tags(gb_slice value)
+{
+    bool has_port = value.len == 0 || gb_form_is_digit(value.base[0]);
+    for (size_t i = 1; i < value.len; i++) {
+        has_port = has_port ||
+                   (gb_form_is_digit(value.base[i]) && strchr(":= \"'", value.base[i - 1]) != NULL);
+    }
+    return has_port;
+}
+
+const char *gb_service_tag_mistake(gb_tag tag)
+{
+    gb_service_tag read;
+
+    if (!gb_has_service_prefix(tag.key) || read_tag__service_tags(tag, &read) || !seems_to_have_port__service_tags(tag.value) ||
+        gb_form_word(after_prefix__service_tags(tag.key), "name|namespace|version|instance.id") >= 0) {
+        return NULL;
+    }
+    if (!read_key__service_tags(tag.key, &read.name)) {
+        return "the name in a tag may have only letters, digits and inner hyphens";
+    }
+    return is_offered_key__service_tags(tag.key)
+               ? "the value must be only a port from 1 to 65535"
+               : "the value must be a port, a space, and starting, failing or draining";
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ARRIVAL_PATIENCE")
+#undef ARRIVAL_PATIENCE
+#line 1 "csrc/engine/catalog/sources.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define ARRIVAL_PATIENCE (10 * ENGINE_S)
+
+
+typedef struct standing__sources {
+    uint8_t status;
+    uint8_t flags;
+    bool has_record;
+    bool keeps_former;
+    bool is_elsewhere;
+} standing__sources;
+
+typedef struct gb_catalog_source {
+    gb_table by_id;
+    gb_record *origin;
+    uint64_t generation;
+    uint64_t membership_version;
+    uint64_t system_version;
+    uint64_t grace_us;
+    gb_time_us grace_until;
+    gb_time_us former_grace_until;
+    gb_time_us arrival_until;
+    gb_time_us due_at;
+    standing__sources standing;
+    bool is_here;
+} gb_catalog_source__sources;
+
+
+typedef struct source_pass__sources {
+    gb_engine *e;
+    gb_catalog_source__sources *source;
+    const gb_participant *p;
+    gb_err err;
+} source_pass__sources;
+
+static bool is_instance__sources(const gb_record *record)
+{
+    return gb_slice_equal(gb_record_group(record), gb_slice_from_str(GB_GROUP_INSTANCES));
+}
+
+
+
+static const gb_service_tag *tag_for__sources(const source_pass__sources *pass, gb_slice id, gb_service_tags *memory)
+{
+    const gb_service_tag *tag = gb_service_tag_read(pass->p, id, memory);
+    const gb_record *fact = tag != NULL ? gb_catalog_fact(pass->p, GB_CATALOG_SUMMARIES) : NULL;
+    gb_slice names = fact != NULL ? gb_record_value(fact) : gb_slice_from_str("");
+    for (size_t end; (end = gb_form_find(names, ' ')) < names.len;) {
+        if (gb_slice_equal(gb_form_part(names, 0, end), id)) {
+            return NULL;
+        }
+        names = gb_form_part(names, end + 1, names.len);
+    }
+    return tag;
+}
+
+static void list_instance__sources(source_pass__sources *pass, gb_listed *old, const gb_instance *in,
+                          gb_record *record)
+{
+    gb_catalog_source__sources *source = pass->source;
+    gb_listed wanted = {.record = record,
+                        .origin = source->origin,
+                        .generation = source->generation,
+                        .weight = in->health == GB_HEALTH_WARNING ? in->warning_weight : in->weight,
+                        .health = in->health,
+                        .flags = source->standing.flags};
+    gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
+    if (source->standing.status == GB_STATUS_DEAD &&
+        !GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED)) {
+        wanted.health = GB_HEALTH_DEAD;
+    } else if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
+               gb_host_is_loopback(host)) {
+        wanted.health = GB_HEALTH_UNREACHABLE;
+    }
+    if (record == NULL ||
+        gb_index_put(pass->e, &source->by_id, old, in->service, wanted) != GB_OK) {
+        pass->err = GB_ENOMEM;
+    }
+}
+
+
+static bool awaits_record__sources(const source_pass__sources *pass, const gb_listed *listed, gb_slice id)
+{
+    gb_service_tags tags;
+    return pass->source->standing.keeps_former && (listed->generation != pass->source->generation ||
+                                                   gb_service_tag_read(pass->p, id, &tags) != NULL);
+}
+
+
+static void derive__sources(source_pass__sources *pass, gb_slice id)
+{
+    gb_catalog_source__sources *source = pass->source;
+    gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
+    bool is_present = source->standing.status != GB_STATUS_LEFT && source->standing.has_record;
+    gb_record *record =
+        is_present ? gb_map_get(pass->p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_INSTANCES), id)
+                   : NULL;
+    gb_instance_form form;
+    gb_instance *in = &form.instance;
+    bool is_announced =
+        record != NULL && gb_instance_decode(record, &form) && gb_instance_is_acceptable(in);
+
+    gb_service_tags tags;
+    const gb_service_tag *tag = is_present && (!is_announced || gb_instance_is_simple(in))
+                                    ? tag_for__sources(pass, id, &tags)
+                                    : NULL;
+    if (is_announced && (tag == NULL || (tag->port == in->port && tag->health == in->health))) {
+        list_instance__sources(pass, old, in, record);
+    } else if (tag != NULL) {
+        if (!is_announced) {
+            *in = gb_service_tag_instance(tag);
+        }
+        in->port = tag->port;
+        in->health = tag->health;
+        in->output = tag->output;
+        record = gb_instance_encode(pass->e->allocator, in);
+        list_instance__sources(pass, old, in, record);
+        gb_record_release(pass->e->allocator, record);
+    } else if (old != NULL && (record != NULL || !awaits_record__sources(pass, old, id))) {
+        gb_index_remove(pass->e, &source->by_id, old);
+    }
+}
+
+
+
+
+static const gb_record *first_after__sources(const gb_participant *p, gb_lane lane, uint64_t version)
+{
+    const gb_record *first = NULL;
+    for (const gb_record *r = gb_map_lane(p, lane)->newest; r != NULL && r->version > version;
+         r = r->older) {
+        first = r;
+    }
+    return first;
+}
+
+static gb_err derive_changes__sources(gb_engine *e, gb_catalog_source__sources *source, const gb_participant *p,
+                             bool is_all)
+{
+    source_pass__sources pass = {.e = e, .source = source, .p = p};
+    const gb_record *summaries = gb_catalog_fact(p, GB_CATALOG_SUMMARIES);
+    if (is_all || (summaries != NULL && summaries->version > source->membership_version)) {
+        source->membership_version = 0;
+    }
+    const gb_record *r = first_after__sources(p, GB_LANE_SYSTEM, is_all ? 0 : source->system_version);
+    for (; r != NULL; r = r->newer) {
+        if (is_instance__sources(r)) {
+            derive__sources(&pass, gb_record_key(r));
+        }
+    }
+    r = first_after__sources(p, GB_LANE_MEMBERSHIP, source->membership_version);
+    for (gb_service_name name; r != NULL; r = r->newer) {
+        if (gb_service_of_tag(r, &name)) {
+            derive__sources(&pass, gb_service_name_text(&name));
+        }
+    }
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; is_all && (listed = gb_table_walk_next(&walk)) != NULL;) {
+        derive__sources(&pass, gb_record_key(listed->record));
+    }
+    source->membership_version = gb_map_version(p, GB_LANE_MEMBERSHIP);
+    source->system_version = gb_map_version(p, GB_LANE_SYSTEM);
+    return pass.err;
+}
+
+static uint64_t number_in_fact__sources(const gb_participant *p, const char *key)
+{
+    const gb_record *fact = gb_catalog_fact(p, key);
+    uint64_t number = 0;
+    if (fact != NULL) {
+        (void)gb_form_integer(gb_record_value(fact), &number);
+    }
+    return number;
+}
+
+
+static gb_time_us end_of_grace__sources(const gb_engine *e, const gb_peer__peer *peer, uint64_t grace_us)
+{
+    if (peer_is_live(peer) || peer->departed_at == GB_NO_TIME) {
+        return grace_us > 0 ? GB_NO_TIME : 0;
+    }
+    uint64_t age = e->now - peer->departed_at;
+    return age < grace_us ? e->now + grace_us - age : 0;
+}
+
+static bool have_records_arrived__sources(const gb_participant *p)
+{
+    uint64_t missing = number_in_fact__sources(p, GB_CATALOG_COUNT);
+    const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM);
+    for (; r != NULL && missing > 0; r = r->newer) {
+        missing -= is_instance__sources(r) ? 1 : 0;
+    }
+    return missing == 0;
+}
+
+static gb_time_us later_of__sources(gb_time_us a, gb_time_us b)
+{
+    return a > b ? a : b;
+}
+
+static gb_time_us if_ahead__sources(const gb_engine *e, gb_time_us at)
+{
+    return at > e->now ? at : GB_NO_TIME;
+}
+
+static standing__sources judge_member__sources(gb_engine *e, gb_catalog_source__sources *source, const gb_peer__peer *peer)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    standing__sources s = {.has_record = p->is_self || peer->has_record,
+                  .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
+    source->grace_us =
+        earlier(number_in_fact__sources(p, GB_CATALOG_RESTART), GB_RESTART_GRACE_MAX_MS) * ENGINE_MS;
+    source->grace_until = end_of_grace__sources(e, peer, source->grace_us);
+    bool is_restarting = e->now < source->grace_until;
+    if (e->now < source->arrival_until && s.has_record && have_records_arrived__sources(p)) {
+        source->arrival_until = 0;
+    }
+    gb_time_us former_until = later_of__sources(source->former_grace_until, source->arrival_until);
+    e->catalog.former_until = later_of__sources(e->catalog.former_until, former_until);
+    source->due_at = earlier(if_ahead__sources(e, source->grace_until), if_ahead__sources(e, former_until));
+
+    s.status = is_restarting || peer_is_live(peer) ? GB_STATUS_ALIVE : peer->status;
+    s.keeps_former = s.status == GB_STATUS_ALIVE && e->now < former_until;
+    gb_slice zone = gb_record_key(source->origin);
+    bool is_near = zone.len > 0 && gb_slice_equal(zone, gb_origin_zone(e->self));
+    s.flags = (uint8_t)((is_near ? GB_INSTANCE_IS_IN_OWN_ZONE : 0) |
+                        (is_restarting ? GB_INSTANCE_IS_RESTARTING : 0));
+    return s;
+}
+
+static gb_err locate_member__sources(gb_engine *e, gb_catalog_source__sources *source, const gb_peer__peer *peer,
+                            bool *has_moved)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    bool is_self = peer_is_self(e, peer);
+    if ((source->origin == NULL || is_self || peer->has_record) &&
+        gb_origin_update(e, peer, &source->origin, has_moved) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_slice host = gb_origin_host(source->origin);
+
+    bool was_here =
+        source->is_here && peer->link == NULL && (!*has_moved || gb_host_is_loopback(host));
+    source->is_here = was_here || gb_origin_is_here(e, peer, host);
+    bool is_first_remote = !c->spans_hosts && host.len > 0 && !gb_host_is_loopback(host);
+    c->spans_hosts = c->spans_hosts || is_first_remote;
+    if (is_first_remote || (is_self && *has_moved)) {
+        gb_sources_mark_all(e);
+    }
+    return GB_OK;
+}
+
+static void free_source__sources(gb_engine *e, gb_catalog_source__sources *source)
+{
+    if (source != NULL) {
+        gb_table_deinit(&source->by_id, e->allocator);
+        gb_record_release(e->allocator, source->origin);
+        gb_free(e->allocator, source);
+    }
+}
+
+static gb_err update_slot__sources(gb_engine *e, uint32_t slot, bool is_all)
+{
+    gb_catalog_source__sources **place = &gb_catalog_of(e)->sources[slot];
+    gb_catalog_source__sources *source = *place;
+    const gb_peer__peer *peer = peer_at(e, slot);
+    bool is_member = peer != NULL && peer->is_announced;
+    if (source != NULL && (!is_member || source->origin == NULL ||
+                           !gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)))) {
+        gb_table_walk walk = gb_table_walk_start(&source->by_id);
+        for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+            gb_index_remove(e, &source->by_id, listed);
+        }
+        free_source__sources(e, source);
+        source = *place = NULL;
+    }
+    if (!is_member) {
+        return GB_OK;
+    }
+    if (source == NULL) {
+        source = *place = gb_alloc_zeroed(e->allocator, sizeof *source);
+    }
+    bool has_moved = false;
+    if (source == NULL || locate_member__sources(e, source, peer, &has_moved) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    if (source->generation != peer->generation) {
+        source->generation = peer->generation;
+        if (!GB_PLANTED(GB_PLANTED_GRACE_CUT_SHORT)) {
+            source->former_grace_until =
+                later_of__sources(source->former_grace_until,
+                         earlier(source->grace_until, e->now + source->grace_us));
+        }
+        source->arrival_until = source->by_id.count > 0 ? e->now + ARRIVAL_PATIENCE : 0;
+        is_all = true;
+    }
+    const standing__sources before = source->standing;
+    source->standing = judge_member__sources(e, source, peer);
+    is_all = is_all || has_moved || memcmp(&before, &source->standing, sizeof before) != 0;
+    return derive_changes__sources(e, source, peer_participant(e, peer), is_all);
+}
+
+
+
+void gb_sources_mark_all(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_catalog_mark(e, slot, false);
+    }
+}
+
+static bool reserve_sources__sources(gb_engine *e, gb_catalog *c)
+{
+    if (c->source_count < e->members.peer_count) {
+        void *sources = gb_realloc_array(e->allocator, (void *)c->sources, e->members.peer_count,
+                                         sizeof(void *));
+        if (sources == NULL) {
+            return false;
+        }
+        c->sources = (gb_catalog_source__sources **)sources;
+    }
+    while (c->source_count < e->members.peer_count) {
+        c->sources[c->source_count++] = NULL;
+    }
+    return true;
+}
+
+static bool update_marked__sources(gb_engine *e, gb_catalog *c)
+{
+    for (uint32_t word = 0; word * 64 < c->source_count; word++) {
+        while (c->marks.changed[word] != 0) {
+            uint32_t slot = word * 64 + (uint32_t)__builtin_ctzll(c->marks.changed[word]);
+            uint64_t bit = UINT64_C(1) << slot % 64;
+            if (update_slot__sources(e, slot, (c->marks.replaced[word] & bit) != 0) != GB_OK) {
+                c->marks.replaced[word] |= bit;
+                return false;
+            }
+            c->marks.changed[word] &= ~bit;
+            c->marks.replaced[word] &= ~bit;
+            if (c->sources[slot] != NULL) {
+                c->sources_at = earlier(c->sources_at, c->sources[slot]->due_at);
+            }
+        }
+    }
+    return true;
+}
+
+void gb_sources_work(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (e->now >= c->sources_at) {
+        c->sources_at = GB_NO_TIME;
+        e->catalog.is_dirty = true;
+        for (uint32_t slot = 0; slot < c->source_count; slot++) {
+            if (c->sources[slot] != NULL && c->sources[slot]->due_at != GB_NO_TIME) {
+                gb_catalog_mark(e, slot, false);
+            }
+        }
+    }
+
+    while (e->catalog.is_dirty) {
+        e->catalog.is_dirty = false;
+        if (!reserve_sources__sources(e, c) || !update_marked__sources(e, c)) {
+            c->sources_at = earlier(c->sources_at, e->now + ENGINE_RETRY);
+        }
+    }
+}
+
+void gb_catalog_sources_close(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    for (uint32_t slot = 0; slot < c->source_count; slot++) {
+        free_source__sources(e, c->sources[slot]);
+    }
+    gb_free(e->allocator, (void *)c->sources);
+}
+#pragma pop_macro("ARRIVAL_PATIENCE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/commands.c"
 
 
@@ -18573,6 +21608,7 @@ void gb_engine_drain(gb_engine *e, gb_time_us now)
         e->drain.is_draining = true;
         e->drain.deadline = e->now + e->settings.leave_timeout_us;
         gb_last_holder_dial_seeds(e);
+        (void)gb_catalog_change(e, now, &(gb_service_change){.kind = GB_SERVICE_LEAVE}, NULL);
     }
 }
 
@@ -18604,6 +21640,7 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
         gb_cluster_config_hand_over(e);
     }
     gb_values_hand_over(e);
+    gb_catalog_hand_over(e);
     e->is_leaving = true;
     e->join.is_joining = false;
 
@@ -19656,8 +22693,11 @@ gb_participant *know_participant(const gb_engine *e, const gb_link__link *link, 
     return p != NULL && loose_means__name_index(loose, p) && !peer_at(e, p->slot)->awaits_refutation ? p : NULL;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/peer.c"
+
 
 
 
@@ -19752,6 +22792,7 @@ void peer_notify(gb_engine *e, gb_peer__peer *peer, uint8_t change)
     gb_member member;
     peer_fill_member(e, peer, &member);
     engine_look_at_calls(e);
+    gb_catalog_mark(e, peer->slot, change == GB_CHANGE_FORGOTTEN);
     if (change == GB_CHANGE_FORGOTTEN) {
         member.flags &=
             ~GB_MEMBER_AWAITS_RECORD;
@@ -20446,6 +23487,7 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 
 
 
+
 #include <string.h>
 
 
@@ -20462,7 +23504,8 @@ static bool is_unsettled__engine(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || (e->config != NULL && e->config->is_dirty) ||
+    return e->table.has_doomed || e->catalog.is_dirty ||
+           (e->config != NULL && e->config->is_dirty) ||
            (e->shared.is_used && gb_values_are_dirty(e));
 }
 
@@ -20613,6 +23656,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS |
                   (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
+    e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
     e->settings = options->settings;
@@ -20679,6 +23723,7 @@ void gb_engine_close(gb_engine *e)
     }
     gb_cluster_config_close(e);
     gb_values_close(e);
+    gb_catalog_close(e);
     probe_deinit(e);
     join_deinit(e);
     effects_deinit(e);
@@ -20884,6 +23929,7 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     at = earlier(at, e->leave_deadline);
     at = earlier(at, e->next_due);
     at = earlier(at, e->calls.due_at);
+    at = earlier(at, e->catalog.due_at);
     return at;
 }
 
@@ -20909,6 +23955,9 @@ static void flush_work__engine(gb_engine *e)
     }
     if (e->rings.has_seen_zone) {
         zones_work(e);
+    }
+    if (e->catalog.is_dirty || e->now >= e->catalog.due_at) {
+        gb_catalog_work(e);
     }
     gossip_round(e);
     gb_time_us at = flow_judge(e);
@@ -21764,8 +24813,6 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
     count_accuser__accusations(e, peer, before, after);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_MAX")
 #undef ENGINE_TICK_MAX
@@ -23079,6 +26126,7 @@ gb_time_us probe_due(gb_engine *e)
 
 
 
+
 static void on_own_record__records(gb_engine *e, gb_peer__peer *peer, const gb_record *after)
 {
     if (!peer->is_announced) {
@@ -23201,14 +26249,52 @@ static void on_tag__records(gb_engine *e, gb_peer__peer *peer)
     }
 }
 
+
+
+static bool merge_related_ids__records(gb_engine *e, const gb_record *record)
+{
+    gb_cluster_ids *ours = &e->identity.ids;
+    gb_cluster_ids ids;
+    return record != NULL && gb_cluster_ids_decode(gb_record_value(record), &ids) &&
+           (ours->count == 0 || ids.count == GB_CLUSTER_IDS_MAX ||
+            gb_cluster_ids_intersect(ours, &ids)) &&
+           gb_cluster_ids_merge(ours, &ids);
+}
+
 static void on_cluster_ids__records(gb_engine *e, const gb_record *record)
 {
-    gb_cluster_ids ids;
-    if ((e->features & GB_FEATURE_CLUSTER_ID) != 0 &&
-        gb_slice_equal(gb_record_key(record), gb_slice_from_str(ENGINE_IDS_KEY)) &&
-        gb_cluster_ids_decode(gb_record_value(record), &ids)) {
-        (void)gb_cluster_ids_merge(&e->identity.ids, &ids);
+    if ((e->features & GB_FEATURE_CLUSTER_ID) == 0) {
+        return;
     }
+    gb_slice key = gb_record_key(record);
+    gb_cluster_ids ids;
+    if (gb_slice_equal(key, gb_slice_from_str(ENGINE_ABANDONED_IDS_KEY)) &&
+        gb_cluster_ids_decode(gb_record_value(record), &ids)) {
+        (void)gb_cluster_ids_merge(&e->identity.abandoned, &ids);
+    }
+    bool has_changed =
+        gb_slice_equal(key, gb_slice_from_str(ENGINE_IDS_KEY)) && merge_related_ids__records(e, record);
+
+    while (has_changed) {
+        has_changed = false;
+        for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+            const gb_participant *p = gb_map_at(e->map, slot);
+            has_changed |=
+                p != NULL && merge_related_ids__records(e, gb_map_get(p, GB_LANE_MEMBERSHIP,
+                                                             gb_record_group(record), key));
+        }
+    }
+}
+
+static void on_service_record__records(gb_engine *e, const gb_participant *p, gb_lane lane,
+                              const gb_record *named, bool is_gone)
+{
+    const gb_record *left =
+        is_gone ? gb_map_get(p, lane, gb_record_group(named), gb_record_key(named)) : NULL;
+    e->catalog.is_dirty = true;
+    e->catalog.has_records |= lane == GB_LANE_SYSTEM;
+    e->catalog.are_tags_unchecked |= lane == GB_LANE_MEMBERSHIP && p->is_self;
+    gb_catalog_mark(e, p->slot, is_gone && (left == NULL || !gb_record_is_tombstone(left)));
 }
 
 void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
@@ -23223,6 +26309,12 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
         if (lane == GB_LANE_SYSTEM && e->shared.is_kept &&
             gb_is_shared_group(gb_record_group(after != NULL ? after : before))) {
             gb_values_note(e, participant, before, after);
+            return;
+        }
+        if (lane == GB_LANE_SYSTEM &&
+            gb_slice_equal(gb_record_group(after != NULL ? after : before),
+                           gb_slice_from_str(GB_GROUP_INSTANCES))) {
+            on_service_record__records(e, participant, lane, after != NULL ? after : before, after == NULL);
             return;
         }
         if (!is_watched(e, lane, after != NULL ? after : before)) {
@@ -23248,6 +26340,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     }
     const gb_record *named = after != NULL ? after : before;
     gb_slice group = gb_record_group(named);
+    gb_catalog_mark(e, peer->slot, false);
     if (gb_slice_equal(group, gb_slice_from_str("node"))) {
         if (!gb_slice_equal(gb_record_key(named), gb_slice_from_str("self"))) {
             return;
@@ -23267,6 +26360,9 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     } else if (gb_slice_equal(group, gb_slice_from_str(GB_GROUP_TAGS))) {
         zones_note_tag(e, peer, gb_record_key(named));
         on_tag__records(e, peer);
+        if (gb_has_service_prefix(gb_record_key(named))) {
+            on_service_record__records(e, participant, lane, named, after == NULL);
+        }
     }
 }
 #pragma GCC diagnostic pop
@@ -24064,7 +27160,7 @@ static gb_err begin_change__tags(gb_engine *e, gb_time_us now)
     return e->is_stopped || e->is_leaving ? GB_ECLOSED : self_publish_kept(e);
 }
 
-gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
+gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes)
 {
     gb_err err = GB_OK;
     for (size_t i = 0; err == GB_OK && i < changes->set_count; i++) {
@@ -24085,18 +27181,6 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
         }
     }
     return err;
-}
-
-gb_err gb_engine_set_tag(gb_engine *e, gb_time_us now, gb_slice key, gb_slice value)
-{
-    const gb_tag tag = {.key = key, .value = value};
-    return gb_engine_change_tags(e, now, &(gb_tag_changes){.sets = &tag, .set_count = 1});
-}
-
-gb_err gb_engine_delete_tag(gb_engine *e, gb_time_us now, gb_slice key)
-{
-    const gb_tag tag = {.key = key};
-    return gb_engine_change_tags(e, now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -24724,6 +27808,7 @@ void history_deinit(gb_engine *e)
 
 
 
+
 #define ACTIVE_MAX (4u * GB_CALLS_MAX)
 
 #define RESERVED_MAX 256u
@@ -24982,6 +28067,11 @@ static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_messa
 
     if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
         return GB_ENO_HANDLER;
+    }
+    if (in->kind == GB_CALL_REQUEST &&
+        gb_slice_equal(message->topic, gb_slice_from_str(GB_TOPIC_DRAIN)) &&
+        find_topic__inbound(m, message->topic) == NULL) {
+        return gb_catalog_answer_drain(e, message->tail);
     }
     if (in->kind != GB_CALL_RECEIPT && find_topic__inbound(m, message->topic) == NULL &&
         find_topic__inbound(m, gb_slice_from_str(GB_TOPIC_ANY)) == NULL) {
@@ -26540,6 +29630,7 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 
 
 
+
 #include <stdio.h>
 
 
@@ -26753,6 +29844,9 @@ bool sync_check(gb_engine *e)
 {
     if (e->sync.is_synced) {
         return true;
+    }
+    if (e->catalog.is_dirty) {
+        gb_catalog_work(e);
     }
     bool is_caught_up = has_caught_up__sync(e);
     atomic_store_explicit(&e->shared.is_synced, is_caught_up, memory_order_release);
@@ -27252,6 +30346,13 @@ static void revive__revive(gb_engine *e)
 }
 
 
+static bool is_in_doubt__revive(const gb_peer__peer *peer)
+{
+    return peer->link == NULL &&
+           (!peer->has_record || peer->is_link_lost || peer->dial_failures > 0);
+}
+
+
 
 static gb_time_us dial_new_seeds__revive(gb_engine *e)
 {
@@ -27260,7 +30361,8 @@ static gb_time_us dial_new_seeds__revive(gb_engine *e)
         if (!seed->is_new) {
             continue;
         }
-        bool is_needless = seed->is_self || seed->link != 0 || is_known_address__revive(e, seed);
+        bool is_needless = seed->is_self || seed->link != 0 ||
+                           (is_known_address__revive(e, seed) && !is_in_doubt__revive(peer_at(e, seed->slot)));
         if (!is_needless && e->table.dial_count >= GB_SEED_DIALS_MAX) {
             return e->now + ENGINE_DIAL_BACKOFF_MIN;
         }
@@ -28782,6 +31884,7 @@ void admit_all(gb_engine *e)
 
 
 
+
 #define ENGINE_REFUSED_PAUSE (60 * ENGINE_S)
 
 static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
@@ -28885,6 +31988,9 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
         link->is_parent = true;
     }
     push_changed(e, p, lane, result->version_before, link);
+    if (lane == GB_LANE_SYSTEM && e->now < e->catalog.former_until) {
+        gb_catalog_mark(e, p->slot, false);
+    }
     if (lane == GB_LANE_MEMBERSHIP && result->version_before > 0) {
 
         trace_note(e, p, result->version_before, link, (deltas->flags & GB_DELTAS_PULLED) != 0);
@@ -29897,6 +33003,8 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
 #pragma pop_macro("FLOW_JUDGE_PAUSE")
 #pragma pop_macro("FLOW_RATE_MIN")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("CROSSING_GRAFT_DELAY")
 #undef CROSSING_GRAFT_DELAY
@@ -31417,8 +34525,6 @@ void feed_link(gb_engine *e, gb_link__link *link)
     note_backlog__send_queue(e, link);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/tombstones.c"
 
@@ -32234,6 +35340,10 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("FORMER_CLUSTER_WAIT")
+#pragma push_macro("FORMER_VALUES_WAIT")
+#undef FORMER_CLUSTER_WAIT
+#undef FORMER_VALUES_WAIT
 #line 1 "csrc/engine/session/directory_guard.c"
 
 
@@ -32247,6 +35357,10 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 
 
 
+
+
+#define FORMER_CLUSTER_WAIT ENGINE_S
+#define FORMER_VALUES_WAIT (3 * ENGINE_S)
 
 static bool has_values__directory_guard(const gb_engine *e)
 {
@@ -32266,8 +35380,10 @@ static uint32_t hash_of__directory_guard(gb_slice text, uint16_t port)
 
 void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 {
+    e->identity.has_old_ids = e->identity.was_restored;
     e->identity.has_stored_values = has_values__directory_guard(e);
     e->identity.is_guarded = has_values__directory_guard(e) && e->identity.was_restored;
+    e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {
         e->identity.former[i] = hash_of__directory_guard(addresses[i].host, addresses[i].port);
@@ -32284,6 +35400,58 @@ bool gb_guard_is_cluster_of_one(const gb_engine *e)
 bool gb_guard_is_new(const gb_engine *e)
 {
     return !e->identity.has_met_values && !(is_formed__directory_guard(e) && has_values__directory_guard(e));
+}
+
+bool gb_guard_is_on(const gb_engine *e)
+{
+    return e->identity.is_guarded ||
+           (e->identity.has_old_ids && e->join.has_met_member && has_values__directory_guard(e));
+}
+
+bool gb_guard_is_tentative(const gb_engine *e)
+{
+    return e->identity.has_old_ids && !gb_guard_is_on(e);
+}
+
+
+static bool awaits_values__directory_guard(const gb_engine *e)
+{
+    return gb_guard_is_tentative(e) && e->identity.has_met_values &&
+           (!e->sync.is_synced || e->now < e->identity.stays_until);
+}
+
+bool gb_guard_may_move(const gb_engine *e)
+{
+    return gb_guard_is_tentative(e) && e->now >= e->identity.stays_until && !awaits_values__directory_guard(e);
+}
+
+bool gb_guard_may_follow(const gb_engine *e)
+{
+    return !e->identity.has_moved && !gb_guard_is_on(e) &&
+           (e->identity.has_old_ids ? !awaits_values__directory_guard(e) : gb_guard_is_new(e));
+}
+
+bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs)
+{
+
+    bool joins_us =
+        theirs->is_to_seed && theirs->is_new && !theirs->is_guarded && !theirs->has_moved;
+    return gb_guard_is_tentative(e) && !e->identity.has_moved && !joins_us &&
+           theirs->ids.count > 0 && !gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids);
+}
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs)
+{
+    if (e->identity.ids.count == 0 && theirs->is_tentative) {
+        e->identity.has_old_ids = true;
+        e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;
+    }
+    if (!theirs->is_new) {
+        e->identity.has_met_values = true;
+        e->identity.stays_until = e->now + FORMER_VALUES_WAIT;
+    }
+
+    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
 }
 
 gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX])
@@ -32334,9 +35502,17 @@ static bool has_address__directory_guard(gb_slice former, const gb_address *addr
 
 bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    if (e->identity.is_guarded) {
+    bool has_directory = theirs->is_guarded || theirs->is_tentative;
+    if ((has_directory || !theirs->is_new) &&
+        gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids)) {
+        return true;
+    }
+    if (theirs->is_tentative && gb_guard_is_tentative(e)) {
+        return true;
+    }
+    if (gb_guard_is_on(e) || awaits_values__directory_guard(e)) {
         uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX];
-        return theirs->is_guarded ||
+        return has_directory ||
                !(theirs->is_new || has_address__directory_guard(gb_guard_former_members(e, memory), hello->addresses,
                                                hello->address_count));
     }
@@ -32344,7 +35520,7 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
     if (theirs->is_to_known_seed && !theirs->is_new && e->identity.has_joined_values) {
         return true;
     }
-    if (!theirs->is_guarded || has_address__directory_guard(theirs->former, e->addresses, e->address_count)) {
+    if (!has_directory || has_address__directory_guard(theirs->former, e->addresses, e->address_count)) {
         return false;
     }
     if (e->identity.ids.count > 0) {
@@ -32355,6 +35531,8 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
     return gb_guard_is_cluster_of_one(e) && !e->identity.has_stored_values &&
            !has_hash__directory_guard(theirs->former, hash_of__directory_guard(engine_name(e), 0));
 }
+#pragma pop_macro("FORMER_CLUSTER_WAIT")
+#pragma pop_macro("FORMER_VALUES_WAIT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/session/dispatch.c"
@@ -32859,7 +36037,7 @@ static void accept_member__handshake(gb_engine *e, gb_link__link *link, const gb
         reject__handshake(e, link, GB_EREJECTED_FULL, 0, "member table is full (MaxNumberOfNodes)");
         return;
     }
-    identity_merge(e, identity);
+    identity_merge(e, link, identity);
     if (!send_welcome__handshake(e, link, hello)) {
         return;
     }
@@ -32952,7 +36130,11 @@ static void welcome_held__handshake(gb_engine *e, gb_link__link *link)
         reject__handshake(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_DIRECTORY_TEXT);
         return;
     }
-    identity_merge(e, &identity);
+    if (identity.has_moved && identity_refuses_hello(e, link->handshake.held, &identity)) {
+        reject__handshake(e, link, GB_EREJECTED_CLUSTER, 0, FOREIGN_CLUSTER_TEXT);
+        return;
+    }
+    identity_merge(e, link, &identity);
     if (send_welcome__handshake(e, link, link->handshake.held)) {
         link->state = LINK_WELCOMED;
         link->opened_at = e->now;
@@ -33344,7 +36526,7 @@ void handshake_welcome(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         fail_unlearned__handshake(e, link, &hello);
         return;
     }
-    identity_merge(e, &identity);
+    identity_merge(e, link, &identity);
     peer_hello(e, peer, &hello);
     link_established(e, link, peer, &hello);
 }
@@ -33682,6 +36864,7 @@ void skip_heartbeat(gb_engine *e, gb_link__link *link)
 
 
 
+
 #include <stdio.h>
 #include <string.h>
 
@@ -33705,10 +36888,10 @@ void identity_init(gb_engine *e)
 
 
 
-static const gb_seed *dialled_seed__identity(const gb_engine *e, const gb_link__link *link)
+static gb_seed *dialled_seed__identity(const gb_engine *e, const gb_link__link *link)
 {
     for (uint32_t i = 0; link->dial.dial_host != NULL && i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
+        gb_seed *seed = &e->join.seeds[i];
         if (seed->port != link->dial.dial_port || strcmp(seed->host, link->dial.dial_host) != 0) {
             continue;
         }
@@ -33735,8 +36918,11 @@ gb_err identity_encode(const gb_engine *e, gb_link__link *link, uint8_t frame_ty
     if (err != GB_OK || (hello->features & GB_FEATURE_CLUSTER_ID) == 0) {
         return err;
     }
-    gb_identity ours = {
-        .ids = e->identity.ids, .is_guarded = e->identity.is_guarded, .is_new = gb_guard_is_new(e)};
+    gb_identity ours = {.ids = e->identity.ids,
+                        .is_guarded = gb_guard_is_on(e),
+                        .is_tentative = gb_guard_is_tentative(e),
+                        .has_moved = e->identity.has_moved,
+                        .is_new = gb_guard_is_new(e)};
     uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
         const gb_seed *seed = dialled_seed__identity(e, link);
@@ -33744,7 +36930,14 @@ gb_err identity_encode(const gb_engine *e, gb_link__link *link, uint8_t frame_ty
         ours.is_to_known_seed = seed != NULL && seed->met_generation != 0;
 
         ours.is_guarded = ours.is_guarded && !ours.is_to_known_seed;
-        if (ours.is_to_seed && ours.is_guarded) {
+        ours.is_tentative = ours.is_tentative && !ours.is_to_known_seed;
+        if (ours.is_tentative && seed != NULL && seed->is_foreign && gb_guard_may_move(e)) {
+
+            ours.is_tentative = false;
+            ours.ids.count = 0;
+        }
+
+        if (ours.is_to_seed && !ours.has_moved && (ours.is_guarded || ours.is_tentative)) {
             ours.former = gb_guard_former_members(e, former);
         }
         const gb_peer__peer *expected = link->dial.expected_slot == UINT64_MAX
@@ -33773,15 +36966,44 @@ static const gb_peer__peer *peer_named__identity(const gb_engine *e, gb_slice na
     return p == NULL ? NULL : peer_at(e, p->slot);
 }
 
+static bool has_other_ids__identity(const gb_engine *e, const gb_identity *theirs)
+{
+    return e->identity.ids.count > 0 && theirs->ids.count > 0 &&
+           !gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids);
+}
+
+
+static bool is_left_behind__identity(const gb_engine *e, const gb_identity *theirs)
+{
+    return has_other_ids__identity(e, theirs) &&
+           gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids);
+}
+
+
+static bool stays_apart__identity(const gb_engine *e, const gb_identity *theirs)
+{
+    if (theirs->has_moved) {
+        return !gb_guard_may_follow(e);
+    }
+    return is_left_behind__identity(e, theirs) &&
+           (theirs->is_guarded || !(theirs->is_new || theirs->is_tentative));
+}
+
+
 
 static bool is_foreign__identity(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    if (e->identity.ids.count == 0 || theirs->ids.count == 0 ||
-        gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids)) {
+    if (!has_other_ids__identity(e, theirs)) {
         return false;
     }
     const gb_peer__peer *peer = peer_named__identity(e, hello->name);
-    return peer == NULL || !peer->has_record || peer->instance != hello->instance;
+    if (peer == NULL || !peer->has_record || peer->instance != hello->instance) {
+        return true;
+    }
+
+    bool offers_directory =
+        theirs->is_to_seed && !theirs->has_moved && (theirs->is_guarded || theirs->is_tentative);
+    return offers_directory || stays_apart__identity(e, theirs);
 }
 
 
@@ -33824,7 +37046,7 @@ bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb
     bool is_refused = theirs->is_to_seed &&
                       (e->identity.ids.count == 0 || is_foreign__identity(e, hello, theirs)) &&
                       gb_guard_refuses(e, hello, theirs);
-    if (is_refused) {
+    if (is_refused && !theirs->is_tentative) {
         note_refusal__identity(e, hello->name);
     }
     return is_refused;
@@ -33832,12 +37054,23 @@ bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb
 
 void gb_identity_rejected(gb_engine *e, const gb_link__link *link, gb_notice *notice)
 {
+    gb_seed *seed = dialled_seed__identity(e, link);
 
-    if (e->identity.is_guarded && leads_to_seed__identity(e, link) &&
+    if ((e->identity.is_guarded || e->identity.has_old_ids) && seed != NULL &&
         gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_CLUSTER_TEXT))) {
         notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_TEXT);
     }
-    if (gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
+    if (!gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
+        return;
+    }
+    if (seed != NULL && seed->met_generation == 0 && gb_guard_is_tentative(e)) {
+        if (!seed->is_foreign && e->join.is_joined) {
+            seed->is_new = true;
+            e->join.has_new_seeds = true;
+        }
+        seed->is_foreign = true;
+        notice->code = GB_OK;
+    } else {
         note_refusal__identity(e, gb_slice_from_str(link->dial.dial_host));
     }
 }
@@ -33845,40 +37078,82 @@ void gb_identity_rejected(gb_engine *e, const gb_link__link *link, gb_notice *no
 bool identity_refuses_welcome(const gb_engine *e, const gb_link__link *link, const gb_hello *hello,
                               const gb_identity *theirs)
 {
+
+    if (link->purpose != PURPOSE_PROBE && is_left_behind__identity(e, theirs)) {
+        return true;
+    }
     if (!is_foreign__identity(e, hello, theirs)) {
         return false;
     }
     if (link->purpose != PURPOSE_PROBE) {
+        if (gb_guard_is_tentative(e)) {
+            return !leads_to_seed__identity(e, link) || !gb_guard_may_move(e);
+        }
 
-        return !leads_to_seed__identity(e, link) || e->identity.is_guarded ||
-               (theirs->is_guarded && !gb_guard_is_new(e));
+        return !leads_to_seed__identity(e, link) || gb_guard_is_on(e) ||
+               ((theirs->is_guarded || theirs->is_tentative) && !gb_guard_is_new(e));
     }
 
     const gb_peer__peer *peer = peer_named__identity(e, hello->name);
-    return peer == NULL || peer->generation != hello->generation ||
+    return stays_apart__identity(e, theirs) || peer == NULL || peer->generation != hello->generation ||
            (peer->instance != 0 && peer->instance != hello->instance);
 }
 
-void identity_merge(gb_engine *e, const gb_identity *theirs)
+static void publish_ids__identity(gb_engine *e, const char *key, const gb_cluster_ids *ids)
 {
-    if (!theirs->is_present) {
+    uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
+    if (self_publish_kept(e) == GB_OK) {
+        (void)self_set(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_IDS_GROUP),
+                       gb_slice_from_str(key), GB_VALUE_BYTES, gb_cluster_ids_encode(ids, memory),
+                       0);
+    }
+}
+
+
+
+static void abandon_cluster__identity(gb_engine *e, const gb_link__link *kept)
+{
+    const gb_notice notice = {.text = gb_slice_from_str("moved to another cluster")};
+    ENGINE_EACH_LINK(e, link)
+    {
+        bool is_admitted =
+            link->state == LINK_HELD || link->state == LINK_WELCOMED || link->state == LINK_OPEN;
+        if (link == kept || link->role == GB_ROLE_CLIENT || !is_admitted) {
+            continue;
+        }
+        if (link_is_member(link)) {
+            (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice);
+        }
+        link_doom(link, GB_CLOSE_BY_US);
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        e->join.seeds[i].met_generation = 0;
+    }
+    publish_ids__identity(e, ENGINE_ABANDONED_IDS_KEY, &e->identity.ids);
+    (void)gb_cluster_ids_merge(&e->identity.abandoned, &e->identity.ids);
+    e->identity.ids = (gb_cluster_ids){0};
+    e->identity.former_count = 0;
+    e->identity.has_moved = true;
+}
+
+void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *theirs)
+{
+
+    if (!theirs->is_present || is_left_behind__identity(e, theirs)) {
         return;
     }
-
-    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
-    e->identity.has_met_values = e->identity.has_met_values || !theirs->is_new;
     gb_cluster_ids *ids = &e->identity.ids;
     bool had_ids = ids->count > 0;
+    if (gb_guard_is_move(e, theirs)) {
+        abandon_cluster__identity(e, link);
+    }
+    gb_guard_meet(e, theirs);
     e->identity.has_joined_values = had_ids ? e->identity.has_joined_values : !theirs->is_new;
     if (!had_ids && theirs->ids.count == 0) {
         *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1};
-    } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids &&
-               self_publish_kept(e) == GB_OK) {
+    } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids) {
 
-        uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
-        (void)self_set(e, GB_LANE_MEMBERSHIP, gb_slice_from_str(ENGINE_IDS_GROUP),
-                       gb_slice_from_str(ENGINE_IDS_KEY), GB_VALUE_BYTES,
-                       gb_cluster_ids_encode(ids, memory), 0);
+        publish_ids__identity(e, ENGINE_IDS_KEY, ids);
     }
 }
 #pragma pop_macro("SEED_FAILURES_BEFORE_ADOPTION")
@@ -34001,6 +37276,7 @@ bool gb_last_holder_loses_data(const gb_engine *e)
 
 
 
+
 #define LEAVE_DIAL_PATIENCE (250 * ENGINE_MS)
 
 #define LEAVE_ANSWER_PATIENCE ENGINE_S
@@ -34090,7 +37366,8 @@ static bool queue_participant__leave(gb_engine *e, gb_link__link *link, const gb
 {
     bool is_any = queue_lane__leave(e, link, p, GB_LANE_MEMBERSHIP);
     is_any = queue_lane__leave(e, link, p, GB_LANE_CONFIG) || is_any;
-    is_any = (e->shared.is_used && queue_lane__leave(e, link, p, GB_LANE_SYSTEM)) || is_any;
+    is_any =
+        (lane_uses_trees(e, GB_LANE_SYSTEM) && queue_lane__leave(e, link, p, GB_LANE_SYSTEM)) || is_any;
     return queue_lane__leave(e, link, p, GB_LANE_USER) || is_any;
 }
 
@@ -34285,6 +37562,7 @@ gb_time_us leave_check(gb_engine *e)
 #pragma push_macro("ENGINE_STABLE_AGE")
 #undef ENGINE_STABLE_AGE
 #line 1 "csrc/engine/session/lifecycle.c"
+
 
 
 
@@ -34555,6 +37833,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     if (!e->own.is_introduced && self_introduce(e) != GB_OK) {
         link_doom(link, GB_CLOSE_BY_US);
     }
+    gb_catalog_mark(e, peer->slot, false);
     gb_link__link *old = peer->link;
     link->state = LINK_OPEN;
     gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
@@ -37059,10 +40338,20 @@ static gb_err put_union__marks(gb_engine *e, uint8_t bytes[GB_MARK_SIZE_MAX], si
     return put_mark__marks(e, id_of_bits__marks(value), value, entry);
 }
 
-gb_err gb_marks_add(gb_engine *e, gb_write_id replaced)
+gb_err gb_marks_add(gb_engine *e, const gb_write *loser, const gb_write *winner)
 {
+    const gb_write_id replaced = loser->id;
     if (gb_purge_names(e, replaced)) {
         return GB_OK;
+    }
+
+    uint32_t depth = gb_process_depth(replaced.process);
+    const gb_write_id bound = gb_depth_bound(depth, loser->stamp);
+    if (depth > gb_process_depth(winner->id.process) && !gb_purge_names(e, bound)) {
+        gb_err err = gb_marks_put_single(e, bound);
+        if (err != GB_OK) {
+            return err;
+        }
     }
     uint32_t bit = replaced.number % BLOCK_IDS;
     uint8_t bytes[GB_MARK_SIZE_MAX] = {0};
@@ -37141,6 +40430,18 @@ bool gb_purge_names(const gb_engine *e, gb_write_id id)
     return false;
 }
 
+uint32_t gb_purge_depth_at(const gb_engine *e, uint64_t stamp)
+{
+    if (stamp > gb_values_of(e)->purged_until) {
+        return 0;
+    }
+    uint32_t purged = GB_PROCESS_DEPTH_MAX;
+    while (purged > 0 && !gb_purge_names(e, gb_depth_bound(purged, stamp))) {
+        purged--;
+    }
+    return purged < GB_PROCESS_DEPTH_MAX ? purged + 1 : purged;
+}
+
 bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write)
 {
 
@@ -37156,6 +40457,11 @@ bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write)
     return true;
 }
 
+static void add_bound__purge(gb_buf *set, gb_write_id bound)
+{
+    gb_id_set_add_range(set, (gb_id_range){bound.process, 0, bound.number});
+}
+
 
 static void collect_evidence__purge(const gb_engine *e, const gb_buf *except, gb_buf *set)
 {
@@ -37164,7 +40470,9 @@ static void collect_evidence__purge(const gb_engine *e, const gb_buf *except, gb
         const gb_write write = gb_write_view(gb_shared_record(entry));
         gb_write_id id;
         for (uint32_t at = 0; write.type == GB_WRITE_MARK && gb_mark_next(&write, &at, &id);) {
-            if (except == NULL || gb_id_set_find(except, id) == NULL) {
+            if (gb_is_depth_bound(id)) {
+                add_bound__purge(set, id);
+            } else if (except == NULL || gb_id_set_find(except, id) == NULL) {
                 gb_id_set_add(set, id);
             }
         }
@@ -37182,6 +40490,10 @@ static void collect_entries__purge(const gb_engine *e, gb_buf *chosen, gb_buf *k
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (write.type != GB_WRITE_MARK) {
             gb_id_set_add(entry->is_marked ? chosen : kept, write.id);
+        }
+        uint32_t depth = gb_process_depth(write.id.process);
+        if (entry->is_marked && write.type == GB_VALUE_TOMBSTONE && depth > 0) {
+            add_bound__purge(chosen, gb_depth_bound(depth, write.stamp));
         }
     }
     gb_id_set_normalize(kept);
@@ -38210,15 +41522,22 @@ static bool beats__values(const gb_record *record, const gb_write *write, const 
 }
 
 
+static bool may_follow_purge_of__values(const gb_write *write, const gb_write *other)
+{
+    uint32_t depth = gb_process_depth(write->id.process);
+    return depth == GB_PROCESS_DEPTH_MAX || depth > gb_process_depth(other->id.process);
+}
+
+
 
 
 static gb_err mark_loser__values(gb_engine *e, const gb_write *loser, const gb_write *winner)
 {
-    bool is_sure = (loser->id.process & GB_PROCESS_BELOW_PURGE) == 0 ||
+    bool is_sure = gb_process_depth(loser->id.process) == 0 ||
                    (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
-                   ((winner->id.process & GB_PROCESS_BELOW_PURGE) != 0 &&
+                   (!may_follow_purge_of__values(loser, winner) &&
                     winner->stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX);
-    return is_sure ? gb_marks_add(e, loser->id) : GB_OK;
+    return is_sure ? gb_marks_add(e, loser, winner) : GB_OK;
 }
 
 static gb_err merge_write__values(gb_engine *e, const gb_record *record, const gb_write *write,
@@ -38231,6 +41550,15 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
         gb_marks_naming(e, write->id) != NULL) {
         v->has_refused_marked = true;
         return GB_OK;
+    }
+
+
+    if (*entry != NULL && !has_rival && !beats__values(record, write, *entry)) {
+        const gb_write obsolete = gb_write_view(gb_shared_record(*entry));
+        if (!gb_write_is_value(write) || !may_follow_purge_of__values(write, &obsolete)) {
+            return GB_OK;
+        }
+        v->needs_rescan = true;
     }
     const gb_write rival = has_rival ? gb_write_view(gb_shared_record(*entry)) : *write;
     bool wins = !has_rival || beats__values(record, write, *entry);
@@ -38718,13 +42046,17 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-static gb_write_id next_id__values_write(const gb_engine *e, bool is_below_purge)
+static gb_write_id next_id__values_write(const gb_engine *e, uint32_t depth)
 {
-    gb_write_id last = gb_values_of(e)->last_ids[is_below_purge];
+    gb_write_id last = gb_values_of(e)->last_ids[depth];
     if (last.number == 0) {
         uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        uint64_t flags = GB_PROCESS_MARKS_ALL | (is_below_purge ? GB_PROCESS_BELOW_PURGE : 0);
-        return (gb_write_id){flags | second / 4 << 32 | gb_values_process_tag(e->instance), 1};
+        uint64_t high = second / 4 << 32;
+        if (depth > 0) {
+            high = GB_PROCESS_BELOW_PURGE | (uint64_t)(depth - 1) << GB_PROCESS_DEPTH_SHIFT |
+                   second / 64 << 32;
+        }
+        return (gb_write_id){GB_PROCESS_MARKS_ALL | high | gb_values_process_tag(e->instance), 1};
     }
     return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
                                     : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
@@ -38747,7 +42079,7 @@ static gb_err publish__values_write(gb_engine *e, gb_slice group, gb_slice key, 
                        gb_write_encode(write, large != NULL ? large : small), ttl_ms);
     }
     if (err == GB_OK) {
-        gb_values_of(e)->last_ids[(write->id.process & GB_PROCESS_BELOW_PURGE) != 0] = write->id;
+        gb_values_of(e)->last_ids[gb_process_depth(write->id.process)] = write->id;
     }
     gb_free(e->allocator, large);
     return err;
@@ -38758,7 +42090,7 @@ gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
     const gb_write write = {.stamp = until,
                             .writer = engine_name(e),
                             .type = GB_WRITE_PURGE,
-                            .id = next_id__values_write(e, false),
+                            .id = next_id__values_write(e, 0),
                             .value = record};
     char key[GB_WRITE_OWN_KEY_SIZE];
     return publish__values_write(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
@@ -38847,16 +42179,24 @@ static uint64_t next_stamp__values_write(const gb_engine *e, const gb_write *hel
     return stamp > to_beat ? stamp : to_beat + 1;
 }
 
-
-
-
-static void publish_mark__values_write(gb_engine *e, gb_write_id replaced)
+static void publish_entry__values_write(gb_engine *e, const gb_shared_entry *entry)
 {
-    (void)gb_marks_add(e, replaced);
-    const gb_shared_entry *mark = gb_marks_naming(e, replaced);
-    if (mark != NULL) {
-        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, mark);
+    if (entry != NULL) {
+        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, entry);
     }
+}
+
+
+
+
+static void publish_mark__values_write(gb_engine *e, const gb_write *replaced, const gb_write *write)
+{
+    (void)gb_marks_add(e, replaced, write);
+    uint32_t depth = gb_process_depth(replaced->id.process);
+    if (depth > gb_process_depth(write->id.process)) {
+        publish_entry__values_write(e, gb_marks_find(e, gb_depth_bound(depth, replaced->stamp).process));
+    }
+    publish_entry__values_write(e, gb_marks_naming(e, replaced->id));
 }
 
 static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -38884,14 +42224,14 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
     }
     write->stamp = next_stamp__values_write(e, held);
     write->writer = engine_name(e);
-    write->id = next_id__values_write(e, write->stamp <= v->purged_until);
+    write->id = next_id__values_write(e, gb_purge_depth_at(e, write->stamp));
     write->written_ms = gb_values_wall_us(e) / 1000;
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish__values_write(e, full_group, key, write, ttl_ms);
     if (err == GB_OK && held != NULL) {
-        publish_mark__values_write(e, held->id);
+        publish_mark__values_write(e, held, write);
     }
     if (err == GB_EKEYS) {
         v->refused++;
@@ -39651,6 +42991,8 @@ void traversal_work(gb_engine *e)
 #pragma pop_macro("UPGRADE_PAUSE_MAX")
 #pragma pop_macro("UPGRADE_PAUSE_MIN")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("DATA_SIZE_MAX")
 #pragma push_macro("TUNNELS_MAX")
@@ -41005,8 +44347,6 @@ void gb_inspector_run(gb_inspector *inspector, gb_time_us now)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #line 1 "csrc/monitor/inspect/json_reader.c"
 
@@ -42261,6 +45601,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
     }
     expose_calls__families(text, &r->loop.counts, &r->loop.handlers);
     expose_shared__families(text, &r->loop.shared);
+    gb_expose_instances(text, &r->instances);
     if (r->has_storage) {
         expose_storage__families(text, r);
     }
@@ -42382,6 +45723,77 @@ gb_err gb_health_put(gb_health *health, const gb_bridge_detector_work *work,
     return GB_OK;
 }
 #pragma pop_macro("PHI_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("INSTANCE_SERIES_MAX")
+#undef INSTANCE_SERIES_MAX
+#line 1 "csrc/monitor/metrics/instances.c"
+
+
+
+
+#include <string.h>
+
+#define INSTANCE_SERIES_MAX 1024
+
+typedef struct service_row__instances {
+    uint32_t counts[GB_HEALTH_UNREACHABLE + 1];
+    char name[GB_SERVICE_NAME_SIZE_MAX + 1];
+} service_row__instances;
+
+bool gb_count_instance(void *counts, const gb_instance *instance)
+{
+    gb_buf *rows = counts;
+    service_row__instances row = {0};
+    if (rows->len > 0) {
+        memcpy(&row, rows->base + rows->len - sizeof row, sizeof row);
+    }
+    if (gb_slice_equal(gb_slice_from_str(row.name), instance->service)) {
+        gb_buf_truncate(rows, rows->len - sizeof row);
+    } else {
+        row = (service_row__instances){0};
+        memcpy(row.name, instance->service.base, instance->service.len);
+    }
+    row.counts[instance->health]++;
+    gb_buf_append(rows, &row, sizeof row);
+    return rows->err == GB_OK && rows->len <= INSTANCE_SERIES_MAX * sizeof row;
+}
+
+
+enum { SERIES_FOR_ALERTS__instances, SERIES_NOT_ZERO__instances, SERIES_ZERO__instances, SERIES_RARE_ZERO__instances };
+
+static int rank_of_series__instances(uint8_t health, uint32_t count)
+{
+    if (count > 0 || health == GB_HEALTH_HEALTHY) {
+        return gb_health_is_offered(health) ? SERIES_FOR_ALERTS__instances : SERIES_NOT_ZERO__instances;
+    }
+    bool is_rare = health == GB_HEALTH_WARNING || health == GB_HEALTH_UNREACHABLE;
+    return is_rare ? SERIES_RARE_ZERO__instances : SERIES_ZERO__instances;
+}
+
+void gb_expose_instances(gb_exposition *text, const gb_buf *counts)
+{
+    if (counts->len > 0) {
+        gb_expose_family(text, "service_instances", "gauge",
+                         "Instances in the cluster, by service and health.");
+    }
+    size_t room = INSTANCE_SERIES_MAX;
+    service_row__instances row;
+    for (int rank = SERIES_FOR_ALERTS__instances; rank <= SERIES_RARE_ZERO__instances; rank++) {
+        for (size_t at = 0; at < counts->len; at += sizeof row) {
+            memcpy(&row, counts->base + at, sizeof row);
+
+            for (uint8_t health = GB_HEALTH_UNREACHABLE + 1; room > 0 && health-- > 0;) {
+                if (rank_of_series__instances(health, row.counts[health]) == rank) {
+                    gb_expose_label(text, "health", gb_slice_from_str(gb_health_name(health)));
+                    gb_expose_labelled(text, "service", row.name, row.counts[health]);
+                    room--;
+                }
+            }
+        }
+    }
+}
+#pragma pop_macro("INSTANCE_SERIES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/monitor/metrics/process.c"
@@ -42601,6 +46013,14 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                       "the file \"shared\"",
             .quiet_us = SECONDS(3600),
         },
+    [GB_PROBLEM_SERVICE_TAG_INVALID] =
+        {
+            .code = "service_tag_invalid",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a tag looks like a service, but describes no instance",
+            .advice = "write it as service.NAME=PORT, or delete it and announce an instance, which "
+                      "may have its own address",
+        },
     [GB_PROBLEM_SHARED_CLOCK_SKEW] =
         {
             .code = "shared_clock_skew",
@@ -42682,6 +46102,14 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                 "the client port accepts tokens without TLS, so they can be read on the network",
             .advice = "give this node a certificate (TLS.CertFile, from gofer cert) and move to "
                       "the TLS mode require",
+        },
+    [GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR] =
+        {
+            .code = "client_token_role_unclear",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a client token can write, although its comment says read-only",
+            .advice = "correct the role or the comment in ClientTokenFile (--client-token-file); "
+                      "the node reloads it without a restart",
         },
     [GB_PROBLEM_TLS_RELOAD_FAILED] =
         {
@@ -43622,6 +47050,17 @@ void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                access == GB_CLIENT_ACCESS_OPEN ? client_address : NULL, mode);
     check_port__security(problems, GB_PROBLEM_CLIENT_TOKEN_NOT_ENCRYPTED,
                access == GB_CLIENT_ACCESS_PLAIN_TOKEN ? client_address : NULL, mode);
+}
+
+void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line)
+{
+    char detail[48];
+    if (count > 1) {
+        (void)snprintf(detail, sizeof detail, "line %u and %u more", first_line, count - 1);
+    } else {
+        (void)snprintf(detail, sizeof detail, "line %u", first_line);
+    }
+    gb_problems_set(problems, GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR, "", count > 0 ? detail : NULL);
 }
 
 typedef struct date_check__security {
@@ -45994,6 +49433,7 @@ void gb_guard_free(gb_guard *guard)
 {
     gb_tls_close(guard->session);
     gb_out_deinit(&guard->early);
+    gb_free(guard->conn->set->allocator, guard->scope);
     gb_free(guard->conn->set->allocator, guard);
 }
 #pragma pop_macro("EXPIRY_CHECK_S")
@@ -47938,7 +51378,10 @@ static bool listener_oust_silent__admission(const gb_node *node, const gb_listen
         bool is_silent =
             conn->role == GB_ROLE_CLIENT && ((conn->state == GB_CONN_OPEN && !conn->has_output) ||
                                              gb_guard_is_unauthenticated(conn->guard));
-        if (is_silent && (listener->is_local || conn->uv.handle.type == UV_TCP)) {
+
+        bool is_refused =
+            conn->role == GB_ROLE_CLIENT && conn->state == GB_CONN_DRAINING && !conn->is_authorized;
+        if ((is_silent || is_refused) && (listener->is_local || conn->uv.handle.type == UV_TCP)) {
             gb_conn_lost(conn, GB_CLOSE_BY_US, 0);
             return true;
         }
@@ -48032,6 +51475,9 @@ gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role
 
 
 
+
+
+
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -48101,10 +51547,24 @@ static gb_err check_client__authorize(const gb_conn *conn, gb_slice token, gb_ac
 
 
 
-static bool read_peer_user__authorize(const gb_conn *conn, uid_t *out)
+
+static bool stat_own_socket__authorize(const gb_node *node, struct stat *file)
 {
-    uv_os_fd_t fd;
-    return uv_fileno(&conn->uv.handle, &fd) == 0 && gb_os_peer_user(fd, out) == 0;
+    return node->socket_path != NULL && lstat(node->socket_path, file) == 0 &&
+           S_ISSOCK(file->st_mode) && file->st_ino == node->socket_inode &&
+           (uint64_t)file->st_dev == node->socket_device;
+}
+
+void gb_node_update_socket_mode(gb_node *node)
+{
+    const gb_security_policy *policy = gb_security_get_policy(node->net.security);
+    bool is_shared = policy->socket_user_count > 0 || policy->socket_group_id != 0;
+    struct stat file;
+
+    if (is_shared != node->is_socket_shared && stat_own_socket__authorize(node, &file) &&
+        chmod(node->socket_path, is_shared ? 0666 : 0600) == 0) {
+        node->is_socket_shared = is_shared;
+    }
 }
 
 static bool user_is_allowed__authorize(const gb_node *node, uid_t user)
@@ -48118,25 +51578,31 @@ static bool user_is_allowed__authorize(const gb_node *node, uid_t user)
             return true;
         }
     }
-
     struct stat file;
-    return lstat(node->socket_path, &file) == 0 && S_ISSOCK(file.st_mode) && file.st_uid == user &&
-           file.st_ino == node->socket_inode && (uint64_t)file.st_dev == node->socket_device;
+    return stat_own_socket__authorize(node, &file) && file.st_uid == user;
 }
 
-static gb_err check_local_client__authorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)
+static gb_err check_local_client__authorize(const gb_node *node, const gb_conn *conn, gb_access *access,
+                                 gb_tls_failure *failure)
 {
     uid_t user;
-    if (!read_peer_user__authorize(conn, &user)) {
+    uv_os_fd_t fd;
+    if (uv_fileno(&conn->uv.handle, &fd) != 0 || gb_os_peer_user(fd, &user) != 0) {
         return fail__authorize(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the user id cannot be read");
     }
     if (user_is_allowed__authorize(node, user)) {
         return GB_OK;
     }
-    char text[128];
+    gid_t group = gb_security_get_policy(node->net.security)->socket_group_id;
+    if (group != 0 && gb_os_peer_has_group(fd, group)) {
+        *access = GB_ACCESS_APPLICATION;
+        return GB_OK;
+    }
+    char text[160];
     (void)snprintf(text, sizeof text,
-                   "user id %u may not use the client socket; add it to ClientSocketUsers",
-                   (unsigned)user);
+                   "user id %u may not use the client socket; add it to %sClientSocketUsers",
+                   (unsigned)user,
+                   group != 0 ? "the group that ClientSocketGroup names, or to " : "");
     return fail__authorize(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, text);
 }
 
@@ -48150,7 +51616,7 @@ static gb_err check__authorize(const gb_node *node, const gb_conn *conn, gb_slic
         return check_member__authorize(conn, claim, failure);
     }
     return conn->uv.handle.type == UV_TCP ? check_client__authorize(conn, claim, access, failure)
-                                          : check_local_client__authorize(node, conn, failure);
+                                          : check_local_client__authorize(node, conn, access, failure);
 }
 
 static void report__authorize(gb_node *node, const gb_conn *conn, const gb_tls_failure *failure)
@@ -48168,6 +51634,59 @@ static void report__authorize(gb_node *node, const gb_conn *conn, const gb_tls_f
     gb_node_report_refusal(node, &refusal);
 }
 
+static uint8_t client_flags_of__authorize(gb_access access)
+{
+    switch (access) {
+    case GB_ACCESS_READ_WRITE:
+        return 0;
+    case GB_ACCESS_READ_ONLY:
+        return GB_CLIENT_IS_READ_ONLY;
+    case GB_ACCESS_APPLICATION:
+        return GB_CLIENT_IS_APPLICATION;
+    case GB_ACCESS_SCOPED:
+    case GB_ACCESS_NONE:
+        break;
+    }
+    return GB_CLIENT_IS_SCOPED;
+}
+
+static gb_err keep_scope__authorize(const gb_conn *conn, gb_slice token, gb_tls_failure *failure)
+{
+    if (conn->guard == NULL) {
+        return fail__authorize(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT,
+                    "the tokens have changed; connect again");
+    }
+    const char *scope = gb_security_token_scope(conn->set->security, token);
+    size_t size = strlen(scope) + 1;
+    gb_free(conn->set->allocator, conn->guard->scope);
+    conn->guard->scope = gb_alloc_zeroed(conn->set->allocator, size);
+    if (conn->guard->scope == NULL) {
+        return fail__authorize(failure, GB_ENOMEM, GB_REFUSAL_LIMIT, "out of memory");
+    }
+    memcpy(conn->guard->scope, scope, size);
+    return GB_OK;
+}
+
+gb_slice gb_node_client_scope(gb_node *node, uint64_t link)
+{
+    const gb_conn *conn = gb_conn_find(&node->net, link);
+    bool has_scope = conn != NULL && conn->guard != NULL && conn->guard->scope != NULL;
+    return gb_slice_from_str(has_scope ? conn->guard->scope : "");
+}
+
+bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
+                           char scope[GB_CLIENT_SCOPE_SIZE_MAX])
+{
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    gb_access access = gb_security_check_token(state.security, token);
+    (void)snprintf(scope, GB_CLIENT_SCOPE_SIZE_MAX, "%s",
+                   gb_security_token_scope(state.security, token));
+    gb_security_release(state.security);
+    *flags = client_flags_of__authorize(access);
+    return access != GB_ACCESS_NONE;
+}
+
 static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruling *out)
 {
     gb_node *node = user;
@@ -48177,16 +51696,19 @@ static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruli
     gb_access access;
     gb_tls_failure failure;
     gb_err err = check__authorize(node, conn, said, &access, &failure);
+    if (err == GB_OK && access == GB_ACCESS_SCOPED) {
+        err = keep_scope__authorize(conn, said, &failure);
+    }
     if (err != GB_OK) {
         report__authorize(node, conn, &failure);
         (void)snprintf(out->text, sizeof out->text, "%s", failure.text);
         return err;
     }
-    out->client_flags = access == GB_ACCESS_READ_ONLY ? GB_CLIENT_IS_READ_ONLY : 0;
+    out->client_flags = client_flags_of__authorize(access);
+    conn->access = (uint8_t)access;
     gb_guard *guard = conn->guard;
     if (guard != NULL) {
         GB_ASSERT(said.len <= sizeof guard->claim);
-        guard->access = access;
         guard->claim_size = (uint8_t)said.len;
         if (said.len > 0) {
             memcpy(guard->claim, said.base, said.len);
@@ -48223,8 +51745,12 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
         guard == NULL ? gb_slice_make(NULL, 0) : gb_slice_make(guard->claim, guard->claim_size);
     gb_access access;
     gb_err err = check__authorize(node, conn, claim, &access, failure);
-    if (err == GB_OK && access != (guard == NULL ? GB_ACCESS_READ_WRITE : guard->access)) {
+    if (err == GB_OK && conn->is_authorized && access != conn->access) {
         return fail__authorize(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the client's role has changed");
+    }
+    if (err == GB_OK && guard != NULL && guard->scope != NULL &&
+        strcmp(guard->scope, gb_security_token_scope(security, claim)) != 0) {
+        return fail__authorize(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the token's rules have changed");
     }
     return err;
 }
@@ -49491,7 +53017,7 @@ bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
     gb_access access = gb_security_check_token(state.security, token);
     gb_security_release(state.security);
     *is_read_only = access != GB_ACCESS_READ_WRITE;
-    return access != GB_ACCESS_NONE;
+    return access == GB_ACCESS_READ_ONLY || access == GB_ACCESS_READ_WRITE;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -49605,6 +53131,8 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change)
 #pragma pop_macro("HOOK_REQUEST_SIZE_MAX")
 #pragma pop_macro("HOOK_VALUE_SIZE_MAX")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("READ_SIZE")
 #undef READ_SIZE
@@ -50269,7 +53797,8 @@ static gb_err read_all__metrics(gb_node *node, gb_readings *r)
     }
     qsort(r->loop.peers, r->loop.peer_count, sizeof *r->loop.peers, compare_peers__metrics);
     read_published__metrics(node, r);
-    return read_problems__metrics(node, r);
+    gb_err err = gb_node_list_instances(node, (gb_slice){0}, gb_count_instance, &r->instances);
+    return err == GB_OK && r->instances.err == GB_OK ? read_problems__metrics(node, r) : GB_ENOMEM;
 }
 
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
@@ -50283,6 +53812,7 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
         return GB_ENOMEM;
     }
     gb_buf_init(&r->problems, node->allocator, GB_MIB);
+    gb_buf_init(&r->instances, node->allocator, GB_MIB);
     gb_err err = read_all__metrics(node, r);
     if (err == GB_OK) {
         if (host != NULL) {
@@ -50300,6 +53830,7 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
         err = text.size > capacity ? GB_ETOOBIG : GB_OK;
     }
     gb_buf_deinit(&r->problems);
+    gb_buf_deinit(&r->instances);
     gb_free(node->allocator, r);
     return err;
 }
@@ -50412,8 +53943,6 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
     atomic_store(&node->leave_timeout_us, settings->leave_timeout_us);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("CLIENTS_DEFAULT")
 #pragma push_macro("EVENTS_DEFAULT")
@@ -51360,6 +54889,8 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload)
     gb_check_exposure(&node->problems, &node->net.security->status,
                       exposed_address__problems(node, node->bound_host, node->port, gossip),
                       exposed_address__problems(node, node->client_host, node->client_port, client));
+    const gb_tokens *tokens = &node->net.security->tokens;
+    gb_check_token_roles(&node->problems, tokens->unclear_count, tokens->first_unclear_line);
     gb_problems_set(&node->problems, GB_PROBLEM_TLS_RELOAD_FAILED, "",
                     reload != NULL && reload->code != GB_OK ? reload->text : NULL);
     check_dates__problems(node, true);
@@ -51540,6 +55071,14 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     char peer[GB_NAME_SIZE_MAX + 1];
     if (gb_engine_take_foreign_peer(node->engine, peer)) {
         gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, peer, peer);
+    }
+    char mistakes[400];
+    if (gb_catalog_take_mistakes(node->engine, mistakes, sizeof mistakes)) {
+        if (mistakes[0] != '\0') {
+            gb_problems_observe(&node->problems, GB_PROBLEM_SERVICE_TAG_INVALID, "", mistakes);
+        } else {
+            gb_problems_resolve(&node->problems, GB_PROBLEM_SERVICE_TAG_INVALID, "");
+        }
     }
     if (checks->are_addresses_due) {
         check_own_addresses__problems(node);
@@ -52554,6 +56093,7 @@ void gb_node_apply_security(gb_node *node)
     gb_node_check_security(node, &state.error);
     if (is_new) {
         close_forbidden__security(node);
+        gb_node_update_socket_mode(node);
         publish_status__security(node);
     }
 }
@@ -52585,6 +56125,7 @@ gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_e
 void gb_node_secure_engine(gb_node *node)
 {
     gb_node_install_authorizer(node);
+    gb_node_update_socket_mode(node);
     publish_status__security(node);
 }
 
@@ -52859,6 +56400,116 @@ bool gb_node_reads_seed_files(const gb_node *node)
     return node->seed_files != NULL && node->seed_files->worker.is_running;
 }
 #pragma pop_macro("READ_PAUSE_US")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/node/services.c"
+
+
+
+
+
+
+
+
+typedef struct service_call__services {
+    const gb_service_change *change;
+    gb_err_info *info;
+    bool has_run;
+} service_call__services;
+
+static gb_err run_service_change__services(gb_node *node, void *argument, gb_time_us now)
+{
+    service_call__services *call = argument;
+    call->has_run = true;
+    return gb_catalog_change(node->engine, now, call->change, call->info);
+}
+
+gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info)
+{
+    service_call__services call = {.change = change, .info = info};
+    gb_err err = gb_command_run(node, run_service_change__services, &call);
+    return call.has_run ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));
+}
+
+gb_err gb_node_announce(gb_node *node, const gb_instance *instance, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = GB_SERVICE_ANNOUNCE, .instance = instance};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_withdraw(gb_node *node, gb_slice id, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = GB_SERVICE_WITHDRAW, .name = id};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_report_health(gb_node *node, gb_slice id, gb_slice check, uint8_t health,
+                             gb_slice output, gb_err_info *info)
+{
+    const gb_service_change change = {
+        .kind = GB_SERVICE_REPORT, .name = id, .check = check, .health = health, .output = output};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_drain_services(gb_node *node, gb_slice name, bool is_drained, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = is_drained ? GB_SERVICE_DRAIN : GB_SERVICE_RESUME,
+                                      .scope = GB_DRAIN_NAMED,
+                                      .name = name};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+gb_err gb_node_announce_restart(gb_node *node, uint32_t grace_ms, gb_err_info *info)
+{
+    const gb_service_change change = {.kind = GB_SERVICE_RESTART, .grace_ms = grace_ms};
+    return gb_bridge_change_services(node, &change, info);
+}
+
+typedef struct drain_visit__services {
+    gb_drain_visitor *visit;
+    void *user;
+} drain_visit__services;
+
+static gb_err run_drain_visit__services(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const drain_visit__services *call = argument;
+    gb_catalog_visit_drains(node->engine, call->visit, call->user);
+    return GB_OK;
+}
+
+gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user)
+{
+    return gb_command_run(node, run_drain_visit__services, &(drain_visit__services){visit, user});
+}
+
+gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,
+                              void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_catalog_list(node->engine, service, visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
+gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visitor *visit,
+                             void *user)
+{
+    uint64_t random =
+        gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_catalog_pick(node->engine, service, random, visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
+uint64_t gb_node_service_revision(gb_node *node, gb_slice service)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    uint64_t revision = gb_catalog_revision(node->engine, service);
+    gb_epoch_exit(section);
+    return revision;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/shared.c"
@@ -53239,6 +56890,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 
 
 
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -53443,6 +57095,8 @@ static void node_keep_socket__turn(gb_node *node, gb_time_us now)
                            &node->socket_inode, &info) != GB_OK) {
             return;
         }
+        node->is_socket_shared = false;
+        gb_node_update_socket_mode(node);
     }
     if (door->has_handle) {
         gb_listener_stop(door);
@@ -53567,6 +57221,12 @@ static void node_observe__turn(gb_node *node, const gb_event *event)
 
 static void node_queue_event__turn(gb_node *node, const gb_event *event, uint64_t *close_link)
 {
+    gb_event scoped;
+    if (event->kind == GB_EVENT_CLIENT_REQUEST && (event->flags & GB_CLIENT_IS_SCOPED) != 0) {
+        scoped = *event;
+        scoped.text = gb_node_client_scope(node, event->link);
+        event = &scoped;
+    }
     if (event->kind == GB_EVENT_CLIENT_CLOSED) {
         gb_node_forget_client(node, event->link);
     } else if (event->kind == GB_EVENT_CLIENT_REQUEST || event->kind == GB_EVENT_CLIENT_CANCEL) {
@@ -57968,7 +61628,9 @@ gb_err gb_loop_close(gb_loop *loop)
 #pragma pop_macro("TIMER_SLACK_MS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("PEER_GROUPS_MAX")
 #pragma push_macro("_GNU_SOURCE")
+#undef PEER_GROUPS_MAX
 #line 1 "csrc/runtime/loop/os.c"
 
 
@@ -57982,6 +61644,13 @@ gb_err gb_loop_close(gb_loop *loop)
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <unistd.h>
+
+#ifndef __linux__
+#include <sys/ucred.h>
+#include <sys/un.h>
+#endif
+
+#define PEER_GROUPS_MAX 4096
 
 #if defined(__linux__) && !defined(GB_PORTABLE)
 
@@ -58156,6 +61825,33 @@ int gb_os_peer_user(int fd, uid_t *out)
 #endif
 }
 
+bool gb_os_peer_has_group(int fd, gid_t group)
+{
+#ifdef __linux__
+    struct ucred peer;
+    socklen_t size = sizeof peer;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.gid == group) {
+        return true;
+    }
+    gid_t groups[PEER_GROUPS_MAX];
+    size = sizeof groups;
+    bool is_read = getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, groups, &size) == 0;
+    size_t count = is_read ? size / sizeof groups[0] : 0;
+#else
+    struct xucred peer;
+    socklen_t size = sizeof peer;
+    bool is_read = getsockopt(fd, SOL_LOCAL, LOCAL_PEERCRED, &peer, &size) == 0;
+    size_t count = is_read ? (size_t)peer.cr_ngroups : 0;
+    const gid_t *groups = peer.cr_groups;
+#endif
+    for (size_t i = 0; i < count; i++) {
+        if (groups[i] == group) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int gb_os_sync(int fd)
 {
 #ifdef F_FULLFSYNC
@@ -58206,6 +61902,7 @@ void gb_os_resume_search(unsigned long saved)
 }
 
 #endif
+#pragma pop_macro("PEER_GROUPS_MAX")
 #pragma pop_macro("_GNU_SOURCE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -60218,6 +63915,8 @@ gb_record *gb_map_first(const gb_participant *participant, gb_lane lane)
     return gb_map_lane(participant, lane)->oldest;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map_open.c"
 
@@ -60541,8 +64240,6 @@ void gb_map_set_self(gb_map *map, gb_participant *participant)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/read.c"
 
@@ -66146,6 +69843,8 @@ static gb_err load_all__credentials(gb_security *security, const gb_sources *sou
     }
     if (err == GB_OK && sources->items[GB_SOURCE_CERTIFICATE].is_given) {
         err = load_certificate__credentials(security, sources, info);
+    } else if (err == GB_OK && sources->items[GB_SOURCE_CRL].is_given) {
+        err = gb_revocation_load(security, sources, info);
     }
     return err;
 }
@@ -66184,7 +69883,7 @@ void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credent
 }
 
 #endif
-#line 337 "csrc/tls/credentials.c"
+#line 339 "csrc/tls/credentials.c"
 #pragma pop_macro("KEY_ID_LABEL")
 #pragma pop_macro("RECORDS_PER_KEY")
 #pragma pop_macro("TRUSTED_IDS_MAX")
@@ -68254,11 +71953,14 @@ gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t capacity, s
 static void drop_ignored__policy(gb_security_options *o, bool is_client)
 {
     if (is_client) {
+
+
         *o = (gb_security_options){.cluster_keys = o->cluster_keys,
                                    .ca = o->ca,
                                    .certificate = o->certificate,
                                    .key = o->key,
                                    .key_password = o->key_password,
+                                   .crl = o->enforces_scopes != 0 ? o->crl : (gb_source){0},
                                    .identity = o->identity,
                                    .client_tokens = o->client_tokens};
     } else if (o->mode == GB_TLS_MODE_OFF) {
@@ -68380,6 +72082,8 @@ static void fill_policy__policy(const gb_security_options *o, gb_security_policy
             or_default__policy(o->handshake_count_per_address_max, HANDSHAKE_COUNT_PER_ADDRESS_DEFAULT),
         .handshake_timeout_us =
             or_default__policy((uint32_t)o->handshake_timeout_us, HANDSHAKE_TIMEOUT_DEFAULT_US),
+        .enforces_scopes = o->enforces_scopes != 0,
+        .socket_group_id = o->socket_group_id,
         .socket_user_count = o->socket_user_count,
     };
     p->mode =
@@ -68433,6 +72137,7 @@ bool gb_policy_equal(const gb_security_policy *a, const gb_security_policy *b)
            a->handshake_count_max == b->handshake_count_max &&
            a->handshake_count_per_address_max == b->handshake_count_per_address_max &&
            a->handshake_timeout_us == b->handshake_timeout_us &&
+           a->enforces_scopes == b->enforces_scopes && a->socket_group_id == b->socket_group_id &&
            a->socket_user_count == b->socket_user_count &&
            memcmp(a->socket_user_ids, b->socket_user_ids, sizeof a->socket_user_ids) == 0;
 }
@@ -69700,6 +73405,16 @@ static bool is_generated_key__secrets(gb_slice word)
     return is_key;
 }
 
+static bool has_rules__secrets(gb_slice rest)
+{
+    for (gb_slice word = gb_text_take_word(&rest); word.len > 0; word = gb_text_take_word(&rest)) {
+        if (gb_text_contains(word, ":")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static gb_err parse_token__secrets(gb_slice word, gb_slice rest, unsigned number, gb_token_origin origin,
                           gb_token *out, gb_err_info *info)
 {
@@ -69717,6 +73432,11 @@ static gb_err parse_token__secrets(gb_slice word, gb_slice rest, unsigned number
             "line %u begins with a role; write the token first, and its role on the same line",
             number);
     }
+    if (gb_token_mentions_rule(word)) {
+        return gb_err_info_set(
+            info, GB_ETLS, 0,
+            "line %u needs a token, then a space, then all of its rules on the same line", number);
+    }
     if (word.len < GB_TOKEN_SIZE_MIN || word.len > GB_TOKEN_SIZE_MAX) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "the token on line %u must have %d to %d characters; make one with "
@@ -69727,6 +73447,14 @@ static gb_err parse_token__secrets(gb_slice word, gb_slice rest, unsigned number
     const char *mistake = is_key ? NULL : gb_token_find_mistake(word);
     if (mistake != NULL) {
         return gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
+    }
+    memcpy(out->bytes, word.base, word.len);
+    out->len = (uint8_t)word.len;
+    if (has_rules__secrets(rest)) {
+        out->access = GB_ACCESS_SCOPED;
+        mistake = gb_token_read_scope(rest, out->scope);
+        return mistake == NULL ? GB_OK
+                               : gb_err_info_set(info, GB_ETLS, 0, "line %u %s", number, mistake);
     }
     gb_slice role = gb_text_take_word(&rest);
     bool is_read_only = gb_text_equal_folded(role, "read-only");
@@ -69746,8 +73474,6 @@ static gb_err parse_token__secrets(gb_slice word, gb_slice rest, unsigned number
                                "role (read-write or read-only); if not, begin it with #",
                                number);
     }
-    memcpy(out->bytes, word.base, word.len);
-    out->len = (uint8_t)word.len;
     out->access = is_read_only ? GB_ACCESS_READ_ONLY : GB_ACCESS_READ_WRITE;
     return GB_OK;
 }
@@ -69767,6 +73493,12 @@ static unsigned heading_roles__secrets(gb_slice line)
 static gb_err check_comments__secrets(gb_slice rest, unsigned roles_above, unsigned number,
                              gb_err_info *info)
 {
+    if (gb_text_has_prefix(gb_text_trim(rest), "#") && gb_token_mentions_rule(rest)) {
+        return gb_err_info_set(info, GB_ETLS, 0,
+                               "line %u has its rules only in a comment; write rules or a role "
+                               "directly after the token",
+                               number);
+    }
     unsigned roles = gb_token_comment_roles(rest);
     bool seems_read_only =
         roles == 0 ? roles_above == GB_COMMENT_READ_ONLY : (roles & GB_COMMENT_READ_ONLY) != 0;
@@ -69779,10 +73511,16 @@ static gb_err check_comments__secrets(gb_slice rest, unsigned roles_above, unsig
                            number, roles == 0 ? " above it" : "");
 }
 
-static gb_err parse_tokens__secrets(gb_slice text, gb_token_origin origin, gb_token *items,
-                           gb_err_info *info)
+
+static bool is_role_unclear__secrets(gb_slice rest)
 {
-    gb_tokens earlier = {.items = items};
+    return gb_text_equal_folded(gb_text_take_word(&rest), "read-write") &&
+           (gb_token_comment_roles(rest) & GB_COMMENT_READ_ONLY) != 0;
+}
+
+static gb_err parse_tokens__secrets(gb_slice text, gb_token_origin origin, gb_tokens *out, gb_err_info *info)
+{
+    gb_tokens earlier = {.items = out->items};
     unsigned roles_above = 0;
     bool follows_token = false;
     gb_lines lines = gb_lines_make(text);
@@ -69795,7 +73533,7 @@ static gb_err parse_tokens__secrets(gb_slice text, gb_token_origin origin, gb_to
             follows_token = false;
             continue;
         }
-        gb_token *token = &items[earlier.count];
+        gb_token *token = &out->items[earlier.count];
         gb_err err = parse_token__secrets(word, rest, lines.number, origin, token, info);
         if (err == GB_OK && origin != GB_TOKENS_OF_CLIENT) {
             err = check_comments__secrets(rest, roles_above, lines.number, info);
@@ -69805,10 +73543,18 @@ static gb_err parse_tokens__secrets(gb_slice text, gb_token_origin origin, gb_to
             return err;
         }
         gb_access access = gb_tokens_check(&earlier, word);
-        if (access != GB_ACCESS_NONE && access != token->access) {
-            return gb_err_info_set(info, GB_ETLS, 0,
-                                   "line %u repeats a token with another role; remove one of them",
-                                   lines.number);
+        if (access != GB_ACCESS_NONE &&
+            (access != token->access ||
+             strcmp(gb_tokens_scope(&earlier, word), token->scope) != 0)) {
+            return gb_err_info_set(
+                info, GB_ETLS, 0,
+                "line %u repeats a token with another role or other rules; remove one of them",
+                lines.number);
+        }
+        if (is_role_unclear__secrets(rest)) {
+            out->first_unclear_line =
+                out->unclear_count == 0 ? lines.number : out->first_unclear_line;
+            out->unclear_count++;
         }
         earlier.count++;
     }
@@ -69841,7 +73587,7 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
         return gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
     }
     out->count = count;
-    gb_err err = parse_tokens__secrets(text, origin, out->items, info);
+    gb_err err = parse_tokens__secrets(text, origin, out, info);
     if (err != GB_OK) {
         gb_tokens_deinit(allocator, out);
     }
@@ -69855,12 +73601,12 @@ void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens)
     *tokens = (gb_tokens){0};
 }
 
-gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
+static const gb_token *find_token__secrets(const gb_tokens *tokens, gb_slice token)
 {
     if (token.len < GB_TOKEN_SIZE_MIN || token.len > GB_TOKEN_SIZE_MAX) {
-        return GB_ACCESS_NONE;
+        return NULL;
     }
-    unsigned access = GB_ACCESS_NONE;
+    size_t number = 0;
     for (size_t i = 0; i < tokens->count; i++) {
         const gb_token *known = &tokens->items[i];
 
@@ -69869,9 +73615,22 @@ gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
             difference |= (unsigned)(known->bytes[j] ^ token.base[j]);
         }
 
-        access |= known->access & ((difference - 1) >> 8);
+        size_t mask = (difference - 1) >> 8;
+        number = (number & ~mask) | ((i + 1) & mask);
     }
-    return (gb_access)access;
+    return number == 0 ? NULL : &tokens->items[number - 1];
+}
+
+gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token)
+{
+    const gb_token *found = find_token__secrets(tokens, token);
+    return found == NULL ? GB_ACCESS_NONE : (gb_access)found->access;
+}
+
+const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token)
+{
+    const gb_token *found = find_token__secrets(tokens, token);
+    return found == NULL ? "" : found->scope;
 }
 #pragma pop_macro("BASE64_KEY_DIGITS")
 #pragma pop_macro("HEX_KEY_DIGITS")
@@ -69905,6 +73664,14 @@ static gb_err load_tokens__security(gb_security *security, const gb_sources *sou
     gb_err err = gb_tokens_parse(security->allocator, text, origin, &security->tokens, &cause);
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
+    }
+    bool allows_scopes = sources->settings.is_client || sources->settings.policy.enforces_scopes;
+    for (size_t i = 0; i < security->tokens.count && !allows_scopes; i++) {
+        if (security->tokens.items[i].access == GB_ACCESS_SCOPED) {
+            return gb_sources_fail(
+                sources, GB_SOURCE_TOKENS, info,
+                "token %zu has rules, which this program does not enforce; give it a role", i + 1);
+        }
     }
     return err == GB_OK ? GB_OK
                         : gb_sources_fail(sources, GB_SOURCE_TOKENS, info, "%s", cause.text);
@@ -70029,6 +73796,11 @@ gb_access gb_security_check_token(const gb_security *security, gb_slice token)
         return GB_ACCESS_NONE;
     }
     return gb_tokens_check(&security->tokens, token);
+}
+
+const char *gb_security_token_scope(const gb_security *security, gb_slice token)
+{
+    return gb_tokens_scope(&security->tokens, token);
 }
 
 gb_slice gb_security_first_token(const gb_security *security)
@@ -71087,6 +74859,102 @@ int gb_text_hex_digit(uint8_t c)
         return c - '0';
     }
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/tls/token_scope.c"
+
+
+
+
+
+
+#include <string.h>
+
+
+static size_t right_length__token_scope(gb_slice text)
+{
+    static const char *const rights[] = {
+        "read:value:",    "write:value:", "read:service:",
+        "write:service:", "call:topic:",  "serve:topic:",
+    };
+    for (size_t i = 0; i < sizeof rights / sizeof rights[0]; i++) {
+        size_t len = strlen(rights[i]);
+        if (text.len >= len && gb_text_equal_folded(gb_slice_make(text.base, len), rights[i])) {
+            return len;
+        }
+    }
+    return 0;
+}
+
+bool gb_token_mentions_rule(gb_slice text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        if (right_length__token_scope(gb_text_skip(text, i)) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const char *find_pattern_mistake__token_scope(gb_slice pattern)
+{
+    if (pattern.len == 0) {
+        return "has a rule with an empty name; write a name, or * for all";
+    }
+    for (size_t i = 0; i < pattern.len; i++) {
+        uint8_t c = pattern.base[i];
+        if (c < ' ' || c > '~' || strchr(",;#\"'${}<>", c) != NULL) {
+            return "has a rule with one of ,;#\"'${}<> or a character that is not printable ASCII; "
+                   "write one name in each rule, and separate rules with spaces";
+        }
+        if (c == '*' && i + 1 < pattern.len) {
+            return "has a rule with * inside a name; * may only end a name";
+        }
+    }
+    return NULL;
+}
+
+static const char *find_rule_mistake__token_scope(gb_slice right, gb_slice name)
+{
+    if (right.len == 0) {
+        return "has an unknown role or rule; write either one role, or rules that begin with "
+               "read:value: write:value: read:service: write:service: call:topic: serve:topic:";
+    }
+    if (gb_token_mentions_rule(name)) {
+        return "needs a space between its rules";
+    }
+    const uint8_t *slash = memchr(name.base, '/', name.len);
+    if (slash == NULL || !gb_text_has_suffix(right, ":value:")) {
+        return find_pattern_mistake__token_scope(name);
+    }
+    size_t group_len = (size_t)(slash - name.base);
+    const char *mistake = find_pattern_mistake__token_scope(gb_slice_make(name.base, group_len));
+    return mistake != NULL ? mistake : find_pattern_mistake__token_scope(gb_text_skip(name, group_len + 1));
+}
+
+const char *gb_token_read_scope(gb_slice rules, char out[GB_CLIENT_SCOPE_SIZE_MAX])
+{
+    size_t size = 0;
+    for (gb_slice word = gb_text_take_word(&rules); word.len > 0;
+         word = gb_text_take_word(&rules)) {
+        if (size > 0) {
+            out[size++] = ' ';
+        }
+        if (size + word.len >= GB_CLIENT_SCOPE_SIZE_MAX) {
+            return "has more than 2,047 bytes of rules; combine names with *";
+        }
+        gb_slice right = gb_slice_make(out + size, right_length__token_scope(word));
+        for (size_t i = 0; i < word.len; i++) {
+            out[size++] = (char)(i < right.len ? gb_text_fold(word.base[i]) : word.base[i]);
+        }
+        const char *mistake = find_rule_mistake__token_scope(right, gb_text_skip(word, right.len));
+        if (mistake != NULL) {
+            return mistake;
+        }
+    }
+    out[size] = '\0';
+    return NULL;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push

@@ -865,6 +865,8 @@ enum {
 
 
 
+    GB_EVENT_SERVICE = 67,
+
     GB_EVENT_PROBLEM = 70,
 
 
@@ -905,6 +907,12 @@ enum {
 
 
 #define GB_CLIENT_IS_READ_ONLY 0x01u
+
+
+#define GB_CLIENT_IS_SCOPED 0x02u
+
+#define GB_CLIENT_IS_APPLICATION 0x04u
+#define GB_CLIENT_SCOPE_SIZE_MAX 2048
 
 
 enum {
@@ -1932,6 +1940,12 @@ typedef struct gb_security_options {
     uint32_t handshake_count_max;
     uint32_t handshake_count_per_address_max;
     uint64_t handshake_timeout_us;
+
+
+    uint32_t socket_group_id;
+
+
+    uint32_t enforces_scopes;
 } gb_security_options;
 
 
@@ -2011,6 +2025,167 @@ GB_EXTERN gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t c
 
 #define GB_GROUP_TLS "tls"
 #define GB_KEY_TLS_STATUS "status"
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
+#line 1 "include/goferbroke/services.h"
+
+
+
+
+
+
+
+
+
+
+#ifndef GOFERBROKE_SERVICES_H
+#define GOFERBROKE_SERVICES_H
+
+
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct gb_node;
+
+
+#define GB_GROUP_INSTANCES "gofer/instance"
+
+
+
+#define GB_TOPIC_DRAIN "gofer.drain"
+
+#define GB_CHECK_APPLICATION "app"
+
+#define GB_INSTANCES_MAX 1000
+#define GB_SERVICE_NAME_SIZE_MAX 63
+#define GB_INSTANCE_ID_SIZE_MAX 200
+#define GB_INSTANCE_TAGS_MAX 64
+#define GB_INSTANCE_METADATA_MAX 64
+#define GB_INSTANCE_CHECKS_MAX 32
+#define GB_INSTANCE_SIZE_MAX 16384
+#define GB_INSTANCE_OUTPUT_SIZE_MAX 200
+#define GB_DRAINS_MAX 2048
+#define GB_RESTART_GRACE_MAX_MS 300000
+
+
+enum {
+    GB_HEALTH_HEALTHY = 0,
+    GB_HEALTH_WARNING = 1,
+    GB_HEALTH_STARTING = 2,
+    GB_HEALTH_FAILING = 3,
+    GB_HEALTH_DRAINING = 4,
+    GB_HEALTH_DEAD = 5,
+    GB_HEALTH_UNREACHABLE = 6,
+};
+
+
+static inline bool gb_health_is_offered(uint8_t health)
+{
+    return health <= GB_HEALTH_WARNING;
+}
+
+GB_EXTERN const char *gb_health_name(uint8_t health);
+
+
+
+typedef struct gb_instance_check {
+    gb_slice id;
+    gb_slice name;
+    gb_slice kind;
+    gb_slice output;
+    uint32_t ttl_ms;
+
+    uint32_t grace_ms;
+    uint8_t health;
+} gb_instance_check;
+
+
+#define GB_INSTANCE_HAS_NO_PORT 0x01u
+#define GB_INSTANCE_IS_DRAINED 0x02u
+#define GB_INSTANCE_IS_NODE_DRAINED 0x04u
+#define GB_INSTANCE_IS_TAG 0x08u
+#define GB_INSTANCE_IS_IN_OWN_ZONE 0x10u
+#define GB_INSTANCE_IS_RESTARTING 0x20u
+
+
+
+typedef struct gb_instance {
+    size_t size;
+
+    gb_slice service;
+    gb_slice id;
+    gb_slice address;
+    uint16_t port;
+    uint16_t weight;
+    uint16_t warning_weight;
+    uint32_t flags;
+
+    uint32_t ttl_ms;
+    uint32_t tag_count;
+    uint32_t metadata_count;
+    uint32_t check_count;
+    const gb_slice *tags;
+    const gb_tag *metadata;
+    const gb_instance_check *checks;
+
+
+    gb_slice node;
+    gb_slice zone;
+    gb_slice host;
+    gb_slice other_host;
+    gb_slice output;
+    uint64_t revision;
+    uint8_t health;
+    uint8_t reserved[7];
+} gb_instance;
+
+
+
+
+
+GB_EXTERN gb_err gb_node_announce(struct gb_node *node, const gb_instance *instance,
+                                  gb_err_info *info);
+
+GB_EXTERN gb_err gb_node_withdraw(struct gb_node *node, gb_slice id, gb_err_info *info);
+
+
+
+GB_EXTERN gb_err gb_node_report_health(struct gb_node *node, gb_slice id, gb_slice check,
+                                       uint8_t health, gb_slice output, gb_err_info *info);
+
+
+
+GB_EXTERN gb_err gb_node_drain_services(struct gb_node *node, gb_slice name, bool is_drained,
+                                        gb_err_info *info);
+
+
+
+GB_EXTERN gb_err gb_node_announce_restart(struct gb_node *node, uint32_t grace_ms,
+                                          gb_err_info *info);
+
+
+typedef bool gb_instance_visitor(void *user, const gb_instance *instance);
+
+
+
+
+
+
+
+GB_EXTERN gb_err gb_node_list_instances(struct gb_node *node, gb_slice service,
+                                        gb_instance_visitor *visit, void *user);
+
+
+GB_EXTERN gb_err gb_node_pick_instance(struct gb_node *node, gb_slice service,
+                                       gb_instance_visitor *visit, void *user);
+
+GB_EXTERN uint64_t gb_node_service_revision(struct gb_node *node, gb_slice service);
 
 #ifdef __cplusplus
 }
@@ -2155,6 +2330,7 @@ GB_EXTERN gb_err gb_engine_restore_shared(gb_engine *engine, gb_time_us now, con
 
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
+
 
 
 
@@ -2934,6 +3110,7 @@ GB_EXTERN gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_
 
 #ifndef GOFERBROKE_GOFERBROKE_H
 #define GOFERBROKE_GOFERBROKE_H
+
 
 
 
