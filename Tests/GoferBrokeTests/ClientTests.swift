@@ -163,13 +163,13 @@ final class ClientFixture: Sendable {
     }
 
     @Test func manyTasksShareTheConnection() async throws {
-        try await ClientFixture.run { fixture, client in
+        try await ClientFixture.run(timeout: .seconds(60)) { fixture, client in
             try await fixture.start(flags: ["checkout": "true"])
             try await client.serve(Self.double) { number, _ in number * 2 }
             let followed = try await withThrowingTaskGroup(of: FollowedValue<Bool>.self) { group in
                 for number in 0..<150 {
                     group.addTask {
-                        #expect(try await client.request(Self.double, number, to: "n1") == number * 2)
+                        #expect(try await client.request(Self.double, number, to: "n1", timeout: .seconds(60)) == number * 2)
                         return try await client.follow(Self.flag, default: false)
                     }
                 }

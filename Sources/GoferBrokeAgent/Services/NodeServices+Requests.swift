@@ -99,7 +99,7 @@ extension NodeServices {
         let isDrain = request.op == .drain
         let rules = request.names.map { ServiceDrain(.named, name: $0, isDrained: isDrain) }
         var notes = try await self.drain(rules.isEmpty ? [ServiceDrain(.node, isDrained: isDrain)] : rules)
-        if chosen.isEmpty {
+        if chosen.isEmpty, rules.isEmpty {
             notes.append("node \(self.node.name.quoted) has no services" + (isDrain ? "; later ones will be drained" : ""))
         }
         if isDrain { notes += try await self.awaitDNSServers(chosen, services: request.names.map { $0.lowercased() }) }
@@ -111,7 +111,9 @@ extension NodeServices {
         let (services, ids) = (Set(all.map(\.service)), Set(all.map(\.id)))
         let wantedServices = services.intersection(request.names.map { $0.lowercased() })
         let wantedIDs = Set(request.names.filter { !services.contains($0.lowercased()) })
-        if let name = wantedIDs.subtracting(ids).min() {
+        // The drain of an application's instance outlasts the application.
+        let drained = request.op == .resume ? try self.node.serviceDrains().map(\.name) : []
+        if let name = wantedIDs.subtracting(ids).subtracting(drained).min() {
             let reason = "node \(member.quoted) has no such service; it has \(all.isEmpty ? "none" : Self.list(ids.union(services)))"
             throw GoferBrokeError(code: .notFound, operation: "\(request.op) \(name.quoted)", reason: reason)
         }

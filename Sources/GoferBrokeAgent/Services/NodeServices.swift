@@ -73,6 +73,10 @@ package final class NodeServices: Sendable {
         for new in registrations {
             try new.validateAsAdded()
             if let instance = before[new.id] {
+                guard table.added[new.id] ?? table.configured[new.id] != nil || instance.flags.contains(.tag) else {
+                    let reason = "a program has announced an instance with this id; choose another --id"
+                    throw GoferBrokeError(code: .invalidArgument, operation: "add \(new.id.quoted)", reason: reason)
+                }
                 let old =
                     table.added[new.id] ?? table.configured[new.id]
                     ?? ServiceRegistration(instance.service, port: instance.port, id: new.id)
