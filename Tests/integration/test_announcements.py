@@ -42,6 +42,16 @@ class AnnouncementTests(Case):
         self.assertEqual(second.ask(verb="announce", instance=CART | {"address": "127.0.0.2"}), {"id": "cart-127.0.0.2-8000"})
         self.assertEqual(second.ask(verb="withdraw", id="cart-127.0.0.2-8000"), {"removed": True})
 
+    def test_an_operator_cannot_take_its_id_but_can_resume_it_while_it_is_absent(self):
+        client = self.start()
+        client.ask(verb="announce", instance=CART)
+        self.assert_exit(self.node.ask("services", "add", "cart=1", "--id", "cart-8000"), 1, "another --id")
+        self.assert_exit(self.node.ask("services", "drain", "cart"), 0)
+        client.ask(verb="withdraw", id="cart-8000")
+        self.assert_exit(self.node.ask("services", "resume", "cart"), 0)
+        client.ask(verb="announce", instance=CART)
+        self.assertEqual(instances(self.node), {"cart-8000": "healthy"})
+
     def test_a_lapsed_instance_returns_with_its_health(self):
         client = self.start()
         watch = client.send({"verb": "services_watch"})
