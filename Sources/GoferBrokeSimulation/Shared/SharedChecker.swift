@@ -351,10 +351,15 @@ final class SharedChecker {
         if self.followsPurge(value, of: floor) { return true }
         let purged = process.knowledge.purged.map { (deletion: self.writes[$0.key - 1], seen: $0.value) }
         let later = purged.filter { $0.deletion.key == value.key && $0.deletion.rank > value.rank }
-        guard later.contains(where: { $0.deletion.rank >= floor.rank }),
-            later.allSatisfy({ !$0.seen.contains(value.number) || self.followsPurge(value, of: $0.deletion) })
-        else { return false }
+        guard later.contains(where: { $0.deletion.rank >= floor.rank }) else { return false }
         let isConcurrent = !later.contains { $0.deletion.predecessors.contains(value.number) }
+        let seen = later.filter { $0.seen.contains(value.number) && !self.followsPurge(value, of: $0.deletion) }
+        guard seen.isEmpty else {
+            // The purging member could not tell whether the value's writer had known the deletion to be purged, so it kept the value.
+            guard isConcurrent, seen.allSatisfy({ $0.deletion.rank.stamp <= value.purgedUntil }) else { return false }
+            self.exempt(value, as: "concurrent_below_a_purge")
+            return true
+        }
         guard isConcurrent || process.knowledge.wasIncomplete else { return false }
         self.exempt(value, as: isConcurrent ? "concurrent_with_a_purged_deletion" : "shown_again_by_an_incomplete_node")
         return true
