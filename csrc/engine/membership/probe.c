@@ -484,6 +484,10 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
             op_finish(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
             return;
         }
+        /* The former process answered, so the record with the new address may be on its way. */
+        if (is_it && (op->kind == PROBE_TAKEOVER || op->kind == PROBE_FOR_PEER)) {
+            (void)op_plan_redial(e, op, GB_CLOSE_ENDED);
+        }
         op->has_other = true;
         op_note_absence(e, op, link, GB_PROBE_OTHER_IDENTITY);
     } else if (cause == GB_CLOSE_PROTOCOL) {

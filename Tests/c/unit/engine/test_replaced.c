@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A paused process that continues while the members are learning of its replacement. */
+#include "world.h"
+
+#include "engine/core/peer.h"
+#include "engine/membership/members.h"
+
+GB_TEST(replaced, a_member_that_lacks_the_new_address_does_not_give_the_name_back)
+{
+    world *w = world_open(t, &(world_options){.node_count = 4, .has_detector = true});
+    for (uint32_t i = 0; i < 3; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 2 * WORLD_S);
+    /* The members hear of the new generation now, and get its record a few round trips later. */
+    uint64_t generation = w->nodes[2].generation + 5000;
+    for (uint32_t i = 0; i < 2; i++) {
+        expect_not_null(
+            peer_learn(w->nodes[i].engine, gb_slice_from_str("node-2"), generation, 0, false));
+        world_flush(w, i);
+    }
+    world_run(w, 5 * WORLD_MS);
+    world_start_with(w, 3, "node-2", generation, (const uint32_t[]){0}, 1);
+    world_run(w, 10 * WORLD_S);
+    expect_uint(w->nodes[2].events[GB_EVENT_GENERATION], 0);
+    expect_uint(w->nodes[2].events[GB_EVENT_REPLACED], 1);
+    expect_uint(w->nodes[3].events[GB_EVENT_REPLACED], 0);
+    world_close(w);
+}
