@@ -75,7 +75,7 @@ ENDS_WITH(gb_node_options, join_flags);
 ENDS_WITH(gb_detector_options, flags);
 ENDS_WITH(gb_network_options, strict_scope);
 ENDS_WITH(gb_network_status, reserved);
-ENDS_WITH(gb_security_options, enforces_scopes);
+ENDS_WITH(gb_security_options, client_reads_crl);
 ENDS_WITH(gb_security_status, plain_links);
 ENDS_WITH(gb_revocation_status, revoked_id);
 ENDS_WITH(gb_engine_options, join_flags);

@@ -21,14 +21,12 @@
 static void drop_ignored(gb_security_options *o, bool is_client)
 {
     if (is_client) {
-        /* Programs for 0.3 and earlier were promised that a client ignores `crl`. They lack the
-         * field `enforces_scopes`, which the Swift library always sets. */
         *o = (gb_security_options){.cluster_keys = o->cluster_keys,
                                    .ca = o->ca,
                                    .certificate = o->certificate,
                                    .key = o->key,
                                    .key_password = o->key_password,
-                                   .crl = o->enforces_scopes != 0 ? o->crl : (gb_source){0},
+                                   .crl = o->client_reads_crl != 0 ? o->crl : (gb_source){0},
                                    .identity = o->identity,
                                    .client_tokens = o->client_tokens};
     } else if (o->mode == GB_TLS_MODE_OFF) {

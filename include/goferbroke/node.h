@@ -385,7 +385,8 @@ GB_EXTERN gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client
 /* As gb_client_open, with credentials for a client port; a Unix socket needs none and ignores them.
  * `cluster_keys` or `ca` turns TLS on. `certificate` and `key` are the client's. The first token of
  * `client_tokens` is sent. `identity` is matched against the node's certificate, with any name for
- * its placeholders. Other fields are ignored, and `security` may be NULL.
+ * its placeholders. `crl` needs `client_reads_crl`. Other fields are ignored, and `security` may
+ * be NULL.
  * Further errors: GB_ETLS, GB_EUNAUTHORIZED. */
 GB_EXTERN gb_err gb_client_open_secure(const char *door, const gb_security_options *security,
                                        uint64_t timeout_us, gb_client **out, gb_err_info *info);

@@ -102,7 +102,9 @@ typedef struct gb_security_options {
     uint32_t socket_group_id;
     /* Nonzero if the host obeys GB_CLIENT_IS_SCOPED. Only then may a line of `client_tokens` have
      * rules in place of a role. gb_node_check_token refuses such a token. */
-    uint32_t enforces_scopes;
+    uint16_t enforces_scopes;
+    /* Nonzero if gb_client_open_secure is to check the node against `crl`. */
+    uint16_t client_reads_crl;
 } gb_security_options;
 
 /* The caller sets `size`, and the library fills that many bytes. May grow at the end. Texts are

@@ -12599,7 +12599,7 @@ ENDS_WITH(gb_node_options, join_flags);
 ENDS_WITH(gb_detector_options, flags);
 ENDS_WITH(gb_network_options, strict_scope);
 ENDS_WITH(gb_network_status, reserved);
-ENDS_WITH(gb_security_options, enforces_scopes);
+ENDS_WITH(gb_security_options, client_reads_crl);
 ENDS_WITH(gb_security_status, plain_links);
 ENDS_WITH(gb_revocation_status, revoked_id);
 ENDS_WITH(gb_engine_options, join_flags);
@@ -25867,6 +25867,10 @@ void probe_dial_ended(gb_engine *e, gb_link__link *link, const gb_hello *hello, 
         if (is_it && hello->generation > op->generation) {
             op_finish__probe(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
             return;
+        }
+
+        if (is_it && (op->kind == PROBE_TAKEOVER || op->kind == PROBE_FOR_PEER)) {
+            (void)op_plan_redial__probe(e, op, GB_CLOSE_ENDED);
         }
         op->has_other = true;
         op_note_absence__probe(e, op, link, GB_PROBE_OTHER_IDENTITY);
@@ -71953,14 +71957,12 @@ gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t capacity, s
 static void drop_ignored__policy(gb_security_options *o, bool is_client)
 {
     if (is_client) {
-
-
         *o = (gb_security_options){.cluster_keys = o->cluster_keys,
                                    .ca = o->ca,
                                    .certificate = o->certificate,
                                    .key = o->key,
                                    .key_password = o->key_password,
-                                   .crl = o->enforces_scopes != 0 ? o->crl : (gb_source){0},
+                                   .crl = o->client_reads_crl != 0 ? o->crl : (gb_source){0},
                                    .identity = o->identity,
                                    .client_tokens = o->client_tokens};
     } else if (o->mode == GB_TLS_MODE_OFF) {

@@ -1945,7 +1945,9 @@ typedef struct gb_security_options {
     uint32_t socket_group_id;
 
 
-    uint32_t enforces_scopes;
+    uint16_t enforces_scopes;
+
+    uint16_t client_reads_crl;
 } gb_security_options;
 
 
@@ -2693,6 +2695,7 @@ typedef struct gb_client gb_client;
 
 GB_EXTERN gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client **out,
                                 gb_err_info *info);
+
 
 
 
