@@ -112,6 +112,7 @@ public struct NodeConfiguration: KeyedConfiguration {
     package var http = HTTP()
     package var services = Services()
     package var dns = DNS()
+    package var consul = Consul()
 
     /// Creates a configuration with every default.
     public init() {}
@@ -132,6 +133,7 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Name and id form one name, which has the bound of a name. A folder called `~` is nobody's wish.
     public func validateTogether() throws(ConfigurationError) {
+        try consul.validate()
         guard nodeName.utf8.count <= 255 else {
             throw ConfigurationError(
                 .outOfRange,
@@ -186,8 +188,8 @@ public struct NodeConfiguration: KeyedConfiguration {
 
     /// Every key of the document with the property it fills.
     public static let settings: [Setting<NodeConfiguration>] =
-        general + scriptSettings + fileSettings + httpSettings + serviceSettings + dnsSettings + securitySettings + internals
-        + fallbackSecuritySettings + withoutMeaning
+        general + scriptSettings + fileSettings + httpSettings + serviceSettings + dnsSettings + consulSettings + securitySettings
+        + internals + fallbackSecuritySettings + withoutMeaning
 
     private static let general: [Setting<NodeConfiguration>] = [
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),

@@ -223,7 +223,7 @@ private struct TestFolder: ~Copyable {
     /// Values for the text keys that have a syntax.
     private static let samples = [
         "Tags": "role=api", "Handlers": #"["other"]"#, "Services": "web=80", "Checks": #"["web=tcp://localhost:80"]"#,
-        "DNSAddresses": "a:1,[::1]:2", "DNSNegativeTimeToLive": "59s",
+        "DNSAddresses": "a:1,[::1]:2", "DNSNegativeTimeToLive": "59s", "ConsulCheckNetworks": "10.0.0.0/8",
     ]
 
     @Test func aNodesNameIsNotTheClustersName() throws {

@@ -72,6 +72,7 @@ struct KeyConsumerTests {
     /// Tests/integration/test_services.py, test_service_checks.py and test_dns_server.py show the effect of each key.
     private static let services: Consumer = { _, node in String(describing: ServiceTable(node).settings) }
     private static let dns: Consumer = { _, node in String(describing: node.dns) }
+    private static let consul: Consumer = { _, node in String(describing: node.consul) }
     private static let files: Consumer = { _, node in String(describing: FileService.options(node)) }
     private static let http: Consumer = { _, node in String(describing: NodeHTTP.options(node)) }
     private static let httpOnAPort: Consumer = { cluster, node in
@@ -184,6 +185,13 @@ struct KeyConsumerTests {
         "node DNSMaxAddresses": dns,
         "node DNSDomain": dns,
         "node DNSTimeToLive": dns,
+        "node ConsulAPIPort": consul,
+        "node ConsulAPIHost": consul,
+        "node ConsulAPITLS": consul,
+        "node ConsulDatacenter": consul,
+        "node ConsulKeyGroup": consul,
+        "node ConsulAnonymousWrites": consul,
+        "node ConsulCheckNetworks": consul,
         "node FileQuota": files,
         "node FileRateLimit": files,
         "node Internal.LogOutput": log,
@@ -218,7 +226,8 @@ struct KeyConsumerTests {
 
     /// A value that is not the default.
     private static func otherValue(of key: ConfigurationKey) -> String {
-        if ["DNSAddresses", "DNSNegativeTimeToLive"].contains(key.path) { return "9" }
+        if ["DNSAddresses", "DNSNegativeTimeToLive", "ConsulDatacenter"].contains(key.path) { return "9" }
+        if key.path == "ConsulCheckNetworks" { return "10.0.0.0/8" }
         switch key.type {
         case .boolean, .booleanFixedOff: return key.defaultText == "true" ? "false" : "true"
         case .integer(let range), .size(let range): return "\(range.lowerBound + (key.defaultText == "\(range.lowerBound + 1)" ? 2 : 1))"

@@ -79,7 +79,8 @@ public struct ConfigurationKey: Sendable, Hashable {
         "HTTPPort": "httpPort", "HTTPHost": "httpHost", "HTTPAllowedHosts": "httpAllowedHosts", "HTTPUseTLS": "httpUseTLS",
         "CheckCAFile": "checkCaFile", "DNSPort": "dnsPort", "DNSHost": "dnsHost", "DNSDomain": "dnsDomain",
         "DNSTimeToLive": "dnsTimeToLive", "DNSNegativeTimeToLive": "dnsNegativeTimeToLive", "DNSAddresses": "dnsAddresses",
-        "DNSMaxAddresses": "dnsMaxAddresses",
+        "DNSMaxAddresses": "dnsMaxAddresses", "ConsulAPIPort": "consulApiPort", "ConsulAPIHost": "consulApiHost",
+        "ConsulAPITLS": "consulApiTLS",
     ]
 
     /// A path with the first letter of each part in lower case and nothing else changed.

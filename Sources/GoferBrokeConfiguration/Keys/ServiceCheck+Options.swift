@@ -72,6 +72,21 @@ extension ServiceRegistration.Check {
         {
             return "expected a URL of ASCII characters without spaces"
         }
+        guard ["GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH", "DELETE"].contains(method ?? "GET") else {
+            return "a check's method must be GET, HEAD, OPTIONS, POST, PUT, PATCH or DELETE"
+        }
+        var size = 0
+        if case .http(_, _, let path, _) = target { size = path.utf8.count }
+        for (name, values) in headers ?? [:] {
+            guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }),
+                values.allSatisfy({ $0.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F } })
+            else { return "the header \(name.quotedForError) has an invalid name, or a control character in its value" }
+            guard !["content-length", "transfer-encoding", "upgrade"].contains(name.lowercased()) else {
+                return "a check cannot send the header \(name)"
+            }
+            size += values.reduce(0) { $0 + name.utf8.count + $1.utf8.count }
+        }
+        guard size <= 8_192 else { return "a check's URL and headers may have at most 8192 bytes" }
         guard [intervalMilliseconds, timeoutMilliseconds].compactMap({ $0 }).allSatisfy({ Self.times.contains($0) }) else {
             return "a check's interval and timeout must be from 50ms to 1h"
         }
@@ -86,6 +101,7 @@ extension NodeConfiguration.Services {
         settings.interval = check.intervalMilliseconds.map { .milliseconds($0) } ?? interval
         settings.timeout = check.timeoutMilliseconds.map { .milliseconds($0) } ?? timeout
         (settings.failures, settings.successes) = (check.failures ?? failures, check.successes ?? successes)
+        settings.verifiesTLS = check.verifiesTLS ?? verifiesTLS
         return settings
     }
 }

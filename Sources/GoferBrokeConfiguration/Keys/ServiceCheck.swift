@@ -54,6 +54,11 @@ package struct ServiceCheck: Sendable, Hashable {
         try NodeConfiguration().setting(key: "Checks", to: "check=" + text, isRunning: false).services.checks.map(\.check)
     }
 
+    /// Reads a target alone, without options.
+    package static func parse(target text: String) throws(ConfigurationError) -> Target {
+        do { return try target(text) } catch { throw ConfigurationError(error.code, expected: error.expected, found: error.found) }
+    }
+
     /// Reads the text of the key `Checks`: nothing, one check, or a list in square brackets.
     static func list(_ text: String) throws(ValueProblem) -> [ServiceCheck] {
         let texts = try ServiceName.texts(in: text, example: "[\"web=http://127.0.0.1:8000/health\", \"db=tcp://127.0.0.1:5432\"]")

@@ -18,6 +18,14 @@ package struct ServiceRegistration: Codable, Sendable, Hashable {
         package var warningStatus: Int?
         /// Keeps a response's body out of the output, because a client has chosen the server.
         package var hidesBody: Bool?
+        /// Limits the addresses that it may connect to.
+        package var isFromClient: Bool?
+        /// Nil means GET.
+        package var method: String?
+        package var headers: [String: [String]]?
+        package var verifiesTLS: Bool?
+        /// The instance is removed when this check has not passed for so long.
+        package var removalMilliseconds: UInt32?
 
         package init(_ target: ServiceCheck.Target, id: String? = nil) {
             (self.target, self.id) = (target, id)

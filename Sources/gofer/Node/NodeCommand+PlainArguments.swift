@@ -26,6 +26,11 @@ extension NodeCommand {
         (dns.dns, dns.dnsDomain, dns.dnsTtl) = (all("dns"), last("dns-domain"), last("dns-ttl"))
         (dns.dnsNegativeTtl, dns.dnsMaxAddresses) = (last("dns-negative-ttl"), last("dns-max-addresses"))
 
+        var consul = NodeConsulOptions()
+        (consul.consulApi, consul.consulDatacenter) = (last("consul-api"), last("consul-datacenter"))
+        (consul.consulAnonymousWrites, consul.consulTls) = (has("consul-anonymous-writes"), has("consul-tls"))
+        consul.consulCheckNetwork = all("consul-check-network")
+
         var security = NodeSecurityOptions()
         (security.tlsMode, security.clusterKeyFile) = (last("tls-mode"), last("cluster-key-file"))
         (security.tlsCa, security.tlsCert, security.tlsKey) = (last("tls-ca"), last("tls-cert"), last("tls-key"))
@@ -34,7 +39,7 @@ extension NodeCommand {
         security.lateCredentials = has("late-credentials")
 
         self.init()
-        (self.go, self.services, self.dns, self.security) = (go, services, dns, security)
+        (self.go, self.services, self.dns, self.consul, self.security) = (go, services, dns, consul, security)
         (self.name, self.id, self.tag) = (last("name"), last("id"), all("tag"))
         (self.cluster, self.clusterNetwork) = (last("cluster"), last("cluster-network"))
         (self.nodeIP, self.nodePort, self.advertise, self.seed) = (last("node-ip"), last("node-port"), all("advertise"), all("seed"))

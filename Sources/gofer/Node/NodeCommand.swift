@@ -151,6 +151,7 @@ struct NodeCommand: AsyncParsableCommand {
     @OptionGroup var go: GoOptions
     @OptionGroup(title: "Services") var services: NodeServiceOptions
     @OptionGroup(title: "DNS") var dns: NodeDNSOptions
+    @OptionGroup(title: "Consul API") var consul: NodeConsulOptions
     @OptionGroup(title: "Security") var security: NodeSecurityOptions
 
     /// The flags that were given.
@@ -178,7 +179,7 @@ struct NodeCommand: AsyncParsableCommand {
             flags.minimumMembers = self.minimumMembers
             flags.isRelayOff = self.noRelay
             flags.handlers = self.handler
-            flags.services = try self.services.settings() + self.dns.settings()
+            flags.services = try self.services.settings() + self.dns.settings() + self.consul.settings()
             flags.security = self.security.given
             try self.go.apply(to: &flags)
             return flags
