@@ -33,9 +33,11 @@ class Plan:
     freezes: tuple[int, float | None] = (5, 32)
     cuts: tuple[int, float | None] = (3, 50)
     writes: int = 3
+    reads: int = 3
+    read_seconds: int = 2
 
 
-QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1)
+QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1, 1, 1)
 
 
 class Samples:

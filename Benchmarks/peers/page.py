@@ -136,12 +136,13 @@ def writes_section(results: Results) -> str:
     return "## One node\n\n" + markdown(["", *found, "gofer / Redis"], [[WRITES.title, *cells(WRITES, found, 0.5), ratio(found)]])
 
 
-def trials_table(results: Results, sizes: list[int]) -> str:
-    def trials(found: list[float] | str) -> str:
-        if isinstance(found, str):
-            return "0"
-        return f"{len(found)} ({found.count(math.inf)} not in time)" if math.inf in found else str(len(found))
+def trials(found: list[float] | str) -> str:
+    if isinstance(found, str):
+        return "0"
+    return f"{len(found)} ({found.count(math.inf)} not in time)" if math.inf in found else str(len(found))
 
+
+def trials_table(results: Results, sizes: list[int]) -> str:
     lines = [
         [row.title, *(" / ".join(trials(results.find(name, count, row)) for count in sizes) for name in results.names)]
         for row in ROWS
