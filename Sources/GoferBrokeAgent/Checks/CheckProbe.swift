@@ -9,7 +9,7 @@ package import Logging
 /// A check that is ready to run. It has no thread, socket or process until it runs.
 package struct CheckProbe: Sendable {
     private enum Action {
-        case get(HTTPClient, path: String, server: Endpoint)
+        case request(HTTPClient, method: String, path: String, headers: [String: [String]], server: Endpoint)
         case connect(HTTPClient, server: Endpoint)
         case command(CheckCommand)
     }
@@ -26,6 +26,7 @@ package struct CheckProbe: Sendable {
     ///   - check: What to test.
     ///   - instance: The instance that it belongs to.
     ///   - settings: The timeout and the TLS settings.
+    ///   - networks: For a client's check, where it may connect apart from this machine. Nil means anywhere.
     ///   - environment: The variables of an `exec:` check. Those that describe the instance are added.
     ///   - logger: Gets a debug line for each run.
     /// - Throws: `invalidArgument` if the check needs the CA file and cannot use it.
@@ -33,6 +34,7 @@ package struct CheckProbe: Sendable {
         _ check: ServiceRegistration.Check,
         of instance: ServiceRegistration,
         settings: NodeConfiguration.Services,
+        networks: [IPNetwork]? = nil,
         environment: [String: String],
         logger: Logger
     )
@@ -40,10 +42,12 @@ package struct CheckProbe: Sendable {
     {
         switch check.target {
         case .http(let host, let port, let path, let usesTLS):
-            let client = HTTPClient(host: host, port: Int(port), tls: usesTLS ? try Self.tls(settings) : nil, timeout: settings.timeout)
-            self.action = .get(client, path: path, server: Endpoint(host: host, port: port))
+            let tls = usesTLS ? try Self.tls(settings) : nil
+            let client = HTTPClient(host: host, port: Int(port), tls: tls, timeout: settings.timeout, networks: networks)
+            let (method, headers) = (check.method ?? "GET", check.headers ?? [:])
+            self.action = .request(client, method: method, path: path, headers: headers, server: Endpoint(host: host, port: port))
         case .tcp(let host, let port):
-            let client = HTTPClient(host: host, port: Int(port), timeout: settings.timeout)
+            let client = HTTPClient(host: host, port: Int(port), timeout: settings.timeout, networks: networks)
             self.action = .connect(client, server: Endpoint(host: host, port: port))
         case .ttl: throw GoferBrokeError(code: .invalidArgument, operation: "run a check", reason: "a TTL check has nothing to run")
         case .exec(let command):
@@ -73,8 +77,8 @@ package struct CheckProbe: Sendable {
 
     private func result() async -> CheckResult {
         switch self.action {
-        case .get(let client, let path, let server):
-            switch await client.get(path) {
+        case .request(let client, let method, let path, let headers, let server):
+            switch await client.get(path, method: method, headers: headers) {
             case .success(let response): self.result(of: response)
             case .failure(let failure): self.result(of: failure, server: server)
             }

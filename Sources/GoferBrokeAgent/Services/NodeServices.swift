@@ -20,6 +20,12 @@ package final class NodeServices: Sendable {
         }
     }
 
+    /// Serializes the changes that depend on what they have read. Callers that wait hold no thread.
+    actor Turns {
+        func take<Value: Sendable, Failure>(_ body: @Sendable () throws(Failure) -> Value) throws(Failure) -> Value { try body() }
+    }
+
+    let turns = Turns()
     let node: GossipNode
     let runtime: any NodeRuntime
     let monitor: ServiceMonitor
@@ -28,8 +34,8 @@ package final class NodeServices: Sendable {
     /// The node must not have joined yet, so that no member sees it with the wrong services.
     package init(_ start: Start, on node: GossipNode, environment: [String: String]) throws(GoferBrokeError) {
         (self.node, self.runtime, self.file) = (node, try node.requireRuntime(for: "manage services"), start.file)
-        let (variables, stored) = (ScriptEnvironment(node: node, inherited: environment).base, start.file?.changes ?? ServiceChanges())
-        self.monitor = try ServiceMonitor(node: node, configuration: start.configuration, stored: stored, environment: variables)
+        let variables = ScriptEnvironment(node: node, inherited: environment).base
+        self.monitor = try ServiceMonitor(node: node, configuration: start.configuration, file: start.file, environment: variables)
         try self.serveRequests()
         for rule in self.monitor.changes.rules where rule.isDrained {
             let name = rule.scope == .node ? "*" : rule.name
@@ -66,8 +72,13 @@ package final class NodeServices: Sendable {
     /// All instances of this node, with the latest output of their checks.
     package var instances: [ServiceInstance] { self.monitor.instances }
 
-    /// Adds all or none, and replaces those with the same ids. It refuses commands; the caller decides which hosts may be checked.
+    /// Adds all or none, and replaces those with the same ids. It refuses commands.
     package func register(_ registrations: [ServiceRegistration]) async throws(GoferBrokeError) -> [String] {
+        try await self.turns.take { () throws(GoferBrokeError) in try self.add(registrations) } + self.monitor.store()
+    }
+
+    /// The same within a turn, and without storing. See ``ServiceMonitor/add(_:states:)``.
+    func add(_ registrations: [ServiceRegistration], states: [ServiceInstance] = []) throws(GoferBrokeError) -> [String] {
         let (table, before) = (self.monitor.table, Dictionary(self.instances.map { ($0.id, $0) }) { $1 })
         var notes = registrations.compactMap(ServiceTable.warning)
         for new in registrations {
@@ -95,8 +106,8 @@ package final class NodeServices: Sendable {
                 notes.append("the \(target.kind) check of \(new.id) \(effect)")
             }
         }
-        try self.monitor.add(registrations)
-        return await notes + self.store()
+        try self.monitor.add(registrations, states: states)
+        return notes
     }
 
     /// Takes some of ``instances``.
@@ -104,8 +115,8 @@ package final class NodeServices: Sendable {
         let table = self.monitor.table
         let tagged = table.tags.compactMap(ServiceTable.instance).map { ServiceRegistration($0.service, port: $0.port) }
         let configured = instances.compactMap { instance in table.configured[instance.id] ?? tagged.first { $0.id == instance.id } }
-        try self.monitor.remove(instances)
-        return await configured.map { Self.returns($0.text) } + self.store()
+        try await self.turns.take { () throws(GoferBrokeError) in try self.monitor.remove(instances) }
+        return await configured.map { Self.returns($0.text) } + self.monitor.store()
     }
 
     /// Renews one TTL check of an instance, or all of them. Throws `notFound` if there is none.
@@ -114,9 +125,9 @@ package final class NodeServices: Sendable {
     }
 
     /// Begins or ends drains. It does not wait for other members.
-    package func drain(_ rules: [ServiceDrain], keepsNarrowerRules: Bool = false) async throws(GoferBrokeError) -> [String] {
-        try self.monitor.changeDrains(rules.map { keepsNarrowerRules ? .drainOnly($0) : .drain($0) })
-        return await self.store()
+    package func drain(_ rules: [ServiceDrain]) async throws(GoferBrokeError) -> [String] {
+        try await self.turns.take { () throws(GoferBrokeError) in try self.monitor.changeDrains(rules.map { .drain($0) }) }
+        return await self.monitor.store()
     }
 
     private static func returns(_ entry: String) -> String {
@@ -125,17 +136,6 @@ package final class NodeServices: Sendable {
 
     private func storeLater() {
         guard let file = self.file, file.changes != self.monitor.changes else { return }
-        self.runtime.spawn { _ = await self.store() }
-    }
-
-    /// Returns a note if that failed. A full disk must not prevent a drain.
-    private func store() async -> [String] {
-        do {
-            try await self.file?.write { self.monitor.changes }
-            return []
-        } catch {
-            self.node.logger.error("cannot store the changes of services", metadata: ["error": "\(error)"])
-            return ["the change lasts only until the node restarts, because it could not be stored: \(error)"]
-        }
+        self.runtime.spawn { _ = await self.monitor.store() }
     }
 }

@@ -5,6 +5,11 @@ internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import Logging
 
+extension ServiceInstance {
+    /// A drain with a reason is Consul's maintenance, during which the checks go on.
+    var pausesChecks: Bool { self.health == .draining && self.output.isEmpty }
+}
+
 /// Has a task for each running check. It leaves alone the instances that others announce on this node, except to drain them.
 final class ServiceMonitor: Sendable {
     private struct Announced {
@@ -15,6 +20,10 @@ final class ServiceMonitor: Sendable {
         var outputs: [String: String] = [:]
         /// The checks whose latest run in this process did not fail.
         var verified: Set<String> = []
+        /// When each failing check that has a time limit removes the instance.
+        var removalTimes: [String: Duration] = [:]
+        /// It is announced again even if it has not changed.
+        var needsRenewal = false
     }
 
     private struct State {
@@ -24,6 +33,9 @@ final class ServiceMonitor: Sendable {
         var logged: [String: ServiceInstance] = [:]
         var changes = ServiceChanges()
         var expiryWatch: Task<Void, Never>?
+        var isAwaitingRemovals = false
+        /// The instance's id for each check's id in the Consul API. It is made on the first use after a change.
+        var checkOwners: [String: String]?
         var isLeaving = false
     }
 
@@ -31,17 +43,17 @@ final class ServiceMonitor: Sendable {
     private let runtime: any NodeRuntime
     /// The variables of `exec:` checks.
     private let environment: [String: String]
+    private let file: ServiceFile?
     private let state: Mutex<State>
 
     /// The node must not have joined yet.
-    init(node: GossipNode, configuration: NodeConfiguration, stored: ServiceChanges, environment: [String: String]) throws(GoferBrokeError)
-    {
+    init(node: GossipNode, configuration: NodeConfiguration, file: ServiceFile?, environment: [String: String]) throws(GoferBrokeError) {
         try ServiceTable(configuration).validateFiles()
         let handOver = HandOver.read(for: node)
-        let (changes, former) = (handOver?.changes ?? stored, handOver?.instances ?? [:])
+        let (changes, former) = (handOver?.changes ?? file?.changes ?? ServiceChanges(), handOver?.instances ?? [:])
         let table = ServiceTable(configuration, added: changes.registrations)
         (self.node, self.runtime) = (node, try node.requireRuntime(for: "check services"))
-        (self.environment, self.state) = (environment, Mutex(State(table: table)))
+        (self.environment, self.file, self.state) = (environment, file, Mutex(State(table: table)))
         try self.change { state throws(GoferBrokeError) in
             for rule in changes.rules { try node.apply(.drain(rule)) }
             if !table.tags.isEmpty { try node.changeTags(from: [:], to: table.tags) }
@@ -89,6 +101,18 @@ final class ServiceMonitor: Sendable {
         }
     }
 
+    /// The states in the result may be a second old.
+    func check(consulID: String) -> (instance: ServiceInstance, check: ServiceInstance.Check)? {
+        self.state.withLock { state in
+            if state.checkOwners == nil {
+                let pairs = state.logged.values.flatMap { instance in instance.checks.map { (instance.consulID(of: $0), instance.id) } }
+                state.checkOwners = Dictionary(pairs) { $1 }
+            }
+            guard let id = state.checkOwners?[consulID], let instance = state.logged[id] else { return nil }
+            return instance.checks.first { instance.consulID(of: $0) == consulID }.map { (instance, $0) }
+        }
+    }
+
     private func own(service: String? = nil, id: String? = nil) -> [ServiceInstance] {
         (try? self.node.instances(on: self.node.name, of: service, id: id)) ?? []
     }
@@ -107,12 +131,13 @@ final class ServiceMonitor: Sendable {
         }
     }
 
-    /// Adds all or none.
-    func add(_ registrations: [ServiceRegistration]) throws(GoferBrokeError) {
+    /// Adds all or none. The instances in `states` begin their TTLs again, and have the first states of their new checks.
+    func add(_ registrations: [ServiceRegistration], states: [ServiceInstance]) throws(GoferBrokeError) {
         try self.change { state throws(GoferBrokeError) in
             var table = state.table
             for registration in registrations { table.add(registration) }
-            try self.replaceTable(with: table, &state)
+            for instance in states { state.announced[instance.id]?.needsRenewal = true }
+            try self.replaceTable(with: table, &state, former: Dictionary(states.map { ($0.id, HandOver.Instance($0)) }) { $1 })
         }
     }
 
@@ -147,9 +172,22 @@ final class ServiceMonitor: Sendable {
                 throw GoferBrokeError(code: .notFound, operation: "report the health of \(id.quoted)", reason: reason)
             }
             // During a drain, a pass may come from the process that is about to be replaced.
-            let health = health.isOffered && state.logged[found.id]?.health == .draining ? .starting : health
+            let health = health.isOffered && state.logged[found.id]?.pausesChecks == true ? .starting : health
             try self.node.apply(.report(id: found.id, check: check, health: health, output: output))
+            // Most reports change nothing, and a listing costs as much as the service has instances.
+            guard state.logged[found.id]?.checks.first(where: { $0.id == check })?.health != health else { return }
             self.log(self.own(service: found.service, id: found.id), &state)
+        }
+    }
+
+    /// Returns a note if that failed. A full disk must not prevent a drain.
+    func store() async -> [String] {
+        do {
+            try await self.file?.write { self.changes }
+            return []
+        } catch {
+            self.node.logger.error("cannot store the changes of services", metadata: ["error": "\(error)"])
+            return ["the change lasts only until the node restarts, because it could not be stored: \(error)"]
         }
     }
 
@@ -200,6 +238,7 @@ final class ServiceMonitor: Sendable {
                 self.node.logger.info("service is removed", metadata: state.logged.removeValue(forKey: id).map(Self.metadata))
             }
             self.log(own, &state)
+            state.checkOwners = nil
             let drained = own.filter { $0.health == .draining }.map(\.service)
             let ofClients = own.filter { state.announced[$0.id] == nil && !$0.flags.contains(.tag) }.flatMap { [$0.id, $0.service] }
             let names = Set(ofClients + (state.changes.awaited ?? []))
@@ -245,7 +284,8 @@ final class ServiceMonitor: Sendable {
             state.announced[id] = nil
         }
         // New instances come first while there is room, so that a service whose ids change has no gap.
-        for new in wanted.values.filter({ state.announced[$0.id]?.registration != $0 }).sorted(by: { $0.id < $1.id }) {
+        let due = wanted.values.filter { new in state.announced[new.id].map { $0.needsRenewal || $0.registration != new } ?? true }
+        for new in due.sorted(by: { $0.id < $1.id }) {
             if state.announced.count == ServiceInstance.countMax, let id = unwanted.popLast() { try withdraw(id, &state) }
             var definition = new.definition
             former[new.id]?.pass(to: &definition)
@@ -288,6 +328,7 @@ final class ServiceMonitor: Sendable {
 
     private func log(_ instances: [ServiceInstance], _ state: inout State, output: String? = nil) {
         for instance in instances {
+            self.planRemoval(of: instance, &state)
             let old = state.logged.updateValue(instance, forKey: instance.id)
             guard old?.health != instance.health || old?.port != instance.port else { continue }
             var metadata = Self.metadata(of: instance)
@@ -302,6 +343,46 @@ final class ServiceMonitor: Sendable {
         let feed = self.node.catalog.changes()
         while await feed?.next() != nil, (try? await self.runtime.sleep(for: .seconds(1))) != nil {
             self.state.withLock { self.log(self.own(), &$0) }
+        }
+    }
+
+    // MARK: Removal after a long failure
+
+    private func planRemoval(of instance: ServiceInstance, _ state: inout State) {
+        for (given, check) in zip(state.announced[instance.id]?.registration.checks ?? [], instance.checks) {
+            guard let limit = given.removalMilliseconds else { continue }
+            let time = state.announced[instance.id]?.removalTimes[check.id] ?? self.runtime.now + .milliseconds(limit)
+            // The end of a drain resets the checks after they were listed.
+            let isFailing = check.health == .failing && !instance.pausesChecks && state.logged[instance.id]?.pausesChecks != true
+            state.announced[instance.id]?.removalTimes[check.id] = isFailing ? time : nil
+            guard isFailing, !state.isAwaitingRemovals else { continue }
+            state.isAwaitingRemovals = true
+            self.runtime.spawn { await self.removeWhenDue() }
+        }
+    }
+
+    /// One task removes all that are due together, because each change reads every instance.
+    private func removeWhenDue() async {
+        while (try? await self.runtime.sleep(for: .milliseconds(250))) != nil {
+            let next = self.state.withLock { state in
+                let next = state.isLeaving ? nil : state.announced.values.flatMap(\.removalTimes.values).min()
+                state.isAwaitingRemovals = next != nil
+                return next
+            }
+            guard let next else { return }
+            let now = self.runtime.now
+            guard next <= now else { continue }
+            // After an error they are still due in the next round.
+            try? self.change { state throws(GoferBrokeError) in
+                let ids = state.announced.filter { $0.value.removalTimes.values.contains { $0 <= now } }.keys.sorted()
+                var table = state.table
+                for id in ids { table.remove(id) }
+                try self.replaceTable(with: table, &state)
+                for id in ids {
+                    self.node.logger.notice("service failed for its DeregisterCriticalServiceAfter", metadata: ["id": "\(id)"])
+                }
+            }
+            _ = await self.store()
         }
     }
 
@@ -320,9 +401,9 @@ final class ServiceMonitor: Sendable {
         if probes.count < registration.checks.count, state.expiryWatch == nil {
             state.expiryWatch = self.runtime.spawn { await self.logExpiries() }
         }
-        let isDrained = instance.health == .draining
+        let isDrained = instance.pausesChecks
         // At the end of a drain, the report begins the start-up grace again.
-        for check in instance.checks where isDrained ? check.health != .starting : state.logged[instance.id]?.health == .draining {
+        for check in instance.checks where isDrained ? check.health != .starting : state.logged[instance.id]?.pausesChecks == true {
             try self.node.apply(.report(id: instance.id, check: check.id, health: .starting, output: ""))
         }
         if isDrained {
@@ -339,13 +420,21 @@ final class ServiceMonitor: Sendable {
     {
         var streak = CheckStreak(failures: settings.failures, successes: settings.successes)
         var prepared: CheckProbe?
+        let networks = check.isFromClient == true ? self.node.nodeConfiguration.consul.checkNetworks : nil
         while !Task.isCancelled {
             let start = self.runtime.now
             let result: CheckResult
             do {
                 let probe =
                     try prepared
-                    ?? CheckProbe(check, of: instance, settings: settings, environment: self.environment, logger: self.node.logger)
+                    ?? CheckProbe(
+                        check,
+                        of: instance,
+                        settings: settings,
+                        networks: networks,
+                        environment: self.environment,
+                        logger: self.node.logger
+                    )
                 prepared = probe
                 result = await probe.run()
             } catch {

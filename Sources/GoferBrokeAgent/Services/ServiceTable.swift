@@ -35,7 +35,9 @@ package struct ServiceTable: Sendable {
         let checks = Dictionary(grouping: self.settings.checks, by: \.service)
         return self.configured.filter { !self.removed.contains($0.key) }.merging(self.added) { $1 }.mapValues { given in
             var registration = given
-            for index in given.checks.indices { registration.checks[index].hidesBody = true }
+            for index in given.checks.indices {
+                (registration.checks[index].hidesBody, registration.checks[index].isFromClient) = (true, true)
+            }
             guard let port = self.configured[given.id]?.port else { return registration }
             let configured = checks[given.id.lowercased(), default: []].map { entry in
                 var check = entry.check

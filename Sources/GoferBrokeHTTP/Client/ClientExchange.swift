@@ -32,6 +32,10 @@ final class ClientExchange: @unchecked Sendable {
         (self.client, self.loop) = (client, loop)
     }
 
+    func lookUp() -> EventLoopFuture<Result<Void, Failure>> {
+        self.start(nil).map { $0.map { .failure($0) } ?? .success(()) }
+    }
+
     func connectAndClose() -> EventLoopFuture<Result<Void, Failure>> {
         self.start { _ in self.finish(nil) }.map { $0.map { .failure($0) } ?? .success(()) }
     }
@@ -76,7 +80,8 @@ final class ClientExchange: @unchecked Sendable {
         }
     }
 
-    private func start(_ use: @escaping @Sendable (any Channel) throws -> Void) -> EventLoopFuture<Failure?> {
+    /// Without `use`, it ends after the lookup.
+    private func start(_ use: (@Sendable (any Channel) throws -> Void)?) -> EventLoopFuture<Failure?> {
         let promise = self.loop.makePromise(of: Failure?.self)
         self.completion = { promise.succeed($0) }
         self.timer = self.loop.scheduleTask(in: TimeAmount(self.client.timeout)) { self.finish(self.timeoutFailure) }
@@ -91,8 +96,13 @@ final class ClientExchange: @unchecked Sendable {
         return promise.futureResult
     }
 
-    private func connect(to addresses: [SocketAddress], _ use: @escaping @Sendable (any Channel) throws -> Void) {
+    private func connect(to found: [SocketAddress], _ use: (@Sendable (any Channel) throws -> Void)?) {
         guard self.completion != nil else { return }
+        let addresses = found.filter(self.client.mayConnect)
+        guard self.client.networks == nil || !addresses.isEmpty else {
+            return self.finish(.cannotConnect("it is not an address of this node; list its network with --consul-check-network"))
+        }
+        guard let use else { return self.finish(nil) }
         self.timeoutFailure = .cannotConnect("timed out")
         let bootstrap = ClientBootstrap(group: self.loop).connectTimeout(TimeAmount(self.client.timeout))
             .resolver(KnownAddresses(addresses: addresses, loop: self.loop))

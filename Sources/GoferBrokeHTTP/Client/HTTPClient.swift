@@ -2,6 +2,7 @@
 // The HTTP client of the span exporter and of health checks: one request on a connection of its own.
 
 internal import GoferBroke
+package import GoferBrokeConfiguration
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
@@ -42,6 +43,9 @@ package struct HTTPClient: Sendable {
     /// How long the body may take after the head. Callers mainly need the status, so a stream must not keep them waiting.
     static let bodyTimeout = TimeAmount.seconds(1)
 
+    /// Marks a request that a client of the node has composed. Nodes refuse it, because it only seems to come from their own machine.
+    static let clientCheckHeader = "Gofer-Client-Check"
+
     /// The one thread of all `async` calls. The first call starts it.
     private static let sharedGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
@@ -49,31 +53,51 @@ package struct HTTPClient: Sendable {
     let port: Int
     let tls: ClientTLS?
     let timeout: Duration
+    let networks: [IPNetwork]?
 
     /// - Parameters:
     ///   - host: A name, or an IP address without brackets.
     ///   - port: The TCP port.
     ///   - tls: Nil for plain HTTP.
     ///   - timeout: Bounds a whole exchange, from the name lookup to the end of the body.
-    package init(host: String, port: Int, tls: ClientTLS? = nil, timeout: Duration) {
-        (self.host, self.port, self.tls, self.timeout) = (host, port, tls, timeout)
+    ///   - networks: Set if a client of the node chose the host. Then only these networks and this machine's addresses are used.
+    package init(host: String, port: Int, tls: ClientTLS? = nil, timeout: Duration, networks: [IPNetwork]? = nil) {
+        (self.host, self.port, self.tls, self.timeout, self.networks) = (host, port, tls, timeout, networks)
     }
 
     /// Gets `target`, which is a path with an optional query. Returns within the timeout, and at once if the task is cancelled.
     ///
-    /// Any response with a status line counts. Of its headers, only `Location` is kept.
-    package func get(_ target: String) async -> Result<Response, Failure> {
+    /// Any response with a status line counts. Of its headers, only `Location` is kept. The caller validates `method` and `headers`.
+    package func get(_ target: String, method: String = "GET", headers given: [String: [String]] = [:]) async -> Result<Response, Failure> {
         let name = self.host.contains(":") ? "[\(self.host.prefix { $0 != "%" })]" : self.host
         let authority = self.port == (self.tls == nil ? 80 : 443) ? name : "\(name):\(self.port)"
         var headers = Self.headers(authority: authority)
         headers.add(contentsOf: [("Accept", "*/*"), ("Connection", "close")])
-        let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: Self.encoded(target), headers: headers)
+        let added = given.sorted { $0.key < $1.key }.flatMap { name, values in values.map { (name, $0) } }
+        for (name, _) in added { headers.remove(name: name) }
+        if self.networks != nil { headers.add(name: Self.clientCheckHeader, value: "1") }
+        if !["GET", "HEAD"].contains(method) { headers.add(name: "Content-Length", value: "0") }
+        headers.add(contentsOf: added)
+        let head = HTTPRequestHead(version: .http1_1, method: HTTPMethod(rawValue: method), uri: Self.encoded(target), headers: headers)
         return await self.run { $0.send(head, body: nil, isLenient: true) }
     }
 
     /// Opens a TCP connection and closes it again. Returns within the timeout, and at once if the task is cancelled.
     package func connect() async -> Result<Void, Failure> {
         await self.run { $0.connectAndClose() }
+    }
+
+    /// Succeeds if the host has an address that may be used. It makes no connection.
+    package func lookUp() async -> Result<Void, Failure> {
+        await self.run { $0.lookUp() }
+    }
+
+    func mayConnect(to address: SocketAddress) -> Bool {
+        guard let networks = self.networks, !address.isLoopback, !address.isWildcard else { return true }
+        guard let wanted = address.ipAddress.flatMap({ IPNetwork($0) }) else { return false }
+        if networks.contains(where: { $0.contains(wanted) }) { return true }
+        // Interfaces come and go, so they are read each time.
+        return ((try? System.enumerateDevices()) ?? []).contains { $0.address?.ipAddress.flatMap { IPNetwork($0) } == wanted }
     }
 
     /// The headers that every request starts with.

@@ -86,6 +86,9 @@ extension Site {
             isForeign = true
         }
         if isForeign { throw HTTPResponse(.forbidden, code: "forbidden", "pages of another origin may not use this server") }
+        if access != .probe, headers.contains(name: HTTPClient.clientCheckHeader) {
+            throw HTTPResponse(.forbidden, code: "forbidden", "a check that a client has registered may not use a node's API")
+        }
     }
 
     /// A web page can point its own DNS name at this server (DNS rebinding). It cannot make the browser send another name.
