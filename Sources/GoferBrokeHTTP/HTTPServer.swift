@@ -51,17 +51,24 @@ public final class HTTPServer: Service {
         let group: MultiThreadedEventLoopGroup
         let listener: any Channel
         let pool: ConnectionPool
-        let syncWatch: Task<Void, Never>
+        let background: Task<Void, Never>
     }
 
     private let node: GossipNode
     private let options: Options
+    private let application: HTTPApplication?
     private let state = Mutex<(start: Task<Result<Running, GoferBrokeError>, Never>?, address: Endpoint?)>((nil, nil))
 
     /// Creates a server that does not listen yet. It keeps `node` alive, but neither starts nor stops it.
     public init(node: GossipNode, options: Options) {
         self.node = node
         self.options = options
+        self.application = nil
+    }
+
+    /// Creates a server for another API. It has none of the node's own paths, and is not published for Prometheus.
+    package init(node: GossipNode, options: Options, application: HTTPApplication) {
+        (self.node, self.options, self.application) = (node, options, application)
     }
 
     /// The port that the server listens on. Nil unless it runs.
@@ -106,8 +113,8 @@ public final class HTTPServer: Service {
             return state.start
         }
         guard case .success(let running)? = await start?.value else { return }
-        PrometheusTargets.withdraw(on: self.node)
-        running.syncWatch.cancel()
+        if self.application == nil { PrometheusTargets.withdraw(on: self.node) }
+        running.background.cancel()
         try? await running.listener.close()
         // The tasks use the event loop, so they must end before it does.
         for task in (try? await running.listener.eventLoop.submit { running.pool.closeAll() }.get()) ?? [] { await task.value }
@@ -130,13 +137,16 @@ public final class HTTPServer: Service {
         guard let address = literal ?? (try? SocketAddress.makeAddressResolvingHost(host, port: Int(options.port))) else {
             return .failure(self.error(.invalidArgument, "the host name does not resolve"))
         }
-        let site = Site(node: self.node, options: options, isLoopback: address.isLoopback)
+        let site = Site(node: self.node, options: options, isLoopback: address.isLoopback, application: self.application)
         let pool = ConnectionPool(site: site)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
             let listener = try await pool.bootstrap(on: group).bind(to: address).get()
+            if let application = self.application {
+                return .success(Running(group: group, listener: listener, pool: pool, background: Task { await application.run() }))
+            }
             PrometheusTargets.publish(listener.localAddress ?? address, usesTLS: options.usesTLS, on: self.node)
-            return .success(Running(group: group, listener: listener, pool: pool, syncWatch: Task { await site.health.watchSync() }))
+            return .success(Running(group: group, listener: listener, pool: pool, background: Task { await site.health.watchSync() }))
         } catch {
             try? await group.shutdownGracefully()
             return .failure(self.bindError(error))

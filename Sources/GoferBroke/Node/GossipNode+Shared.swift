@@ -4,6 +4,29 @@
 extension GossipNode {
     /// The values that belong to the cluster and outlive every node.
     public var shared: SharedValues { SharedValues(self) }
+
+    /// The keys of a group that begin with `prefix`, in any order; nil if the node is not synced.
+    package func sharedKeys(group: DeltaLabel, prefix: [UInt8]) throws(GoferBrokeError) -> [DeltaLabel]? {
+        var keys: [DeltaLabel] = []
+        let isSynced = try self.handle.forEachSharedKey(group: group) { name in
+            if name.key.starts(with: prefix) { keys.append(DeltaLabel(bytes: Array(name.key))) }
+        }
+        return isSynced ? keys : nil
+    }
+
+    /// Names each key that changes, until the task is cancelled or the node stops. Nil comes first, and means any key.
+    /// `body` may run on the event loop, so it must not wait.
+    package func forEachSharedChange(group: DeltaLabel, _ body: @escaping @Sendable (DeltaLabel?) -> Void) async {
+        let watch = SharedWatch(group: group, key: nil) { name in
+            body(name.key)
+            return true
+        }
+        let id = self.hub.subscribe(watch)
+        defer { self.hub.unsubscribe(id) }
+        while let step = await watch.next() {
+            if case .read(let name) = step { body(name.key) } else { body(nil) }
+        }
+    }
 }
 
 extension GossipNode: SharedBackend {

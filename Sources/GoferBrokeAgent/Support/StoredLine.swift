@@ -23,10 +23,12 @@ enum StoredLine {
         return String(repeating: "0", count: self.digitCount - text.count) + text
     }
 
-    /// The checksum is 64-bit FNV-1a.
+    /// 64-bit FNV-1a. `start` is the checksum of earlier bytes.
+    static func checksum(_ bytes: [UInt8], after start: UInt64 = 0xcbf2_9ce4_8422_2325) -> UInt64 {
+        bytes.reduce(start) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+    }
+
     private static func ending(for fields: [UInt8]) -> [UInt8] {
-        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for byte in fields { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
-        return self.field + Array("\(self.digits(hash))\"}".utf8)
+        self.field + Array("\(self.digits(self.checksum(fields)))\"}".utf8)
     }
 }

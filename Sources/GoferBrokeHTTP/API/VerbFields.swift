@@ -46,14 +46,14 @@ enum VerbFields {
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D }
 
-    /// The decoded parameters of a query string, in their order. A repeated name is refused.
-    static func parameters(in query: [UInt8]) throws(ClientFailure) -> [(name: String, value: [UInt8])] {
+    /// The decoded parameters of a query string, in their order. By default a repeated name is refused.
+    static func parameters(in query: [UInt8], mayRepeat: Bool = false) throws(ClientFailure) -> [(name: String, value: [UInt8])] {
         var parameters: [(name: String, value: [UInt8])] = []
         var names: Set<String> = []
         for pair in query.split(separator: UInt8(ascii: "&")) {
             let encodedName = pair.prefix { $0 != UInt8(ascii: "=") }
             let name = String(decoding: try self.unescaped(encodedName), as: UTF8.self)
-            guard names.insert(name).inserted else { throw ClientFailure(.badRequest, "a query parameter is given twice") }
+            guard mayRepeat || names.insert(name).inserted else { throw ClientFailure(.badRequest, "a query parameter is given twice") }
             parameters.append((name, try self.unescaped(pair.dropFirst(encodedName.count + 1))))
         }
         return parameters
@@ -80,16 +80,16 @@ enum VerbFields {
         return try ClientJSON.encode(text)
     }
 
-    private static func unescaped(_ text: ArraySlice<UInt8>) throws(ClientFailure) -> [UInt8] {
+    static func unescaped(_ text: ArraySlice<UInt8>, isPath: Bool = false) throws(ClientFailure) -> [UInt8] {
         var (rest, bytes) = (text, [UInt8]())
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte == UInt8(ascii: "+") ? 0x20 : byte)
+                bytes.append(byte == UInt8(ascii: "+") && !isPath ? 0x20 : byte)
                 continue
             }
             let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
             guard digits.count == 2 else {
-                throw ClientFailure(.badRequest, "a % in the query needs two hexadecimal digits; write % as %25")
+                throw ClientFailure(.badRequest, "a % in the \(isPath ? "path" : "query") needs two hexadecimal digits; write % as %25")
             }
             bytes.append(UInt8(digits[0] * 16 + digits[1]))
             rest = rest.dropFirst(2)

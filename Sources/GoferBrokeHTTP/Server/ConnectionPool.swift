@@ -20,7 +20,7 @@ final class ConnectionPool: @unchecked Sendable {
 
     let site: Site
     let answers = AnswerBudget()
-    private let connectionsMax: Int
+    let connectionsMax: Int
     private var connections: [ObjectIdentifier: HTTPConnection] = [:]
     private var tasks: [UInt64: Task<Void, Never>] = [:]
     private var lastTask: UInt64 = 0
@@ -28,12 +28,12 @@ final class ConnectionPool: @unchecked Sendable {
 
     init(site: Site) {
         self.site = site
-        self.connectionsMax = max(4, min(site.options.maxConnections, SystemLimits.descriptors / 8))
+        self.connectionsMax = max(4, min(site.options.maxConnections, SystemLimits.descriptors / (site.application == nil ? 8 : 2)))
     }
 
     func bootstrap(on group: MultiThreadedEventLoopGroup) -> ServerBootstrap {
         ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 256)
+            .serverChannelOption(.backlog, value: Int32(clamping: self.site.application == nil ? 256 : self.connectionsMax))
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
@@ -104,7 +104,8 @@ final class ConnectionPool: @unchecked Sendable {
         self.lastTask += 1
         let id = self.lastTask
         let task = Task {
-            if !Task.isCancelled { await body() }
+            // For an application, cancellation only ends a wait.
+            if !Task.isCancelled || self.site.application != nil { await body() }
             loop.execute { self.tasks[id] = nil }
         }
         self.tasks[id] = task

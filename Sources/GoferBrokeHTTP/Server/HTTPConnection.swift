@@ -39,6 +39,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Whether no byte has arrived since the last answer.
     private var isIdle = false
     private var hasParsedInThisRead = false
+    private var isWaitingForChange = false
 
     /// When the connection began to wait for a request, or the client last read a part of an answer.
     private(set) var since = NIODeadline.now()
@@ -121,6 +122,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
         // The client can go away later too, and sends nothing then.
         SystemLimits.keepAlive(self.channel)
         self.probeClient()
+        if self.isWaitingForChange { self.task?.cancel() }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -204,6 +206,9 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
                 self.task = self.pool.spawn(on: loop) { await self.respond(await handler(request), access: access) }
             case .verb(let verb):
                 self.task = self.pool.spawn(on: loop) { await VerbCall(verb: verb, node: node, connection: self).answer(request) }
+            case .application(let application):
+                let call = ApplicationCall(application: application, pool: self.pool, connection: self)
+                self.task = self.pool.spawn(on: loop) { await call.answer(request) }
             }
         } catch {
             self.send(error)
@@ -212,13 +217,14 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
 
     @discardableResult
     private func send(_ response: HTTPResponse) -> EventLoopFuture<Void> {
-        var response = response
+        var response = self.pool.site.application == nil ? response : response.withPlainError
+        self.isWaitingForChange = false
         response.headers.replaceOrAdd(name: "Content-Length", value: String(response.body.count))
         self.writeHead(response.status, response.headers)
         return self.write(self.current?.request.head.method == .HEAD ? [] : response.body, isEnd: true)
     }
 
-    private static let noRoom = "too many large answers are waiting for their clients; try again later"
+    static let noRoom = "too many large answers are waiting for their clients; try again later"
 
     private func writeHead(_ status: HTTPResponseStatus, _ headers: HTTPHeaders) {
         guard let current, !self.hasSentHead else { return }
@@ -333,8 +339,27 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
             let refusal = HTTPResponse(ClientFailure(access == .write ? .answerLost : .busy, Self.noRoom))
             return self.channel.eventLoop.execute { self.send(refusal) }
         }
+        await self.respond(response, reserved: ticket)
+    }
+
+    func respond(_ response: HTTPResponse, reserved ticket: AnswerBudget.Ticket) async {
         try? await self.onLoop { self.send(response) }
         self.pool.answers.release(ticket)
+    }
+
+    /// Sleeps even in a cancelled task. Returns false if the connection has closed.
+    func pause(for time: Duration) async -> Bool {
+        (try? await self.channel.eventLoop.scheduleTask(in: TimeAmount(time)) { !self.isClosed }.futureResult.get()) == true
+    }
+
+    /// Cancels the request's task after `time`, or when the client closes its side.
+    func limitWait(to time: Duration) {
+        self.channel.eventLoop.execute {
+            guard !self.isClosed else { return }
+            self.isWaitingForChange = true
+            self.deadline?.cancel()
+            self.deadline = self.channel.eventLoop.scheduleTask(in: self.isInputClosed ? .zero : TimeAmount(time)) { self.task?.cancel() }
+        }
     }
 
     /// Answers HEAD for a stream, which has no length.

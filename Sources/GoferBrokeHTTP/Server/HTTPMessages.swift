@@ -18,6 +18,12 @@ struct HTTPRequest: Sendable {
     var path: String { String(decoding: self.head.uri.utf8.prefix { $0 != UInt8(ascii: "?") }, as: UTF8.self) }
     /// The bytes after `?`, still percent-encoded.
     var query: [UInt8] { Array(self.head.uri.utf8.drop { $0 != UInt8(ascii: "?") }.dropFirst()) }
+
+    /// Other schemes of authorization are meant for a proxy in front of the server.
+    var bearerToken: [UInt8]? {
+        let words = self.head.headers.first(name: "Authorization")?.split(separator: " ", maxSplits: 1) ?? []
+        return words.first?.lowercased() == "bearer" ? Array(words.dropFirst().joined().utf8.drop { $0 == UInt8(ascii: " ") }) : nil
+    }
 }
 
 /// A whole response. The connection adds the headers that every response has, and omits the body for HEAD.
@@ -25,6 +31,8 @@ struct HTTPResponse: Sendable, Error {
     var status: HTTPResponseStatus
     var headers: HTTPHeaders
     var body: [UInt8]
+    /// The message, if the body is an error of the client protocol.
+    private(set) var errorMessage: String?
 
     init(_ status: HTTPResponseStatus = .ok, contentType: String, body: [UInt8]) {
         self.status = status
@@ -43,11 +51,13 @@ struct HTTPResponse: Sendable, Error {
     /// An error in the form of the client protocol.
     init(_ status: HTTPResponseStatus, code: String, _ message: String) {
         self.init(status, json: ClientFailure(.init(rawValue: code), message).json)
+        self.errorMessage = message
         if status == .unauthorized { self.headers.add(name: "WWW-Authenticate", value: "Bearer") }
     }
 
     init(_ failure: ClientFailure) {
         self.init(failure.status, json: failure.json)
+        self.errorMessage = failure.message
     }
 }
 

@@ -24,6 +24,7 @@ struct Route: Sendable {
         case verb(ClientVerb)
         /// Like `immediate`, except while the node waits for former members.
         case readiness
+        case application(HTTPApplication)
     }
 
     let access: Access
@@ -45,8 +46,10 @@ struct Site: Sendable {
     let isLoopback: Bool
     let health: Health
     let routes: [String: Route]
+    /// Takes the place of the routes.
+    let application: HTTPApplication?
 
-    init(node: GossipNode, options: HTTPServer.Options, isLoopback: Bool) {
+    init(node: GossipNode, options: HTTPServer.Options, isLoopback: Bool, application: HTTPApplication?) {
         let health = Health(node: node)
         var routes = Page.routes
         routes["/healthz"] = Route(.probe, .immediate { _ in health.liveness })
@@ -65,7 +68,8 @@ struct Site: Sendable {
         self.options = options
         self.isLoopback = isLoopback
         self.health = health
-        self.routes = routes
+        self.routes = application == nil ? routes : [:]
+        self.application = application
     }
 
     /// The answer to `OPTIONS *`.

@@ -17,7 +17,7 @@ extension Site {
         guard request.head.headers[canonicalForm: "Transfer-Encoding"].allSatisfy({ $0.lowercased() == "chunked" }) else {
             throw HTTPResponse(.notImplemented, code: "bad_request", "the only supported Transfer-Encoding is chunked")
         }
-        guard let route = self.routes[request.path] else {
+        guard let route = self.application?.route(for: request) ?? self.routes[request.path] else {
             guard request.path.hasPrefix("/v1/") else { throw HTTPResponse(.notFound, code: "not_found", "no such path") }
             let verbs = ClientVerb.overHTTP.map(\.rawValue).joined(separator: ", ")
             throw HTTPResponse(.notFound, code: "unknown_verb", "unknown verb; the verbs are \(verbs)")
@@ -32,7 +32,8 @@ extension Site {
         try self.checkToken(&request, access: route.access)
         if request.token == nil, route.access != .probe { try self.checkHost(request.head) }
         if case .verb = route.handler { return route }
-        // Only verbs apply a scope, so the other routes that need a token are closed to a scoped one.
+        if case .application = route.handler { return route }
+        // Only these apply a scope, so the other routes that need a token are closed to a scoped one.
         guard request.access.seesCluster || route.access == .probe || route.access == .file else {
             throw HTTPResponse(request.access.refusal(to: "use \(request.path)"))
         }
@@ -40,19 +41,20 @@ extension Site {
     }
 
     private func checkToken(_ request: inout HTTPRequest, access: Route.Access) throws(HTTPResponse) {
-        let words = request.head.headers.first(name: "Authorization")?.split(separator: " ", maxSplits: 1) ?? []
-        // Other schemes are meant for a proxy in front of the server.
-        guard words.first?.lowercased() == "bearer" else {
+        guard let token = self.application?.token(in: request) ?? request.bearerToken else {
             // A proxy makes remote clients look local.
             let isForwarded = ["Forwarded", "X-Forwarded-For", "X-Real-IP"].contains { request.head.headers.contains(name: $0) }
+            if access == .write, self.application?.allowsAnonymousWrites == true, self.isLoopback, request.isLocal, !isForwarded {
+                request.access = .readWrite
+                return
+            }
             guard access == .write || (access == .read && (!self.isLoopback || isForwarded)) else { return }
             let role = access == .write ? "read-write" : "read-only"
             let advice =
                 "make one with `gofer keygen`, add the line `TOKEN \(role)` to the file of the node's --client-token-file, "
-                + "and send the header `Authorization: Bearer TOKEN`"
+                + "and send the header `Authorization: Bearer TOKEN`" + (self.application?.tokenAdvice ?? "")
             throw HTTPResponse(.unauthorized, code: "unauthorized", "\(request.path) needs a token; \(advice)")
         }
-        let token = Array(words.dropFirst().joined().utf8.drop { $0 == UInt8(ascii: " ") })
         guard let granted = self.node.access(token: token) else {
             var advice = "use one from the node's --client-token-file; without that file, or with Cluster.ClientMTLSRequired, none is"
             if token.isEmpty { advice = "the Authorization header has nothing after `Bearer`" }
@@ -72,7 +74,7 @@ extension Site {
             Problem.Code(rawValue: "http_token_not_encrypted"),
             message: "a read-write token crossed the network unencrypted",
             detail: "a client of the HTTP server on \(self.options.host) did not use TLS",
-            advice: "replace the token, start the node with --http-tls, and use https:// in its clients",
+            advice: "replace the token, start the node with \(self.application?.tlsFlag ?? "--http-tls"), and use https:// in its clients",
             quietTime: .seconds(600)
         )
     }

@@ -226,8 +226,9 @@ struct NodeCommand: AsyncParsableCommand {
         }
         let dns = try await NodeDNS.start(on: node)
         let http = try await NodeHTTP.start(on: node)
+        let consul = try await NodeHTTP.startConsulAPI(on: node, services: services)
         services.confirmStart()
-        NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.addresses)
+        NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.addresses, consul: consul?.address)
         let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager, services: services) {
             () throws(CommandFailure) in
@@ -248,6 +249,7 @@ struct NodeCommand: AsyncParsableCommand {
         )
         // Services stop in reverse order, so the servers answer while the node leaves.
         if let dns { group.services.insert(.init(service: dns, serviceName: "dns"), at: 0) }
+        if let consul { group.services.insert(.init(service: consul, serviceName: "consul"), at: 0) }
         if let http { group.services.insert(.init(service: http, serviceName: "http"), at: 0) }
         do {
             try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
@@ -337,12 +339,13 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     /// Says where clients find the node, unless its configuration wants no such line.
-    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil, dns: [Endpoint]? = nil) {
+    static func logDoors(_ node: GossipNode, _ logger: Logger, http: Endpoint? = nil, dns: [Endpoint]? = nil, consul: Endpoint? = nil) {
         guard !node.nodeConfiguration.isStartupMessageOff else { return }
         var metadata: Logger.Metadata = ["node": "\(node.name)", "cluster": "\(node.cluster)"]
         if let port = node.clientPort { metadata["clients"] = "\(Endpoint(host: node.nodeConfiguration.host, port: port))" }
         if let path = node.clientSocketPath { metadata["client-socket"] = "\(path)" }
         if let http { metadata["http"] = "\(node.nodeConfiguration.http.usesTLS ? "https://" : "")\(http)" }
+        if let consul { metadata["consul-api"] = "\(node.nodeConfiguration.consul.usesTLS ? "https://" : "")\(consul)" }
         if let dns { metadata["dns"] = .string(dns.map(\.description).joined(separator: ",")) }
         logger.info("node started", metadata: metadata.merging(node.security.logMetadata) { first, _ in first })
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// gofer node --http
+// gofer node --http and --consul-api
 
 internal import GoferBroke
 internal import GoferBrokeAgent
@@ -33,10 +33,14 @@ enum NodeHTTP {
         return [(flag, keyPrefix + "Host", host.isEmpty ? loopback : host), (flag, keyPrefix + "Port", port)]
     }
 
+    private static func allowedHosts(_ configuration: NodeConfiguration) -> [String] {
+        configuration.http.allowedHosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
+    }
+
     /// Nil if the server is off.
     static func options(_ configuration: NodeConfiguration) -> HTTPServer.Options? {
         let http = configuration.http
-        let names = http.allowedHosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
+        let names = self.allowedHosts(configuration)
         var options = http.port.map { HTTPServer.Options(host: http.host, port: $0, allowedHosts: names) }
         options?.usesTLS = http.usesTLS
         return options
@@ -49,17 +53,34 @@ enum NodeHTTP {
             return nil
         }
         let server = HTTPServer(node: node, options: options)
+        return try await self.start(server, on: node, flag: "--http", tlsFlag: options.usesTLS ? "--http-tls" : nil)
+    }
+
+    /// As ``start(on:)``.
+    static func startConsulAPI(on node: GossipNode, services: NodeServices) async throws(CommandFailure) -> HTTPServer? {
+        guard let server = ConsulAPI.server(for: services, allowedHosts: self.allowedHosts(node.nodeConfiguration)) else { return nil }
+        return try await self.start(
+            server,
+            on: node,
+            flag: "--consul-api",
+            tlsFlag: node.nodeConfiguration.consul.usesTLS ? "--consul-tls" : nil
+        )
+    }
+
+    private static func start(_ server: HTTPServer, on node: GossipNode, flag: String, tlsFlag: String?) async throws(CommandFailure)
+        -> HTTPServer
+    {
         do {
             try await server.start()
             return server
         } catch {
             var explained = error
-            let lacksCertificate = options.usesTLS && node.security.certificate == nil
+            let lacksCertificate = tlsFlag != nil && node.security.certificate == nil
             if lacksCertificate { explained.code = .configuration }
             explained.reason +=
                 lacksCertificate
-                ? "; give it one with --tls-ca, --tls-cert and --tls-key (see `gofer cert`), or omit --http-tls"
-                : "; choose another address with --http"
+                ? "; give it one with --tls-ca, --tls-cert and --tls-key (see `gofer cert`), or omit \(tlsFlag ?? "")"
+                : "; choose another address with \(flag)"
             await node.shutdown()
             throw CommandFailure(explained)
         }

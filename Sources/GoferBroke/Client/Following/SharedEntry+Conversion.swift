@@ -2,7 +2,7 @@
 // Reads a shared value as another type. The Go and Python clients have the same rules.
 
 extension SharedEntry {
-    func converted<Value: DeltaValue>() -> Value? {
+    package func converted<Value: DeltaValue>() -> Value? {
         self.value() ?? ClientValue(type: self.type, bytes: self.bytes).converted()
     }
 }

@@ -98,7 +98,7 @@ public struct ServiceCatalog: Sendable {
     }
 
     /// Whether the node has caught up. Unlike `waitUntilSynced`, it takes none of the node's limited calls.
-    var isSynced: Bool {
+    package var isSynced: Bool {
         do {
             // No service can have this name.
             _ = try self.pick("-")

@@ -65,6 +65,11 @@ extension ClientAccess {
         }
     }
 
+    /// The same for one rule. With `isFiltered`, a right to a part of it is enough.
+    package func check(_ rule: ClientScope.Rule, isFiltered: Bool = false) throws(ClientFailure) {
+        guard self.allows(rule) || (isFiltered && self.scope?.allows(someOf: rule) == true) else { throw Self.lacks(rule) }
+    }
+
     /// The same for every binary message.
     func checkFileTransfer() throws(ClientFailure) {
         guard self == .readWrite else { throw self.refusal(to: "transfer files") }

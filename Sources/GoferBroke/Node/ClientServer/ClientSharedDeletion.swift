@@ -43,18 +43,13 @@ extension ClientMessaging {
     }
 
     private func sharedKeys(group: DeltaLabel, prefix: [UInt8]) throws(ClientFailure) -> [DeltaLabel] {
-        let handle = try self.node().handle
-        var keys: [DeltaLabel] = []
-        let isSynced: Bool
+        let node = try self.node()
         do {
-            isSynced = try handle.forEachSharedKey(group: group) { name in
-                if name.key.starts(with: prefix) { keys.append(DeltaLabel(bytes: Array(name.key))) }
-            }
+            if let keys = try node.sharedKeys(group: group, prefix: prefix) { return keys }
         } catch {
             throw ClientFailure(error)
         }
-        guard isSynced else { throw Self.notSynced(handle.name, so: "it may not know all the keys, and nothing was deleted") }
-        return keys
+        throw Self.notSynced(node.name, so: "it may not know all the keys, and nothing was deleted")
     }
 
     /// Each key needs its own receipt, because shared writes can reach a member in any order.

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer node --consul-api: the paths of the API. docs/CONSUL.md describes the subset.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+package import GoferBrokeHTTP
+
+/// Translates the part of Consul's HTTP API that needs no consensus onto the catalog and the shared values.
+package struct ConsulAPI: Sendable {
+    private typealias Request = HTTPApplication.Request
+    private typealias Response = HTTPApplication.Response
+
+    /// The paths after /v1/ that a name follows. The first match counts.
+    private static let prefixes = [
+        "kv/", "health/service/", "health/checks/", "health/node/", "health/state/", "catalog/service/", "catalog/node/",
+        "agent/check/pass/", "agent/check/warn/", "agent/check/fail/", "agent/check/update/", "agent/check/deregister/",
+        "agent/service/deregister/", "agent/service/maintenance/", "agent/service/",
+    ]
+    private static let refusals: [(prefixes: [String], why: String)] = [
+        (["session", "txn", "snapshot", "operator"], ConsulParameters.noConsensus),
+        (["connect", "agent/connect", "health/connect", "catalog/connect", "config", "discovery-chain"], ConsulParameters.noMesh),
+        (["acl", "agent/token"], "tokens and their rules come from the node's --client-token-file"),
+        (["catalog/register", "catalog/deregister"], "each instance belongs to a node; use agent/service/register with an Address"),
+    ]
+
+    private let services: NodeServices
+    private let datacenter: String
+    private let queries: ConsulQueries
+    private let catalog: ConsulCatalog
+    private let keys: ConsulKeys
+    private let registry: ConsulRegistry
+
+    /// A server that does not listen yet; nil if the API is off.
+    package static func server(for services: NodeServices, allowedHosts: [String]) -> HTTPServer? {
+        let settings = services.node.nodeConfiguration.consul
+        guard let port = settings.port else { return nil }
+        var options = HTTPServer.Options(host: settings.host, port: port, allowedHosts: allowedHosts)
+        (options.usesTLS, options.maxConnections, options.maxBodySize) = (settings.usesTLS, 8_192, ConsulKeys.valueSizeMax)
+        let api = ConsulAPI(services)
+        var application = HTTPApplication(tokenHeader: "X-Consul-Token", tlsFlag: "--consul-tls", run: api.run, answer: api.answer)
+        application.allowsAnonymousWrites = settings.allowsAnonymousWrites
+        application.tokenAdvice = " or `X-Consul-Token: TOKEN`; on loopback, --consul-anonymous-writes allows writes without one"
+        return HTTPServer(node: services.node, options: options, application: application)
+    }
+
+    private init(_ services: NodeServices) {
+        let (node, settings) = (services.node, services.node.nodeConfiguration.consul)
+        (self.services, self.datacenter, self.registry) = (services, settings.datacenter, ConsulRegistry(services))
+        self.queries = ConsulQueries(logger: node.logger)
+        self.catalog = ConsulCatalog(node: node, datacenter: settings.datacenter, waiters: self.queries.waiters)
+        self.keys = ConsulKeys(node: node, group: DeltaLabel(settings.group), queries: self.queries)
+    }
+
+    private func run() async {
+        async let members: Void = self.catalog.followMembers()
+        async let services: Void = self.catalog.followServices()
+        await self.services.node.forEachSharedChange(group: self.keys.group) { [waiters = self.queries.waiters] key in
+            if let key { waiters.wake(key: key.bytes) } else { waiters.wakeAll() }
+        }
+        _ = await (members, services)
+    }
+
+    private func answer(_ request: Request) async -> Response {
+        do {
+            let (endpoint, name) = try Self.split(request.path)
+            if endpoint == "kv/" { return try await self.answer(request, key: Array(name.utf8)) }
+            if let kind = ConsulCatalogRead.Kind(rawValue: endpoint) {
+                let parameters = try self.parameters(of: request, "GET", kind.parameters)
+                let read = try ConsulCatalogRead(kind, name: name, parameters, access: request.access)
+                return try await self.queries.answer(request, parameters, on: read.topic) { try self.catalog.answer(read) }
+            }
+            if let read = self.localRead(endpoint, name: name, access: request.access) {
+                try self.parameters(of: request, "GET")
+                return Response(json: try await ConsulQueries.whenSynced(read).bytes)
+            }
+            try await self.change(request, endpoint, name: name)
+            return Response()
+        } catch let error as GoferBrokeError {
+            return Response(ClientFailure(error))
+        } catch {
+            return error as? Response ?? Response(error as? ClientFailure ?? ClientFailure(.failed, "\(error)"))
+        }
+    }
+
+    private static func split(_ path: String) throws(ClientFailure) -> (endpoint: String, name: String) {
+        guard path.utf8.starts(with: "/v1/".utf8) else { throw ClientFailure(.notFound, "the paths of the Consul API begin with /v1/") }
+        let rest = String(decoding: path.utf8.dropFirst(4), as: UTF8.self)
+        guard rest != "agent/service/register", let prefix = self.prefixes.first(where: { rest.utf8.starts(with: $0.utf8) }) else {
+            return (rest == "kv" ? "kv/" : rest, "")
+        }
+        guard rest != prefix || prefix == "kv/" else { throw ClientFailure(.badRequest, "expected a name or an id after \(path)") }
+        return (prefix, String(decoding: rest.utf8.dropFirst(prefix.utf8.count), as: UTF8.self))
+    }
+
+    /// Every endpoint must call this, because the server has admitted the client only for the request's method.
+    @discardableResult
+    private func parameters(of request: Request, _ method: String, _ own: [String] = []) throws -> ConsulParameters {
+        if request.method == method { return try ConsulParameters(request, own: own, datacenter: self.datacenter) }
+        var refusal = Response(405, text: Array("this path takes only \(method)".utf8))
+        refusal.headers = [("Allow", method)]
+        throw refusal
+    }
+
+    private func answer(_ request: Request, key: [UInt8]) async throws -> Response {
+        switch request.method {
+        case "PUT":
+            let flags = try self.parameters(of: request, "PUT", ["flags"]).number("flags")
+            try await self.keys.put(key, value: request.body, flags: flags, access: request.access)
+        case "DELETE":
+            let isPrefix = try self.parameters(of: request, "DELETE", ["recurse"]).isSet("recurse")
+            try await self.keys.delete(key, isPrefix: isPrefix, access: request.access)
+        default: return try await self.keys.get(key, request, self.parameters(of: request, "GET", ["recurse", "keys", "separator", "raw"]))
+        }
+        return Response(json: Array("true".utf8))
+    }
+
+    /// The reads that describe this node and have no index. The function returns nil while it must wait for the sync.
+    private func localRead(_ endpoint: String, name: String, access: ClientAccess) -> (() throws -> ConsulJSON?)? {
+        let node = self.services.node
+        func own() throws -> [ServiceInstance] { try node.instances(on: node.name).filter(access.shows).sorted { $0.id < $1.id } }
+        func leader() -> ConsulJSON? {
+            node.catalog.isSynced ? ConsulJSON(self.catalog.currentNode(named: node.name).address?.description ?? node.name) : nil
+        }
+        switch endpoint {
+        case "status/leader": return leader
+        case "status/peers": return { leader().map { ConsulJSON(list: [$0]) } }
+        case "catalog/datacenters": return { ConsulJSON(texts: [self.datacenter]) }
+        case "agent/self": return { self.catalog.currentNode(named: node.name).shown(to: access).agentJSON }
+        case "agent/services": return { ConsulJSON(fields: try own().map { ($0.id, ConsulJSON(fields: $0.consulFields())) }) }
+        case "agent/service/":
+            return {
+                if let instance = try own().first(where: { $0.id == name }) { return ConsulJSON(fields: instance.consulFields()) }
+                throw ClientFailure(.notFound, "this node has no instance with the id \(name.quoted)")
+            }
+        case "agent/checks":
+            return {
+                let drains = try node.serviceDrains().filter { $0.scope == .node && $0.isDrained }
+                let checks =
+                    try drains.map { ConsulHealth.maintenance(ofNode: node.name, reason: $0.reason) }
+                    + own().flatMap { ConsulHealth.checks(of: $0) }
+                return ConsulJSON(fields: checks.map { ($0.id, $0.json) })
+            }
+        default: return nil
+        }
+    }
+
+    private func change(_ request: Request, _ endpoint: String, name: String) async throws {
+        let (registry, body, access) = (self.registry, request.body, request.access)
+        @discardableResult func put(_ own: String...) throws -> ConsulParameters { try self.parameters(of: request, "PUT", own) }
+        switch endpoint {
+        case "agent/service/register":
+            try await registry.register(
+                body,
+                replacesChecks: put("replace-existing-checks").isSet("replace-existing-checks"),
+                access: access
+            )
+        case "agent/service/deregister/":
+            try put()
+            try await registry.deregister(name, access: access)
+        case "agent/check/register":
+            try put()
+            try await registry.registerCheck(body, access: access)
+        case "agent/check/deregister/":
+            try put()
+            try await registry.deregisterCheck(name, access: access)
+        case "agent/check/update/":
+            try put()
+            try await registry.update(check: name, body, access: access)
+        case "agent/check/pass/": try await registry.report(.healthy, check: name, output: put("note")["note"] ?? "", access: access)
+        case "agent/check/warn/": try await registry.report(.warning, check: name, output: put("note")["note"] ?? "", access: access)
+        case "agent/check/fail/": try await registry.report(.failing, check: name, output: put("note")["note"] ?? "", access: access)
+        case "agent/maintenance", "agent/service/maintenance/":
+            let given = try put("enable", "reason")
+            guard given["enable"]?.isEmpty == false else { throw ClientFailure(.badRequest, "expected enable=true or enable=false") }
+            try await registry.setMaintenance(
+                of: name.isEmpty ? nil : name,
+                isOn: given.isSet("enable"),
+                reason: given["reason"] ?? "",
+                access: access
+            )
+        default:
+            // Not 404, which clients read as an empty result.
+            let why = Self.refusals.first { $0.prefixes.contains(where: endpoint.hasPrefix) }?.why
+            throw ConsulParameters.unsupported(request.path.quoted, why ?? "GoferBroke serves a subset of Consul's API; see docs/CONSUL.md")
+        }
+    }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// Follows the members and the catalog, and keeps the answers that are still current.
+
+internal import GoferBroke
+internal import GoferBrokeHTTP
+
+final class ConsulCatalog: Sendable {
+    private static let cacheSizeMax = 4 << 20
+
+    private struct State {
+        /// Nil until the node is synced.
+        var nodes: [DeltaLabel: ConsulNode]?
+        var nodesRevision: UInt64 = 0
+        var answers: [ConsulCatalogRead: (revisions: (UInt64, UInt64), answer: ConsulAnswer)] = [:]
+        var cacheSize = 0
+    }
+
+    private let node: GossipNode
+    private let datacenter: String
+    private let waiters: ConsulWaiters
+    private let state = Mutex(State())
+
+    init(node: GossipNode, datacenter: String, waiters: ConsulWaiters) {
+        (self.node, self.datacenter, self.waiters) = (node, datacenter, waiters)
+    }
+
+    /// Nil while the node is not synced.
+    func answer(_ read: ConsulCatalogRead) throws -> ConsulAnswer? {
+        let (known, nodesRevision, cached) = self.state.withLock { ($0.nodes, $0.nodesRevision, $0.answers[read]) }
+        guard let known, self.node.catalog.isSynced else { return nil }
+        let revisions = (nodesRevision, self.node.revision(ofService: read.service))
+        if let cached, cached.revisions == revisions { return cached.answer }
+        let instances = try read.instances(on: self.node)
+        var nodes: [DeltaLabel: ConsulNode] = [:]
+        if read.service == nil { nodes = read.access.seesCluster ? known : known.filter { $0.key == DeltaLabel(self.node.name) } }
+        for instance in instances where nodes[DeltaLabel(instance.node)] == nil {
+            // An instance can be listed before the event of its member has arrived.
+            nodes[DeltaLabel(instance.node)] = known[DeltaLabel(instance.node)] ?? self.currentNode(named: instance.node)
+        }
+        let answer = ConsulAnswer(json: read.json(nodes: nodes, instances: instances))
+        let size = answer.response.body.count + read.size
+        self.state.withLock { state in
+            if state.cacheSize + size > Self.cacheSizeMax { (state.answers, state.cacheSize) = ([:], 0) }
+            state.answers[read] = (revisions, answer)
+            state.cacheSize += size
+        }
+        return answer
+    }
+
+    func currentNode(named name: String) -> ConsulNode {
+        self.node.member(named: name).map { ConsulNode($0, datacenter: self.datacenter) }
+            ?? ConsulNode(name: name, datacenter: self.datacenter)
+    }
+
+    /// Returns when the task is cancelled or the node stops.
+    func followServices() async {
+        let feed = self.node.catalog.changes()
+        while let change = await feed?.next() {
+            if case .services(let names) = change {
+                self.waiters.wake(names.map { .service($0) } + [.catalog])
+            } else {
+                self.waiters.wakeAll()
+            }
+        }
+    }
+
+    /// As ``followServices()``.
+    func followMembers() async {
+        while (try? await self.node.waitUntilSynced()) == nil {
+            guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
+        }
+        for await event in self.node.events {
+            switch event {
+            case .snapshot(let members):
+                let nodes = Dictionary(members.map { (DeltaLabel($0.name), ConsulNode($0, datacenter: self.datacenter)) }) { $1 }
+                self.state.withLock { ($0.nodes, $0.nodesRevision) = (nodes, $0.nodesRevision + 1) }
+                self.waiters.wakeAll()
+            case .memberJoined(let member), .memberRestarted(let member), .memberUpdated(let member), .memberSuspected(let member),
+                .memberAlive(let member), .memberDied(let member), .memberLeft(let member):
+                self.set(member.name, to: ConsulNode(member, datacenter: self.datacenter))
+            case .memberForgotten(let member): self.set(member.name, to: nil)
+            default: continue
+            }
+        }
+    }
+
+    private func set(_ name: String, to new: ConsulNode?) {
+        guard self.state.withLock({ $0.nodes?[DeltaLabel(name)] }) != new else { return }
+        self.state.withLock { state in
+            state.nodes?[DeltaLabel(name)] = new
+            state.nodesRevision += 1
+        }
+        self.waiters.wake(((try? self.node.instances(on: name)) ?? []).map { .service($0.service) } + [.members, .catalog])
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// The answers of /v1/catalog and /v1/health.
+
+internal import GoferBroke
+
+/// Everything in a request that its answer depends on.
+struct ConsulCatalogRead: Hashable, Sendable {
+    /// The raw value is the path after /v1/. If it ends with a slash, a name follows.
+    enum Kind: String {
+        case members = "agent/members"
+        case nodes = "catalog/nodes"
+        case node = "catalog/node/"
+        case services = "catalog/services"
+        case service = "catalog/service/"
+        case serviceHealth = "health/service/"
+        case serviceChecks = "health/checks/"
+        case nodeChecks = "health/node/"
+        case state = "health/state/"
+
+        var parameters: [String] {
+            switch self {
+            case .members: []
+            case .serviceHealth: ["node-meta", "tag", "passing"]
+            case .service: ["node-meta", "tag"]
+            default: ["node-meta"]
+            }
+        }
+    }
+
+    private typealias Row = (node: ConsulNode, instances: [ServiceInstance])
+
+    private let kind: Kind
+    private let name: String
+    private let tags: [String]
+    private let nodeMetadata: [String]
+    private let wantsPassing: Bool
+    let access: ClientAccess
+
+    init(_ kind: Kind, name: String, _ parameters: ConsulParameters, access: ClientAccess) throws(ClientFailure) {
+        (self.kind, self.name, self.access, self.wantsPassing) = (kind, name, access, try parameters.isSet("passing"))
+        (self.tags, self.nodeMetadata) = (parameters.values(of: "tag").map { $0.lowercased() }, parameters.values(of: "node-meta"))
+        guard kind != .state || name == "any" || ConsulHealth.Status(rawValue: name) != nil else {
+            throw ClientFailure(.badRequest, "the state must be any, passing, warning or critical")
+        }
+        // An empty answer would make a proxy with the wrong token drop its routes.
+        guard self.nodeMetadata.isEmpty || access.seesCluster else { throw access.refusal(to: "select by node-meta") }
+        guard self.topic != .members else { return }
+        try access.check(.init(.readService, self.service.map { .init(Array($0.utf8)) } ?? .all), isFiltered: true)
+    }
+
+    /// Nil unless it concerns one service.
+    var service: String? { [.service, .serviceHealth, .serviceChecks].contains(self.kind) ? self.name.lowercased() : nil }
+    var topic: ConsulWaiters.Topic { self.service.map { .service($0) } ?? ([.members, .nodes].contains(self.kind) ? .members : .catalog) }
+    /// About how many bytes it takes in a cache.
+    var size: Int { ([self.name] + self.tags + self.nodeMetadata).reduce(2_048) { $0 + $1.utf8.count + 32 } }
+
+    func instances(on node: GossipNode) throws(GoferBrokeError) -> [ServiceInstance] {
+        guard self.topic != .members else { return [] }
+        let all = self.isAboutOneNode ? try node.instances(on: self.name) : try node.catalog.instances(of: self.service)
+        return all.filter { instance in
+            self.access.shows(instance) && (!self.wantsPassing || instance.health == .healthy)
+                && self.tags.allSatisfy { tag in instance.tags.contains { $0.lowercased() == tag } }
+        }
+    }
+
+    func json(nodes: [DeltaLabel: ConsulNode], instances: [ServiceInstance]) -> ConsulJSON {
+        let rows = self.rows(nodes, instances)
+        func list(_ entries: (ConsulNode, ServiceInstance) -> [ConsulJSON]) -> ConsulJSON {
+            ConsulJSON(list: rows.flatMap { row in row.instances.flatMap { entries(row.node, $0) } })
+        }
+        switch self.kind {
+        case .members: return ConsulJSON(list: rows.map(\.node.memberJSON))
+        case .nodes: return ConsulJSON(list: rows.map(\.node.json))
+        case .node:
+            guard let row = rows.first else { return .null }
+            return ["Node": row.node.json, "Services": ConsulJSON(fields: row.instances.map { ($0.id, $0.consulJSON) })]
+        case .services:
+            let services = Dictionary(grouping: rows.flatMap(\.instances), by: \.service).sorted { $0.key < $1.key }
+            return ConsulJSON(fields: services.map { ($0.key, ConsulJSON(texts: Set($0.value.flatMap(\.tags)).sorted())) })
+        case .service:
+            return list { node, instance in
+                let fields = node.fields(metadataName: "NodeMeta", modifyIndex: instance.consulModifyIndex)
+                return [ConsulJSON(fields: fields + [("ServiceKind", "")] + instance.consulFields(prefix: "Service"))]
+            }
+        case .serviceHealth:
+            return list { node, instance in
+                let checks = ConsulHealth.checks(of: node, with: [instance]) + ConsulHealth.checks(of: instance)
+                return [["Node": node.json, "Service": instance.consulJSON, "Checks": ConsulJSON(list: checks.map(\.json))]]
+            }
+        case .serviceChecks: return list { ConsulHealth.checks(of: $1).map(\.json) }
+        case .nodeChecks, .state: return ConsulJSON(list: rows.flatMap(self.checks).map(\.json))
+        }
+    }
+
+    private var isAboutOneNode: Bool { self.kind == .node || self.kind == .nodeChecks }
+
+    private func rows(_ nodes: [DeltaLabel: ConsulNode], _ instances: [ServiceInstance]) -> [Row] {
+        let byNode = Dictionary(grouping: instances) { DeltaLabel($0.node) }
+        return nodes.sorted { $0.key < $1.key }.compactMap { name, node -> Row? in
+            guard node.matches(self.nodeMetadata), !self.isAboutOneNode || name == DeltaLabel(self.name) else { return nil }
+            // A node that restarts has left, but keeps its instances.
+            guard node.status != .left || byNode[name] != nil || self.kind == .members else { return nil }
+            return (node.shown(to: self.access), byNode[name, default: []].sorted { $0.id < $1.id })
+        }
+    }
+
+    private func checks(_ row: Row) -> [ConsulHealth] {
+        // Traefik watches health/state/any, and would miss an instance without a check.
+        let listsAll = self.kind == .state && self.name == "any"
+        let all =
+            ConsulHealth.checks(of: row.node, with: row.instances)
+            + row.instances.flatMap { ConsulHealth.checks(of: $0, atLeastOne: listsAll) }
+        return all.filter { self.kind != .state || listsAll || $0.status.rawValue == self.name }.sorted { $0.id < $1.id }
+    }
+}
+
+extension ClientAccess {
+    func shows(_ instance: ServiceInstance) -> Bool { self.allows(.init(.readService, .init(Array(instance.service.utf8)))) }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Instances and their health as the Consul API shows them.
+
+internal import GoferBroke
+
+/// One entry in a list of checks.
+struct ConsulHealth {
+    enum Status: String {
+        case passing, warning, critical
+
+        init(_ health: ServiceInstance.Health) {
+            self = health == .healthy ? .passing : health == .warning ? .warning : .critical
+        }
+    }
+
+    let node: String
+    let id: String
+    let name: String
+    let status: Status
+    var kind = ""
+    var notes = ""
+    var output = ""
+    var instance: ServiceInstance?
+
+    var json: ConsulJSON {
+        [
+            "Node": ConsulJSON(self.node), "CheckID": ConsulJSON(self.id), "Name": ConsulJSON(self.name),
+            "Status": ConsulJSON(self.status.rawValue), "Notes": ConsulJSON(self.notes), "Output": ConsulJSON(self.output),
+            "ServiceID": ConsulJSON(self.instance?.id ?? ""), "ServiceName": ConsulJSON(self.instance?.service ?? ""),
+            "ServiceTags": ConsulJSON(texts: self.instance?.tags ?? []), "Type": ConsulJSON(self.kind), "Definition": [:],
+            "CreateIndex": 1, "ModifyIndex": ConsulJSON(number: self.instance?.consulModifyIndex ?? 1),
+        ]
+    }
+
+    static func maintenance(ofNode node: String, reason: String) -> ConsulHealth {
+        ConsulHealth(
+            node: node,
+            id: "_node_maintenance",
+            name: "the node is drained",
+            status: .critical,
+            kind: "maintenance",
+            notes: reason
+        )
+    }
+
+    /// The node's own checks. Its instances decide, because they stay offered through an announced restart.
+    static func checks(of node: ConsulNode, with instances: [ServiceInstance]) -> [ConsulHealth] {
+        let isDead = instances.isEmpty ? node.status == .dead : instances.contains { $0.health == .dead }
+        var member = ConsulHealth(node: node.name, id: "serfHealth", name: "membership", status: isDead ? .critical : .passing)
+        member.output = isDead ? "the node is dead" : "the node is alive"
+        let drained = instances.filter { $0.flags.contains(.nodeDrained) }
+        let reason = drained.first { !$0.flags.contains(.drained) }?.output ?? ""
+        return drained.isEmpty ? [member] : [self.maintenance(ofNode: node.name, reason: reason), member]
+    }
+
+    /// Together with those of the node, they give the health that the catalog has decided.
+    static func checks(of instance: ServiceInstance, atLeastOne: Bool = false) -> [ConsulHealth] {
+        func check(_ id: String, _ name: String, _ health: ServiceInstance.Health, kind: String, notes: String = "", output: String = "")
+            -> ConsulHealth
+        {
+            ConsulHealth(
+                node: instance.node,
+                id: id,
+                name: name,
+                status: Status(health),
+                kind: kind,
+                notes: notes,
+                output: output,
+                instance: instance
+            )
+        }
+        var checks = instance.checks.map {
+            check(instance.consulID(of: $0), $0.name.isEmpty ? $0.id : $0.name, $0.health, kind: $0.kind, output: $0.output)
+        }
+        if instance.flags.contains(.drained) {
+            checks.append(
+                check(
+                    "_service_maintenance:\(instance.id)",
+                    "the instance is drained",
+                    .draining,
+                    kind: "maintenance",
+                    notes: instance.output
+                )
+            )
+        }
+        let health = instance.health == .dead || instance.flags.contains(.nodeDrained) ? .healthy : instance.health
+        // No check explains a failing tag, an unreachable address or a node that leaves.
+        if health != .healthy && !checks.contains(where: { $0.status == Status(health) }) || atLeastOne && checks.isEmpty {
+            checks.append(check("_service_health:\(instance.id)", "health in the catalog", health, kind: "", output: health.rawValue))
+        }
+        return checks.sorted { $0.id < $1.id }
+    }
+}
+
+extension ServiceInstance {
+    /// catalog/service has the same fields with a prefix, beside those of the node.
+    func consulFields(prefix: String = "") -> [(String, ConsulJSON)] {
+        let weights: ConsulJSON = ["Passing": ConsulJSON(number: self.weight), "Warning": ConsulJSON(number: self.warningWeight)]
+        let fields: [(String, ConsulJSON)] = [
+            ("ID", ConsulJSON(self.id)), (prefix.isEmpty ? "Service" : "Name", ConsulJSON(self.service)),
+            ("Tags", ConsulJSON(texts: self.tags)), ("Meta", ConsulJSON(pairs: self.metadata)), ("Port", ConsulJSON(number: self.port)),
+            ("Address", ConsulJSON(self.address ?? "")), ("Weights", weights), ("EnableTagOverride", ConsulJSON(word: "false")),
+        ]
+        return fields.map { (prefix + $0, $1) }
+    }
+
+    var consulJSON: ConsulJSON {
+        ConsulJSON(fields: self.consulFields() + [("CreateIndex", 1), ("ModifyIndex", ConsulJSON(number: self.consulModifyIndex))])
+    }
+
+    /// A hash. Traefik watches only the checks and the tags, and would otherwise miss a new address or port.
+    var consulModifyIndex: UInt64 {
+        let bytes = ConsulJSON(fields: self.consulFields()).bytes + Array((self.host ?? "").utf8)
+        let checksum = StoredLine.checksum(bytes + [self.flags.contains(.nodeDrained) ? 1 : 0])
+        return (checksum ^ checksum >> 32) & 0x3fff_ffff + 1
+    }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+// /v1/kv: one group of shared values.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import GoferBrokeHTTP
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+struct ConsulKeys: Sendable {
+    static let valueSizeMax = 512 << 10
+    /// Begins a value that has flags, so that both change together. The number and a line feed follow. No UTF-8 text begins so.
+    private static let flagsMark = [0xff] + Array("flags=".utf8)
+
+    let node: GossipNode
+    let group: DeltaLabel
+    let queries: ConsulQueries
+
+    func get(_ key: [UInt8], _ request: HTTPApplication.Request, _ parameters: ConsulParameters) async throws -> HTTPApplication.Response {
+        let (wantsNames, isRaw) = (try parameters.isSet("keys"), try parameters.isSet("raw"))
+        let isPrefix = try wantsNames || parameters.isSet("recurse")
+        try request.access.check(self.rule(.readValue, key, isPrefix: isPrefix), isFiltered: isPrefix)
+        return try await self.queries.answer(request, parameters, on: isPrefix ? .prefix(key) : .key(key)) {
+            // Until then, a value from the data directory may be outdated.
+            guard self.node.catalog.isSynced else { return nil }
+            guard let found = isPrefix ? try self.node.sharedKeys(group: self.group, prefix: key) : [DeltaLabel(bytes: key)] else {
+                return nil
+            }
+            let keys = try found.filter { request.access.allows(try self.rule(.readValue, $0.bytes)) }.sorted()
+            if wantsNames, !keys.isEmpty || key.isEmpty {
+                return ConsulAnswer(json: Self.names(keys, after: key.count, separator: Array((parameters["separator"] ?? "").utf8)))
+            }
+            let entries = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0) }
+            guard let first = entries.first else { return ConsulAnswer(.init(404)) }
+            if isRaw, !isPrefix { return ConsulAnswer(.init(text: Self.content(of: first).value), stamp: first.stamp) }
+            return ConsulAnswer(json: ConsulJSON(list: entries.map(Self.json)), stamp: entries.map(\.stamp).max())
+        }
+    }
+
+    func put(_ key: [UInt8], value: [UInt8], flags: UInt64, access: ClientAccess) async throws {
+        try access.check(self.rule(.writeValue, key))
+        let bytes = flags != 0 || value.starts(with: Self.flagsMark) ? Self.flagsMark + Array("\(flags)\n".utf8) + value : value
+        let type: DeltaValueType = String(validating: bytes, as: UTF8.self) == nil ? .bytes : .string
+        try await self.node.shared.set(group: self.group, key: DeltaLabel(bytes: key), type: type, bytes: bytes)
+        try await self.store()
+    }
+
+    func delete(_ key: [UInt8], isPrefix: Bool, access: ClientAccess) async throws {
+        try access.check(self.rule(.writeValue, key, isPrefix: isPrefix))
+        let keys = try await ConsulQueries.whenSynced {
+            isPrefix ? try self.node.sharedKeys(group: self.group, prefix: key) : [DeltaLabel(bytes: key)]
+        }
+        for key in keys {
+            try await self.node.shared.delete(group: self.group, key: key)
+            await Task.yield()
+        }
+        try await self.store()
+    }
+
+    /// Consul's clients take a write that succeeded for durable, and have no way to ask for that.
+    private func store() async throws(ClientFailure) {
+        guard !self.node.nodeConfiguration.dataDirectory.isEmpty else { return }
+        do {
+            try await self.node.shared.sync()
+        } catch {
+            throw ClientFailure(.failed, "the change was made, but is not on this node's disk: \(error.reason)")
+        }
+    }
+
+    private func rule(_ right: ClientScope.Right, _ key: [UInt8], isPrefix: Bool = false) throws(ClientFailure) -> ClientScope.Rule {
+        guard isPrefix || !key.isEmpty else { throw ClientFailure(.badRequest, "expected a key after /v1/kv/") }
+        return ClientScope.Rule(right, .init(self.group.bytes), keys: .init(key, isPrefix: isPrefix))
+    }
+
+    /// Numbers and truth values, which other clients can write, are given as text.
+    private static func content(of entry: SharedEntry) -> (value: [UInt8], flags: UInt64) {
+        if entry.type != .bytes, entry.type != .string, let text: String = entry.converted() { return (Array(text.utf8), 0) }
+        guard entry.bytes.starts(with: self.flagsMark), let end = entry.bytes.firstIndex(of: UInt8(ascii: "\n")),
+            let flags = UInt64(String(decoding: entry.bytes[self.flagsMark.count..<end], as: UTF8.self))
+        else { return (entry.bytes, 0) }
+        return (Array(entry.bytes[end...].dropFirst()), flags)
+    }
+
+    private static func json(_ entry: SharedEntry) -> ConsulJSON {
+        let (value, flags) = self.content(of: entry)
+        return [
+            "Key": ConsulJSON(String(decoding: entry.key.bytes, as: UTF8.self)),
+            "Value": value.isEmpty ? .null : ConsulJSON(word: "\"\(Data(value).base64EncodedString())\""),
+            "Flags": ConsulJSON(number: flags), "LockIndex": 0,
+            "CreateIndex": ConsulJSON(number: entry.stamp), "ModifyIndex": ConsulJSON(number: entry.stamp),
+        ]
+    }
+
+    private static func names(_ sorted: [DeltaLabel], after start: Int, separator: [UInt8]) -> ConsulJSON {
+        var names: [ArraySlice<UInt8>] = []
+        for key in sorted.map(\.bytes) {
+            let cut = separator.isEmpty ? nil : key.indices.dropFirst(start).first { key[$0...].starts(with: separator) }
+            let name = key.prefix(cut.map { $0 + separator.count } ?? key.count)
+            if names.last != name { names.append(name) }
+        }
+        return ConsulJSON(texts: names.map { String(decoding: $0, as: UTF8.self) })
+    }
+}

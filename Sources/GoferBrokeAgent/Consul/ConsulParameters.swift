@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// The query parameters of a request to the Consul API.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+internal import GoferBrokeHTTP
+
+/// A parameter that the endpoint does not know is refused, because ignoring it could change what the request means.
+struct ConsulParameters {
+    static let noConsensus = "that needs consensus, which a GoferBroke cluster does not have"
+    static let noMesh = "GoferBroke has no service mesh"
+
+    private let all: [(name: String, value: String)]
+    /// 0 if the client does not want to wait.
+    private(set) var index: UInt64 = 0
+    private(set) var wait = Duration.seconds(300)
+
+    /// `own` names those that only this endpoint takes.
+    init(_ request: HTTPApplication.Request, own: [String], datacenter: String) throws(ClientFailure) {
+        self.all = request.parameters
+        for (name, value) in self.all where !own.contains(name) {
+            switch name {
+            case "cas", "acquire", "release": throw Self.unsupported("the parameter \(name)", Self.noConsensus)
+            // Every read is local, so the consistency modes are all the same.
+            case "token", "pretty", "stale", "max_stale", "consistent", "cached": break
+            case "index", "wait", "dc", "filter", "ns", "partition", "peer", "near", "segment", "hash", "wan":
+                if !value.isEmpty { try self.read(name, value, datacenter: datacenter) }
+            default: throw ClientFailure(.badRequest, "\(request.method) on this path does not take the parameter \(name.quoted)")
+            }
+        }
+    }
+
+    static func unsupported(_ what: String, _ why: String) -> ClientFailure {
+        ClientFailure(.init(rawValue: "not_supported"), "\(what) is not supported: \(why)")
+    }
+
+    private mutating func read(_ name: String, _ value: String, datacenter: String) throws(ClientFailure) {
+        func refusal(_ why: String) -> ClientFailure { Self.unsupported("the parameter \(name)=\(value.quoted)", why) }
+        switch (name, value.lowercased()) {
+        case ("index", _): self.index = try self.number(name)
+        case ("wait", _):
+            guard let time = GoDuration.parse(value) else {
+                throw ClientFailure(.badRequest, "the parameter wait must be a duration such as 30s, not \(value.quoted)")
+            }
+            if time > .zero { self.wait = min(time, .seconds(600)) }
+        case ("dc", datacenter.lowercased()), ("ns", "default"), ("partition", "default"), ("segment", "_all"): break
+        case ("wan", "0"), ("wan", "false"): break
+        case ("dc", _), ("peer", _), ("wan", _): throw refusal("the only datacenter is \(datacenter.quoted); see --consul-datacenter")
+        case ("filter", _): throw refusal("there is no filter language; select by tag or node-meta, or filter in the client")
+        case ("near", _): throw refusal("nodes have no network coordinates")
+        case ("hash", _): throw refusal("only catalog, health and key reads can wait")
+        default: throw refusal("a cluster has no namespaces, partitions or segments")
+        }
+    }
+
+    subscript(name: String) -> String? { self.all.first { $0.name == name }?.value }
+
+    func values(of name: String) -> [String] { self.all.filter { $0.name == name && !$0.value.isEmpty }.map(\.value) }
+
+    /// A parameter without a value is true.
+    func isSet(_ name: String) throws(ClientFailure) -> Bool {
+        switch self[name]?.lowercased() {
+        case "", "1", "t", "true": return true
+        case nil, "0", "f", "false": return false
+        case let other?: throw ClientFailure(.badRequest, "the parameter \(name) must be true or false, not \(other.quoted)")
+        }
+    }
+
+    /// 0 if it is absent.
+    func number(_ name: String) throws(ClientFailure) -> UInt64 {
+        let text = self[name] ?? "0"
+        if let number = UInt64(text) { return number }
+        throw ClientFailure(.badRequest, "the parameter \(name) must be a number from 0 to 2^64 - 1, not \(text.quoted)")
+    }
+}

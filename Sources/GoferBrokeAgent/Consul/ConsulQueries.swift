@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Blocking queries, with indexes that mean the same on every node.
+
+internal import GoferBroke
+internal import GoferBrokeHTTP
+internal import Logging
+
+/// The result of a read, before it has an index.
+struct ConsulAnswer: Sendable {
+    let response: HTTPApplication.Response
+    let checksum: UInt64
+    /// The greatest `ModifyIndex` of its keys, which some clients send as their index.
+    let stamp: UInt64?
+
+    init(_ response: HTTPApplication.Response, stamp: UInt64? = nil) {
+        (self.response, self.stamp) = (response, stamp)
+        self.checksum = StoredLine.checksum(response.body, after: UInt64(response.status) &+ (stamp ?? 0) &* 1_000)
+    }
+
+    init(json: ConsulJSON, stamp: UInt64? = nil) {
+        self.init(HTTPApplication.Response(json: json.bytes), stamp: stamp)
+    }
+}
+
+/// The nodes have no common log. So the low 32 bits of an index are a hash of the path and the answer, and a query waits while they
+/// match. The 21 bits above count the client's steps, which makes its index grow and keeps it exact in JavaScript.
+final class ConsulQueries: Sendable {
+    private static let stepMax: UInt64 = (1 << 21) - 1
+    /// Longer than a first node waits for former members.
+    private static let syncPatience = Duration.seconds(5)
+    private static let pause = Duration.milliseconds(50)
+
+    let waiters = ConsulWaiters()
+    private let logger: Logger
+    private let waitingCount = Mutex(0)
+
+    init(logger: Logger) {
+        self.logger = logger
+    }
+
+    /// Repeats `read` while it returns nil, which means that the node is not synced.
+    static func whenSynced<Value>(_ read: () throws -> Value?) async throws -> Value {
+        let deadline = ContinuousClock.now + self.syncPatience
+        while true {
+            if let value = try read() { return value }
+            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: self.pause)) != nil else {
+                throw ClientFailure(.notSynced, "this node is not synced with its cluster yet, so it may lack data; try again")
+            }
+        }
+    }
+
+    func answer(
+        _ request: HTTPApplication.Request,
+        _ parameters: ConsulParameters,
+        on topic: ConsulWaiters.Topic,
+        read: () throws -> ConsulAnswer?
+    ) async throws -> HTTPApplication.Response {
+        if parameters.index != 0, let limitWait = request.limitWait {
+            let count = self.changeCount(by: 1)
+            defer { _ = self.changeCount(by: -1) }
+            guard count <= request.waitingCountMax else {
+                let advice = "use another node too, or raise this node's limit of open files if it is below 16384"
+                throw ClientFailure(.busy, "the limit of \(request.waitingCountMax) waiting queries is reached; \(advice)")
+            }
+            // The jitter keeps clients that began together from returning together.
+            limitWait(parameters.wait * Double.random(in: 1...1.0625))
+            if let changed = try await self.awaitChange(request.path, from: parameters.index, on: topic, read: read) {
+                return Self.response(changed, path: request.path, after: parameters.index)
+            }
+        }
+        return Self.response(try await Self.whenSynced(read), path: request.path, after: parameters.index)
+    }
+
+    private func changeCount(by change: Int) -> Int {
+        self.waitingCount.withLock { count in
+            count += change
+            return count
+        }
+    }
+
+    /// Nil means that the caller must read again. No answer is kept during the wait.
+    private func awaitChange(_ path: String, from index: UInt64, on topic: ConsulWaiters.Topic, read: () throws -> ConsulAnswer?)
+        async throws -> ConsulAnswer?
+    {
+        var known: UInt64?
+        while true {
+            let ticket = self.waiters.ticket(for: topic)
+            defer { self.waiters.release(ticket) }
+            do {
+                let answer = try await Self.whenSynced(read)
+                if let known, known != answer.checksum { return answer }
+                if Self.hash(answer, path: path) == index & 0xffff_ffff || answer.stamp == index { known = answer.checksum }
+            }
+            guard known != nil else {
+                // Nodes can differ for long, as in a partition. A client that alternates between them must not spin.
+                if index >> 32 != 0 { try? await Task.sleep(for: Self.pause) }
+                return nil
+            }
+            await ticket.wait()
+            if Task.isCancelled { return nil }
+            self.logger.trace("consul query woke", metadata: ["path": "\(path)"])
+        }
+    }
+
+    private static func hash(_ answer: ConsulAnswer, path: String) -> UInt64 {
+        let checksum = StoredLine.checksum(Array(path.utf8), after: answer.checksum)
+        return max((checksum ^ checksum >> 32) & 0xffff_ffff, 1)
+    }
+
+    private static func response(_ answer: ConsulAnswer, path: String, after old: UInt64) -> HTTPApplication.Response {
+        let (hash, step) = (self.hash(answer, path: path), old >> 32)
+        let index = hash == old & 0xffff_ffff ? old : (step < self.stepMax ? step + 1 : 1) << 32 | hash
+        var response = answer.response
+        response.headers = [("X-Consul-Index", String(index)), ("X-Consul-KnownLeader", "true"), ("X-Consul-LastContact", "0")]
+        return response
+    }
+}
