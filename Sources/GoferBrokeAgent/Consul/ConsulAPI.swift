@@ -181,7 +181,7 @@ package struct ConsulAPI: Sendable {
         default:
             // Not 404, which clients read as an empty result.
             let why = Self.refusals.first { $0.prefixes.contains(where: endpoint.hasPrefix) }?.why
-            throw ConsulParameters.unsupported(request.path.quoted, why ?? "GoferBroke serves a subset of Consul's API; see docs/CONSUL.md")
+            throw ConsulRegistry.unsupported(request.path.quoted, why ?? "GoferBroke serves a subset of Consul's API; see docs/CONSUL.md")
         }
     }
 }

@@ -42,14 +42,16 @@ struct ConsulCatalogRead: Hashable, Sendable {
         guard kind != .state || name == "any" || ConsulHealth.Status(rawValue: name) != nil else {
             throw ClientFailure(.badRequest, "the state must be any, passing, warning or critical")
         }
-        // An empty answer would make a proxy with the wrong token drop its routes.
         guard self.nodeMetadata.isEmpty || access.seesCluster else { throw access.refusal(to: "select by node-meta") }
         guard self.topic != .members else { return }
+        // An empty answer would make a proxy with the wrong token drop its routes.
         try access.check(.init(.readService, self.service.map { .init(Array($0.utf8)) } ?? .all), isFiltered: true)
     }
 
     /// Nil unless it concerns one service.
-    var service: String? { [.service, .serviceHealth, .serviceChecks].contains(self.kind) ? self.name.lowercased() : nil }
+    var service: String? {
+        [.service, .serviceHealth, .serviceChecks].contains(self.kind) ? ServiceInstance.service(ofConsulName: self.name) : nil
+    }
     var topic: ConsulWaiters.Topic { self.service.map { .service($0) } ?? ([.members, .nodes].contains(self.kind) ? .members : .catalog) }
     /// About how many bytes it takes in a cache.
     var size: Int { ([self.name] + self.tags + self.nodeMetadata).reduce(2_048) { $0 + $1.utf8.count + 32 } }
@@ -57,8 +59,10 @@ struct ConsulCatalogRead: Hashable, Sendable {
     func instances(on node: GossipNode) throws(GoferBrokeError) -> [ServiceInstance] {
         guard self.topic != .members else { return [] }
         let all = self.isAboutOneNode ? try node.instances(on: self.name) : try node.catalog.instances(of: self.service)
+        let name = self.service == nil ? nil : self.name.lowercased()
         return all.filter { instance in
             self.access.shows(instance) && (!self.wantsPassing || instance.health == .healthy)
+                && (name == nil || name == instance.consulName.lowercased())
                 && self.tags.allSatisfy { tag in instance.tags.contains { $0.lowercased() == tag } }
         }
     }
@@ -75,12 +79,13 @@ struct ConsulCatalogRead: Hashable, Sendable {
             guard let row = rows.first else { return .null }
             return ["Node": row.node.json, "Services": ConsulJSON(fields: row.instances.map { ($0.id, $0.consulJSON) })]
         case .services:
-            let services = Dictionary(grouping: rows.flatMap(\.instances), by: \.service).sorted { $0.key < $1.key }
+            let services = Dictionary(grouping: rows.flatMap(\.instances), by: \.consulName).sorted { $0.key < $1.key }
             return ConsulJSON(fields: services.map { ($0.key, ConsulJSON(texts: Set($0.value.flatMap(\.tags)).sorted())) })
         case .service:
             return list { node, instance in
                 let fields = node.fields(metadataName: "NodeMeta", modifyIndex: instance.consulModifyIndex)
-                return [ConsulJSON(fields: fields + [("ServiceKind", "")] + instance.consulFields(prefix: "Service"))]
+                let own = instance.consulFields(prefix: "Service") + ServiceInstance.consulMeshFields(prefix: "Service")
+                return [ConsulJSON(fields: fields + [("ServiceKind", "")] + own)]
             }
         case .serviceHealth:
             return list { node, instance in

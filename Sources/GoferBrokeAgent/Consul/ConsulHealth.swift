@@ -26,7 +26,7 @@ struct ConsulHealth {
         [
             "Node": ConsulJSON(self.node), "CheckID": ConsulJSON(self.id), "Name": ConsulJSON(self.name),
             "Status": ConsulJSON(self.status.rawValue), "Notes": ConsulJSON(self.notes), "Output": ConsulJSON(self.output),
-            "ServiceID": ConsulJSON(self.instance?.id ?? ""), "ServiceName": ConsulJSON(self.instance?.service ?? ""),
+            "ServiceID": ConsulJSON(self.instance?.id ?? ""), "ServiceName": ConsulJSON(self.instance?.consulName ?? ""),
             "ServiceTags": ConsulJSON(texts: self.instance?.tags ?? []), "Type": ConsulJSON(self.kind), "Definition": [:],
             "CreateIndex": 1, "ModifyIndex": ConsulJSON(number: self.instance?.consulModifyIndex ?? 1),
         ]
@@ -93,19 +93,36 @@ struct ConsulHealth {
 }
 
 extension ServiceInstance {
+    /// The metadata that keeps a name such as `Cart.API`. Consul allows no dot in these keys, so no client uses it.
+    static let consulNameKey = "consul.name"
+
+    static func service(ofConsulName name: String) -> String { String(name.lowercased().map { $0 == "." ? "-" : $0 }) }
+
+    /// Metadata cannot move an instance into another service, for which its writer may have no right.
+    var consulName: String {
+        self.metadata[Self.consulNameKey].flatMap { Self.service(ofConsulName: $0) == self.service ? $0 : nil } ?? self.service
+    }
+
+    /// Clients that know Connect expect these objects.
+    static func consulMeshFields(prefix: String = "") -> [(String, ConsulJSON)] {
+        [(prefix + "Proxy", ["MeshGateway": [:], "Expose": [:]]), (prefix + "Connect", [:])]
+    }
+
     /// catalog/service has the same fields with a prefix, beside those of the node.
     func consulFields(prefix: String = "") -> [(String, ConsulJSON)] {
         let weights: ConsulJSON = ["Passing": ConsulJSON(number: self.weight), "Warning": ConsulJSON(number: self.warningWeight)]
         let fields: [(String, ConsulJSON)] = [
-            ("ID", ConsulJSON(self.id)), (prefix.isEmpty ? "Service" : "Name", ConsulJSON(self.service)),
-            ("Tags", ConsulJSON(texts: self.tags)), ("Meta", ConsulJSON(pairs: self.metadata)), ("Port", ConsulJSON(number: self.port)),
+            ("ID", ConsulJSON(self.id)), (prefix.isEmpty ? "Service" : "Name", ConsulJSON(self.consulName)),
+            ("Tags", ConsulJSON(texts: self.tags)), ("Meta", ConsulJSON(pairs: self.metadata.filter { $0.key != Self.consulNameKey })),
+            ("Port", ConsulJSON(number: self.port)),
             ("Address", ConsulJSON(self.address ?? "")), ("Weights", weights), ("EnableTagOverride", ConsulJSON(word: "false")),
         ]
         return fields.map { (prefix + $0, $1) }
     }
 
     var consulJSON: ConsulJSON {
-        ConsulJSON(fields: self.consulFields() + [("CreateIndex", 1), ("ModifyIndex", ConsulJSON(number: self.consulModifyIndex))])
+        let indexes: [(String, ConsulJSON)] = [("CreateIndex", 1), ("ModifyIndex", ConsulJSON(number: self.consulModifyIndex))]
+        return ConsulJSON(fields: self.consulFields() + Self.consulMeshFields() + indexes)
     }
 
     /// A hash. Traefik watches only the checks and the tags, and would otherwise miss a new address or port.

@@ -18,9 +18,12 @@ struct ConsulParameters {
     /// `own` names those that only this endpoint takes.
     init(_ request: HTTPApplication.Request, own: [String], datacenter: String) throws(ClientFailure) {
         self.all = request.parameters
+        guard self["stale"] == nil || self["consistent"] == nil else {
+            throw ClientFailure(.badRequest, "the parameters stale and consistent exclude each other")
+        }
         for (name, value) in self.all where !own.contains(name) {
             switch name {
-            case "cas", "acquire", "release": throw Self.unsupported("the parameter \(name)", Self.noConsensus)
+            case "cas", "acquire", "release": throw ConsulRegistry.unsupported("the parameter \(name)", Self.noConsensus)
             // Every read is local, so the consistency modes are all the same.
             case "token", "pretty", "stale", "max_stale", "consistent", "cached": break
             case "index", "wait", "dc", "filter", "ns", "partition", "peer", "near", "segment", "hash", "wan":
@@ -30,12 +33,8 @@ struct ConsulParameters {
         }
     }
 
-    static func unsupported(_ what: String, _ why: String) -> ClientFailure {
-        ClientFailure(.init(rawValue: "not_supported"), "\(what) is not supported: \(why)")
-    }
-
     private mutating func read(_ name: String, _ value: String, datacenter: String) throws(ClientFailure) {
-        func refusal(_ why: String) -> ClientFailure { Self.unsupported("the parameter \(name)=\(value.quoted)", why) }
+        func refusal(_ why: String) -> ClientFailure { ConsulRegistry.unsupported("the parameter \(name)=\(value.quoted)", why) }
         switch (name, value.lowercased()) {
         case ("index", _): self.index = try self.number(name)
         case ("wait", _):

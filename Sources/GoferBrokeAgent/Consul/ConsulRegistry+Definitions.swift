@@ -40,8 +40,14 @@ extension ConsulRegistry {
             let (id, address) = (try fields.text("ID") ?? name, try fields.text("Address"))
             // Spring writes an IPv6 address in brackets.
             let host = address.map { Endpoint($0 + ":1")?.host ?? $0 }
-            var new = ServiceRegistration(name, port: try fields.number("Port"), id: id, address: host)
+            var new = ServiceRegistration(
+                ServiceInstance.service(ofConsulName: name),
+                port: try fields.number("Port"),
+                id: id,
+                address: host
+            )
             (new.tags, new.metadata) = (try fields.texts("Tags"), try fields.textsByKey("Meta"))
+            if new.service != name { new.metadata[ServiceInstance.consulNameKey] = name }
             if var weights = try fields.object("Weights") {
                 // The catalog has no weight 0, which clients send when they set only the other one.
                 let (passing, warning) = (try weights.number("Passing"), max(try weights.number("Warning"), 1))
