@@ -110,7 +110,7 @@ final class ConsulRegistry: Sendable {
     private func change(_ access: ClientAccess, _ body: @Sendable () throws -> Void) async throws {
         guard access.mayWrite else { throw access.refusal(to: "change services") }
         try await self.services.turns.take(body)
-        if let note = await self.services.monitor.store().first { throw ClientFailure(.dataDirectory, note) }
+        if let note = await self.services.monitor.store().first { throw ClientFailure(.failed, note) }
     }
 
     /// As in Consul, a check whose id exists keeps its state, also if it moves to another port or instance.
