@@ -38,6 +38,8 @@ final class ConsulCatalog: Sendable {
             nodes[DeltaLabel(instance.node)] = known[DeltaLabel(instance.node)] ?? self.currentNode(named: instance.node)
         }
         let answer = ConsulAnswer(json: read.json(nodes: nodes, instances: instances))
+        // The service appeared during this read. Its revision is 0 again when it has gone, which would make this answer current.
+        guard revisions.1 != 0 || instances.isEmpty else { return answer }
         let size = answer.response.body.count + read.size
         self.state.withLock { state in
             if state.cacheSize + size > Self.cacheSizeMax { (state.answers, state.cacheSize) = ([:], 0) }

@@ -4,6 +4,7 @@
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
+internal import Logging
 
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
@@ -16,9 +17,14 @@ struct ConsulKeys: Sendable {
     /// Begins a value that has flags, so that both change together. The number and a line feed follow. No UTF-8 text begins so.
     private static let flagsMark = [0xff] + Array("flags=".utf8)
 
-    let node: GossipNode
+    private let node: GossipNode
     let group: DeltaLabel
-    let queries: ConsulQueries
+    private let queries: ConsulQueries
+    private let lists: ConsulKeyLists
+
+    init(node: GossipNode, group: DeltaLabel, queries: ConsulQueries) {
+        (self.node, self.group, self.queries, self.lists) = (node, group, queries, ConsulKeyLists(waiters: queries.waiters))
+    }
 
     func get(_ key: [UInt8], _ request: HTTPApplication.Request, _ parameters: ConsulParameters) async throws -> HTTPApplication.Response {
         let (wantsNames, isRaw) = (try parameters.isSet("keys"), try parameters.isSet("raw"))
@@ -27,18 +33,26 @@ struct ConsulKeys: Sendable {
         return try await self.queries.answer(request, parameters, on: isPrefix ? .prefix(key) : .key(key)) {
             // Until then, a value from the data directory may be outdated.
             guard self.node.catalog.isSynced else { return nil }
-            guard let found = isPrefix ? try self.node.sharedKeys(group: self.group, prefix: key) : [DeltaLabel(bytes: key)] else {
-                return nil
-            }
-            let keys = try found.filter { request.access.allows(try self.rule(.readValue, $0.bytes)) }.sorted()
-            if wantsNames, !keys.isEmpty || key.isEmpty {
-                return ConsulAnswer(json: Self.names(keys, after: key.count, separator: Array((parameters["separator"] ?? "").utf8)))
-            }
-            let entries = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0) }
-            guard let first = entries.first else { return ConsulAnswer(.init(404)) }
-            if isRaw, !isPrefix { return ConsulAnswer(.init(text: Self.content(of: first).value), stamp: first.stamp) }
-            return ConsulAnswer(json: ConsulJSON(list: entries.map(Self.json)), stamp: entries.map(\.stamp).max())
+            guard isPrefix else { return try self.values(of: [DeltaLabel(bytes: key)], isRaw: isRaw) }
+            let separator = wantsNames ? Array((parameters["separator"] ?? "").utf8) : nil
+            let read = ConsulKeyLists.Read(prefix: key, separator: separator, access: request.access)
+            return try self.lists.answer(read, isWatcher: parameters.index >> 32 != 0) { try self.list(read) }
         }
+    }
+
+    private func list(_ read: ConsulKeyLists.Read) throws -> ConsulAnswer? {
+        guard let found = try self.node.sharedKeys(group: self.group, prefix: read.prefix) else { return nil }
+        self.node.logger.trace("consul keys listed", metadata: ["count": "\(found.count)"])
+        let keys = try found.filter { read.access.allows(try self.rule(.readValue, $0.bytes)) }.sorted()
+        guard let separator = read.separator, !keys.isEmpty || read.prefix.isEmpty else { return try self.values(of: keys, isRaw: false) }
+        return ConsulAnswer(json: Self.names(keys, after: read.prefix.count, separator: separator))
+    }
+
+    private func values(of keys: [DeltaLabel], isRaw: Bool) throws -> ConsulAnswer {
+        let entries = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0) }
+        guard let first = entries.first else { return ConsulAnswer(.init(404)) }
+        if isRaw { return ConsulAnswer(.init(text: Self.content(of: first).value), stamp: first.stamp) }
+        return ConsulAnswer(json: ConsulJSON(list: entries.map(Self.json)), stamp: entries.map(\.stamp).max())
     }
 
     func put(_ key: [UInt8], value: [UInt8], flags: UInt64, access: ClientAccess) async throws {

@@ -47,6 +47,10 @@ final class ConsulWaiters: Sendable {
         }
     }
 
+    func isWaiting(_ ticket: Ticket) -> Bool {
+        self.state.withLock { $0.waiting[ticket.topic]?[ticket.id] != nil }
+    }
+
     func release(_ ticket: Ticket) {
         self.state.withLock { state in
             state.waiting[ticket.topic]?[ticket.id] = nil

@@ -13,6 +13,8 @@ struct ApplicationCall {
         do throws(ClientFailure) {
             var decoded = try self.decoded(request)
             guard decoded.method == "GET" else {
+                // It may have waited behind a blocking query since its token was checked.
+                if let refusal = self.refusal(of: request.token, admittedWith: request.access) { throw refusal }
                 return await self.connection.respond(HTTPResponse(await self.application.answer(decoded)), access: .write)
             }
             guard let size = await self.sendIfThereIsRoom(decoded, token: request.token) else { return }
@@ -35,8 +37,12 @@ struct ApplicationCall {
 
     private func read(_ request: HTTPApplication.Request, token: [UInt8]?) async -> HTTPResponse {
         let response = await self.application.answer(request)
-        guard let token, self.pool.site.node.access(token: token) != request.access else { return HTTPResponse(response) }
-        return HTTPResponse(ClientFailure(.forbidden, "the token was changed or revoked during the request"))
+        return self.refusal(of: token, admittedWith: request.access).map { HTTPResponse($0) } ?? HTTPResponse(response)
+    }
+
+    private func refusal(of token: [UInt8]?, admittedWith access: ClientAccess) -> ClientFailure? {
+        guard let token, self.pool.site.node.access(token: token) != access else { return nil }
+        return ClientFailure(.forbidden, "the token was changed or revoked during the request")
     }
 
     private func reserve(_ size: Int) async throws(ClientFailure) -> AnswerBudget.Ticket {
