@@ -55,6 +55,7 @@ def main():
     apart += ("test_service_recipes", "test_large_cluster", "test_shop")
     apart += ("test_amalgamation", "test_container", "test_watchdog")
     apart += ("test_kubernetes_api", "test_kubernetes_pods")
+    apart += ("test_consul", "test_consul_answers", "test_consul_load", "test_consul_programs")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:
         apart, names = (*apart, *names[1:]), []

@@ -1,0 +1,192 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Sends seeded random sequences of calls to a node and to real Consul, and compares statuses, headers and bodies."""
+
+import random
+import re
+import urllib.parse
+
+from consul_support import OPEN_API, ProgramCase, api_of
+from support import SEED
+
+SEQUENCES, WRITES, READS_PER_WRITE = 200, 12, 3
+
+# A difference is named by its endpoint and its place in the answer. These may differ, each for the reason given.
+ALLOWED = {
+    r".*\.(CreateIndex|ModifyIndex|ContentHash)": "There is no common log to number the changes.",
+    r".*\.Node\.ID|catalog/(nodes|service) .*\.ID|agent/self body\.Config\.NodeID": "Consul draws a random node id.",
+    r"status/\w+ body(\.\*)?|agent/members body\.\*\.Port": "The two listen on different ports.",
+    r"agent/self body\.(DebugConfig|Coord|Stats|Member|Config\.(Revision|Server|Version)).*": "They describe the program itself.",
+    r"agent/members body\.\*\.(Tags|Protocol|Delegate).*": "They describe Serf and Raft.",
+}
+
+KEYS = ("app", "app/", "app/a", "app/A", "app/b/c", "app/b/d/", "apple", "b-c/x y", "b+c?%", "é/ü", "e\u0301/ü", "z")
+PREFIXES = ("", "a", "app", "app/", "app/b", "b", "e", "é", "none")
+VALUES = (b"", b"1", b"text\n", b'{"a": "<\\>"}', "é".encode(), b"\0", bytes(range(256)), b"x" * 5000)
+SERVICES = {"web": "web", "web-1": "web", "host:web:80": "web", "db": "db", "Cart-1": "Cart", "node_exporter": "node_exporter"}
+TAGS = ("blue", "green", "Canary", "rule=Host(`a.test`) && Path(\"/a, b\")")
+STATES = ("passing", "warning", "critical")
+NOTES = ("", "slow", "a \"b\", é")
+FIXED_READS = (
+    "agent/self", "agent/members", "agent/services", "agent/checks", "status/leader", "status/peers", "catalog/datacenters",
+    "catalog/nodes", "catalog/services", "catalog/node/n1", "catalog/node/none", "health/node/n1", "health/node/none",
+)
+MISTAKES = (
+    ("kv/", "GET"), ("kv/", "PUT"), ("kv/", "DELETE"), ("kv/app?index=x", "GET"), ("kv/app?index=1&wait=2", "GET"), ("kv/app", "POST"),
+    ("health/service/", "GET"), ("catalog/service/", "GET"), ("health/service/web?passing=maybe", "GET"),
+    ("health/service/web?stale&consistent", "GET"), ("agent/maintenance", "PUT"), ("agent/maintenance?enable=maybe", "PUT"),
+    ("agent/service/register", "POST", {"Name": "x"}), ("agent/service/register", "PUT", {"Port": 1}),
+    ("agent/service/register", "PUT", {"Name": "x", "Unknown": 1}), ("agent/service/register", "PUT", b"{"),
+    ("agent/service/register", "PUT", {"Name": "x", "Check": {"TCP": "127.0.0.1:1"}}),
+)
+quote = urllib.parse.quote
+
+
+class Calls:
+    """Makes the calls of one sequence, each as (path, method, body)."""
+
+    def __init__(self, seed, consul):
+        self.random = random.Random(seed)
+        self.consul = consul
+
+    def pick(self, *choices):
+        return self.random.choice(choices)
+
+    def some(self, choices):
+        return [choice for choice in choices if self.random.random() < 0.4]
+
+    def instance(self):
+        return self.pick(*list(self.consul.get("agent/services")) * 8, *SERVICES)
+
+    def check(self):
+        return {"TTL": self.pick("1h", "1h30m", 3600 * 10**9)} | dict(self.some([("Status", self.pick(*STATES)), ("Notes", "a note")]))
+
+    def register(self):
+        identifier = self.pick(*SERVICES)
+        optional = {
+            "Port": self.pick(0, 80, 65535), "Address": self.pick("", "127.0.0.9", "web.test"), "Tags": self.some(TAGS) or None,
+            "Meta": dict(self.some([("version", "1.2"), ("Owner", "a, b"), ("empty", "")])),
+            "Weights": {"Passing": self.pick(1, 5), "Warning": self.pick(1, 2)},
+        }
+        named = self.check() | {"CheckID": f"alive-{identifier}", "Name": "alive"}
+        body = {"Name": SERVICES[identifier]} | dict(self.some(optional.items()))
+        body |= {} if identifier == body["Name"] else {"ID": identifier}
+        body |= self.pick({}, *({"Check": check} for check in (None, {}, self.check(), named)), {"Checks": [self.check(), self.check()]})
+        body = self.pick(body, {name.lower(): value for name, value in body.items()})
+        return "agent/service/register" + self.pick("", "?replace-existing-checks=true"), "PUT", body
+
+    def change_instance(self):
+        identifier = self.instance()
+        switch = f"?enable={self.pick('true', 'True', 'false')}&reason={quote(self.pick(*NOTES[1:]))}"
+        paths = (f"agent/service/deregister/{identifier}", f"agent/service/maintenance/{identifier}{switch}", f"agent/maintenance{switch}")
+        return self.pick(*paths), "PUT"
+
+    def add_check(self):
+        identifier = self.instance()
+        return "agent/check/register", "PUT", self.check() | {"Name": f"extra-{identifier}", "ServiceID": identifier}
+
+    def change_check(self):
+        known = [name for name, check in self.consul.get("agent/checks").items() if check["Type"] == "ttl"]
+        name, note = self.pick(*known * 8, "none"), self.pick(*NOTES)
+        return self.pick(
+            *((f"agent/check/{verb}/{name}?note={quote(note)}", "PUT") for verb in ("pass", "warn", "fail")),
+            (f"agent/check/update/{name}", "PUT", {"Status": self.pick(*STATES), "Output": note}),
+            (f"agent/check/deregister/{name}", "PUT"),
+        )
+
+    def key(self):
+        return "kv/" + quote(self.pick(*KEYS), safe=self.pick("/", ""))
+
+    def put_key(self):
+        return self.key() + self.pick("", "", "?flags=0", "?flags=7", f"?flags={2**64 - 1}"), "PUT", self.pick(*VALUES)
+
+    def delete_keys(self):
+        return self.pick(self.key(), f"kv/{quote(self.pick(*PREFIXES))}?recurse"), "DELETE"
+
+    def read_keys(self):
+        tree, on = "kv/" + quote(self.pick(*PREFIXES)), self.pick("", "=", "=1", "=True")
+        cut = self.pick("", "/", "/", "p", "/b")
+        return self.pick(self.key(), f"{self.key()}?raw{on}", f"{tree}?recurse{on}", f"{tree}?keys{on}", f"{tree}?keys&separator={cut}")
+
+    def read_services(self):
+        name = self.pick(*SERVICES.values(), "WEB", "none")
+        mode = self.pick("", "stale", "consistent", "dc=dc1", "wait=1s", "index=0", "node-meta=rack:1")
+        tags = "".join(f"&tag={quote(tag)}" for tag in self.random.sample((*TAGS, "BLUE"), self.pick(0, 0, 1, 2)))
+        return self.pick(
+            *(f"health/service/{name}?{mode}{tags}{passing}" for passing in ("", self.pick("&passing", "&passing=1", "&passing=false"))),
+            f"catalog/service/{name}?{mode}{tags}", f"health/checks/{name}?{mode}", f"health/state/{self.pick('any', *STATES)}?{mode}",
+            f"agent/service/{self.instance()}", self.pick(*FIXED_READS), self.pick(*FIXED_READS),
+        )
+
+    def __iter__(self):
+        keys = ([self.put_key] * 4 + [self.delete_keys], self.read_keys)
+        services = ([self.register, self.change_check] * 3 + [self.change_instance] * 2 + [self.add_check], self.read_services)
+        writes, read = self.pick(keys, services, services)
+        for _ in range(WRITES):
+            yield self.pick(*writes)()
+            for _ in range(READS_PER_WRITE):
+                yield read(), "GET"
+        yield self.pick(*MISTAKES)
+        for path in ("kv/?recurse", "catalog/services", "agent/services", "agent/checks", "health/node/n1"):
+            yield path, "GET"
+
+
+def endpoint_of(path):
+    return re.match(r"kv|agent/check/\w+|agent/service/(register|deregister|maintenance)|\w+/\w+", path)[0]
+
+
+def comparable(path, response):
+    """The parts of a response that are compared. The text of an error is each program's own."""
+    answer, endpoint = {"status": response.status}, endpoint_of(path)
+    if response.status in (200, 404):
+        answer["has_index"] = int(response.headers.get("X-Consul-Index", 0)) > 0
+        answer |= {name: response.headers[name] for name in ("X-Consul-KnownLeader", "X-Consul-LastContact")}
+    if response.status != 200:
+        return answer | {"has_text": bool(response.bytes)}
+    body = response.json if response.headers.get_content_type() == "application/json" else response.bytes
+    # A Consul server lists itself as a service, and gives the tags of a service in random order.
+    if endpoint == "catalog/services":
+        body = {name: sorted(tags) for name, tags in body.items() if name != "consul"}
+    if endpoint == "catalog/node" and body:
+        body["Services"].pop("consul", None)
+    return answer | {"body": body}
+
+
+def differences(ours, theirs, place=""):
+    """Each (place, our value, their value) that differs."""
+    if isinstance(ours, dict) and isinstance(theirs, dict):
+        for name in sorted(ours.keys() | theirs.keys()):
+            yield from differences(ours.get(name, "(absent)"), theirs.get(name, "(absent)"), f"{place}.{name}".lstrip("."))
+    elif isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
+        for pair in zip(ours, theirs, strict=True):
+            yield from differences(*pair, f"{place}.*")
+    elif ours != theirs or type(ours) is not type(theirs):
+        yield place, ours, theirs
+
+
+def clear(api):
+    api.delete("kv/?recurse")
+    for identifier in api.get("agent/services"):
+        api.put(f"agent/service/deregister/{identifier}")
+    api.put("agent/maintenance?enable=false")
+
+
+class AnswerTests(ProgramCase):
+    def test_random_sequences(self):
+        consul, node = self.start_consul(), api_of(self.place.found("n1", *OPEN_API))
+        found, endpoints = {}, []
+        for seed in range(SEED, SEED + SEQUENCES):
+            writes = []
+            for call in Calls(seed, consul):
+                path, method = call[:2]
+                endpoints.append(endpoint_of(path))
+                for place, ours, theirs in differences(*(comparable(path, api.call(*call)) for api in (node, consul))):
+                    name = f"{endpoints[-1]} {place}"
+                    if not any(re.fullmatch(pattern, name) for pattern in ALLOWED):
+                        text = f"{name}: ours {ours!r:.600}, Consul's {theirs!r:.600}\n  seed {seed}: {call!r:.400} after {writes}"
+                        found[name] = min(found.get(name, text), text, key=len)
+                writes += [] if method == "GET" else [f"{call!r:.400}"]
+            clear(node)
+            clear(consul)
+        version = consul.get("agent/self")["Config"]["Version"]
+        print(f"consul: {SEQUENCES} sequences, {len(endpoints)} calls to {len(set(endpoints))} endpoints, compared with Consul {version}")
+        self.assertEqual(len(found), 0, "\n" + "\n".join(sorted(found.values())))
