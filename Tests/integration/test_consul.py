@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The subset of Consul's HTTP API, with py-consul and with plain requests. The consul-api stage installs py-consul."""
 
+import json
 import select
 import signal
 import socket
@@ -144,9 +145,9 @@ class KeyTests(ConsulCase):
             self.assertEqual(b.ask("shared", "get", "consul", key).bytes.removesuffix(b"\n"), stored)
 
         typed = {"string": "text", "int": "-5", "uint64": str(2**64 - 1), "bool": "true", "float64": "1.5"}
-        for kind, text in typed.items():
-            self.assert_exit(self.place.gofer("shared", "set", "--node", a.socket, "--type", kind, "--", "consul", f"t/{kind}", text), 0)
-        self.assert_exit(a.ask("shared", "set", "other", "t/other", "x"), 0)
+        lines = [{"group": "consul", "key": f"t/{kind}", "type": kind, "value": text} for kind, text in typed.items()]
+        lines.append({"group": "other", "key": "t/other", "value": "x"})
+        self.assert_exit(a.ask("shared", "set", "--batch", data="\n".join(map(json.dumps, lines)).encode()), 0)
         self.assert_exit(a.ask("shared", "set", "consul", "t/bytes", "00ff", "--type", "bytes", "--hex"), 0)
         becomes(lambda: values("t/"), {f"t/{kind}": (text.encode(), 0) for kind, text in typed.items()} | {"t/bytes": (b"\0\xff", 0)})
 
