@@ -144,12 +144,13 @@ class KeyTests(ConsulCase):
         for key, stored in (("app/text", "é".encode()), ("app/dir/bytes", bytes(range(256))), ("apple", marked)):
             self.assertEqual(b.ask("shared", "get", "consul", key).bytes.removesuffix(b"\n"), stored)
 
-        typed = {"string": "text", "int": "-5", "uint64": str(2**64 - 1), "bool": "true", "float64": "1.5"}
-        lines = [{"group": "consul", "key": f"t/{kind}", "type": kind, "value": text} for kind, text in typed.items()]
+        typed = {"string": "text", "int": -5, "uint64": 2**64 - 1, "bool": True, "float64": 1.5}
+        lines = [{"group": "consul", "key": f"t/{kind}", "type": kind, "value": value} for kind, value in typed.items()]
         lines.append({"group": "other", "key": "t/other", "value": "x"})
         self.assert_exit(a.ask("shared", "set", "--batch", data="\n".join(map(json.dumps, lines)).encode()), 0)
         self.assert_exit(a.ask("shared", "set", "consul", "t/bytes", "00ff", "--type", "bytes", "--hex"), 0)
-        becomes(lambda: values("t/"), {f"t/{kind}": (text.encode(), 0) for kind, text in typed.items()} | {"t/bytes": (b"\0\xff", 0)})
+        as_text = {f"t/{kind}": (str(value).lower().encode(), 0) for kind, value in typed.items()}
+        becomes(lambda: values("t/"), as_text | {"t/bytes": (b"\0\xff", 0)})
 
         self.assertIs(writer.delete("app/", recurse=True), True)
         becomes(lambda: list(values("app")), ["apple"])
