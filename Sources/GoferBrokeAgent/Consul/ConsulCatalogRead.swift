@@ -92,7 +92,9 @@ struct ConsulCatalogRead: Hashable, Sendable {
                 let checks = ConsulHealth.checks(of: node, with: [instance]) + ConsulHealth.checks(of: instance)
                 return [["Node": node.json, "Service": instance.consulJSON, "Checks": ConsulJSON(list: checks.map(\.json))]]
             }
-        case .serviceChecks: return list { ConsulHealth.checks(of: $1).map(\.json) }
+        case .serviceChecks:
+            let byNode = rows.map { row in row.instances.flatMap { ConsulHealth.checks(of: $0) } }
+            return ConsulJSON(list: byNode.flatMap { checks in checks.sorted { $0.id < $1.id } }.map(\.json))
         case .nodeChecks, .state: return ConsulJSON(list: rows.flatMap(self.checks).map(\.json))
         }
     }
