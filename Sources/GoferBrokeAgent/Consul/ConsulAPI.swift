@@ -101,7 +101,13 @@ package struct ConsulAPI: Sendable {
         throw refusal
     }
 
-    private func answer(_ request: Request, key: [UInt8]) async throws -> Response {
+    private func answer(_ request: Request, key given: [UInt8]) async throws -> Response {
+        // Consul redirects to the path without doubled slashes. A write is refused, because an empty part may be an unset variable.
+        let slash = UInt8(ascii: "/")
+        let key = zip([slash] + given, given).filter { $0 != (slash, slash) }.map(\.1)
+        guard key == given || request.method == "GET" else {
+            throw ClientFailure(.badRequest, "a key cannot begin with a slash or have two in a row")
+        }
         switch request.method {
         case "PUT":
             let flags = try self.parameters(of: request, "PUT", ["flags"]).number("flags")

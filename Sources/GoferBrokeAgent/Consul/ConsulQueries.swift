@@ -44,7 +44,8 @@ final class ConsulQueries: Sendable {
         while true {
             if let value = try read() { return value }
             guard ContinuousClock.now < deadline, (try? await Task.sleep(for: self.pause)) != nil else {
-                throw ClientFailure(.notSynced, "this node is not synced with its cluster yet, so it may lack data; try again")
+                let advice = "try again; to run without the other members, it needs its own address among its seeds"
+                throw ClientFailure(.notSynced, "this node is not synced with its cluster yet, so it may lack data; \(advice)")
             }
         }
     }

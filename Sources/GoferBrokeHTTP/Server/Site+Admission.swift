@@ -56,7 +56,7 @@ extension Site {
             throw HTTPResponse(.unauthorized, code: "unauthorized", "\(request.path) needs a token; \(advice)")
         }
         guard let granted = self.node.access(token: token) else {
-            var advice = "use one from the node's --client-token-file; without that file, or with Cluster.ClientMTLSRequired, none is"
+            var advice = "use one from the node's --client-token-file; without that file, or with Cluster.ClientMTLSRequired, none is valid"
             if token.isEmpty { advice = "the Authorization header has nothing after `Bearer`" }
             throw HTTPResponse(.unauthorized, code: "unauthorized", "the token is not valid; \(advice)")
         }
