@@ -56,6 +56,11 @@ bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
  * False in a named cluster, and until the node has met a member. */
 bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 
+/* The name of a reason to dial, such as "ring". Reasons count from 0; NULL after the last. */
+const char *gb_bridge_dial_reason(size_t reason);
+/* The engine's dials for that reason. Their sum is gb_engine_stats.dials. */
+uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason);
+
 #define GB_BRIDGE_IDENTITY_SIZE 64
 /* For a simulated data directory: writes the cluster ids to store, and returns their size. */
 size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);

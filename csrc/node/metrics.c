@@ -62,6 +62,9 @@ static gb_err run_refresh(gb_node *node, void *argument, gb_time_us now)
     scraper->readings.detector = gb_health_of_detector(&node->health);
     scraper->readings.shared.size = sizeof scraper->readings.shared;
     (void)gb_engine_read_shared(node->engine, &scraper->readings.shared);
+    for (size_t i = 0; i < DIAL_REASON_COUNT; i++) {
+        scraper->readings.dials[i] = gb_bridge_dial_count(node->engine, i);
+    }
     read_peers(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;

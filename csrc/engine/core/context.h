@@ -17,6 +17,7 @@
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
+#include "engine/core/dial_reason.h"
 #include "engine/core/shared_limits.h"
 #include "platform/list.h"
 #include "platform/rng.h"
@@ -172,6 +173,7 @@ struct gb_engine {
     uint32_t scratch_capacity;
 
     gb_engine_stats stats;
+    uint64_t dials_by_reason[DIAL_REASON_COUNT];
 
     /* session/handshake.c */
     struct {

@@ -98,6 +98,7 @@ void effect_dial(gb_engine *e, gb_link *link)
     effect->kind = GB_EFFECT_DIAL;
     effect->link = link->id;
     e->stats.dials++;
+    e->dials_by_reason[link->dial.reason]++;
 }
 
 bool effect_send(gb_engine *e, gb_link *link)

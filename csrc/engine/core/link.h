@@ -97,6 +97,7 @@ typedef struct gb_link {
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
         uint16_t dial_port;
+        uint8_t reason;         /* gb_dial_reason */
         bool is_to_own_address; /* PURPOSE_SEED: the host resolved to an address of this node */
         bool is_reached;        /* the host has accepted the connection */
         bool is_racing;         /* one of the staggered dials to a member with several addresses */

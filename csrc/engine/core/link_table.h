@@ -16,7 +16,7 @@
 
 gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **out);
 /* Begin a dial; NULL without memory or over a limit. */
-gb_link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_t port);
+gb_link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t port);
 void link_free(gb_engine *e, gb_link *link);
 /* Each round: as effects_trim. */
 void link_trim(gb_engine *e, gb_link *link);

@@ -213,7 +213,7 @@ static void visit_who_answered(gb_engine *e, gb_peer *peer)
         !(is_mute || is_dead || peer->accuser_count > 0 || engine_is_cut_off(e, NULL))) {
         return;
     }
-    (void)ring_dial(e, peer, is_dead ? PURPOSE_REVIVE : PURPOSE_VISIT);
+    (void)ring_dial(e, peer, is_dead ? DIAL_FOR_REVIVE : DIAL_FOR_VISIT);
 }
 
 /* The member that is probed, if this node knows that generation of it. */
@@ -304,6 +304,14 @@ static bool may_dial(const gb_engine *e, const gb_probe_op *op)
     return op->kind != PROBE_FOR_PEER || e->table.dial_count < GB_DIALS_MAX / 2;
 }
 
+static gb_dial_reason op_dial_reason(const gb_probe_op *op)
+{
+    return op->kind == PROBE_FOR_PEER   ? DIAL_FOR_HELPER_PROBE
+           : op->kind == PROBE_PROOF    ? DIAL_FOR_PROOF
+           : op->kind == PROBE_FOR_HOST ? DIAL_FOR_DIAGNOSIS
+                                        : DIAL_FOR_PROBE;
+}
+
 /* Fresh dials in parallel, one per address. */
 static void op_dial_addresses(gb_engine *e, gb_probe_op *op)
 {
@@ -315,7 +323,7 @@ static void op_dial_addresses(gb_engine *e, gb_probe_op *op)
     for (uint8_t i = 0; i < count && may_dial(e, op); i++) {
         /* If the limit leaves room for only some dials, the address that answered gets one. */
         const gb_address *address = &addresses[(peer_preferred_address(peer, count) + i) % count];
-        gb_link *link = link_dial(e, PURPOSE_PROBE, address->host, address->port);
+        gb_link *link = link_dial(e, op_dial_reason(op), address->host, address->port);
         if (link != NULL) {
             link->dial.probe_no = op->no;
             op->dial_count++;
@@ -593,7 +601,7 @@ void probe_through(gb_engine *e, gb_peer *helper, gb_slice name, uint64_t genera
         probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
         return;
     }
-    bool is_on_its_way = helper->dialling != NULL || ring_dial(e, helper, PURPOSE_VISIT);
+    bool is_on_its_way = helper->dialling != NULL || ring_dial(e, helper, DIAL_FOR_HELPER_LINK);
     gb_probe_op *op = is_on_its_way ? op_open(e, PROBE_REMOTE, name, generation) : NULL;
     if (op == NULL) {
         tell_unreachable(e, name, generation, peer_name(e, helper));

@@ -125,7 +125,7 @@ gb_time_us peer_believe_verdicts(gb_engine *e)
             /* If it runs it hears on that link what is said of it. */
             verdict->since = verdict->dial_count == 0 ? e->now : verdict->since;
             verdict->dial_count++;
-            if (!ring_dial(e, peer, PURPOSE_VISIT)) {
+            if (!ring_dial(e, peer, DIAL_FOR_VISIT)) {
                 verdict->dial_count = ENGINE_VERDICT_DIALS_MAX;
             }
         }

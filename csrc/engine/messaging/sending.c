@@ -79,7 +79,7 @@ static gb_link *bulk_link(gb_engine *e, const gb_peer *peer)
         return NULL;
     }
     const gb_address *address = &addresses[peer_preferred_address(peer, count)];
-    gb_link *link = link_dial(e, PURPOSE_BULK, address->host, address->port);
+    gb_link *link = link_dial(e, DIAL_FOR_BULK, address->host, address->port);
     if (link != NULL) {
         link->role = GB_ROLE_BULK;
         link->dial.expected_slot = peer->slot;
@@ -91,7 +91,7 @@ static gb_link *bulk_link(gb_engine *e, const gb_peer *peer)
 static void dial(gb_engine *e, gb_peer *peer)
 {
     if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
-        (void)ring_dial(e, peer, PURPOSE_VISIT);
+        (void)ring_dial(e, peer, DIAL_FOR_CALL);
     }
 }
 

@@ -37,10 +37,10 @@ void ring_dial_failed(gb_engine *e, gb_peer *peer)
     e->rings.dial_check_at = e->now;
 }
 
-static gb_link *dial_address(gb_engine *e, gb_peer *peer, gb_link_purpose purpose,
+static gb_link *dial_address(gb_engine *e, gb_peer *peer, gb_dial_reason reason,
                              const gb_address *address)
 {
-    gb_link *link = link_dial(e, purpose, address->host, address->port);
+    gb_link *link = link_dial(e, reason, address->host, address->port);
     if (link != NULL) {
         link->dial.expected_slot = peer->slot;
         link->dial.expected_generation = peer->generation;
@@ -58,7 +58,7 @@ static void race_enter(gb_engine *e, gb_link *link, uint8_t index, uint8_t untri
     e->rings.dial_check_at = earlier(e->rings.dial_check_at, link->dial.next_at);
 }
 
-bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
+bool ring_dial(gb_engine *e, gb_peer *peer, gb_dial_reason reason)
 {
     gb_node_record memory;
     const gb_address *addresses;
@@ -68,7 +68,7 @@ bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose)
         return false;
     }
     uint8_t first = peer_preferred_address(peer, count);
-    gb_link *link = dial_address(e, peer, purpose, &addresses[first]);
+    gb_link *link = dial_address(e, peer, reason, &addresses[first]);
     if (link == NULL) {
         peer->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return false;
@@ -90,7 +90,7 @@ static bool race_advance(gb_engine *e, gb_peer *peer)
         return false;
     }
     uint8_t index = (uint8_t)((latest->dial.address_index + 1) % count);
-    gb_link *link = dial_address(e, peer, latest->purpose, &addresses[index]);
+    gb_link *link = dial_address(e, peer, (gb_dial_reason)latest->dial.reason, &addresses[index]);
     if (link == NULL) {
         return false;
     }
@@ -227,7 +227,7 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
             at = peer->known_since + ENGINE_DIAL_PATIENCE;
         }
         if (at <= e->now) {
-            (void)ring_dial(e, peer, PURPOSE_RING);
+            (void)ring_dial(e, peer, DIAL_FOR_RING);
             at = peer->dialling != NULL ? GB_NO_TIME : peer->dial_at;
         }
         next = at < next ? at : next;

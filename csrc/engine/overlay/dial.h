@@ -19,7 +19,7 @@ gb_time_us ring_due(gb_engine *e);
 void ring_dial_failed(gb_engine *e, gb_peer *peer);
 /* Several addresses are dialled in a staggered race. `peer->dialling` is one of its dials until all
  * have failed or one has won. */
-bool ring_dial(gb_engine *e, gb_peer *peer, gb_link_purpose purpose);
+bool ring_dial(gb_engine *e, gb_peer *peer, gb_dial_reason reason);
 /* A dial to `peer` has failed. Returns true if it was part of a race that goes on. */
 bool ring_race_goes_on(gb_engine *e, gb_peer *peer, const gb_link *failed);
 /* Closes the racing dials to `peer`, except `winner`, which may be NULL. */

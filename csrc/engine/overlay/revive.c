@@ -172,7 +172,7 @@ static void revive(gb_engine *e)
     bool is_turn_of_left = found[0] == NULL || gb_rng_below(&e->rng, 2) != 0;
     gb_peer *departed = found[is_turn_of_left && found[1] != NULL ? 1 : 0];
     if (departed != NULL) {
-        (void)ring_dial(e, departed, PURPOSE_REVIVE);
+        (void)ring_dial(e, departed, DIAL_FOR_REVIVE);
     }
     (void)revive_seed(e, false);
     /* A seed also goes missing without a departure, when its member restarts at another address. */

@@ -315,7 +315,7 @@ void gb_seeds_dial(gb_engine *e, uint32_t index)
 {
     gb_seed *seed = &e->join.seeds[index];
     seed->is_new = seed->is_new && seed->sweep == NULL;
-    gb_link *link = link_dial(e, PURPOSE_SEED, gb_slice_from_str(seed->host), seed->port);
+    gb_link *link = link_dial(e, DIAL_FOR_SEED, gb_slice_from_str(seed->host), seed->port);
     if (link == NULL) {
         seed->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return;

@@ -291,7 +291,7 @@ void paper_round(gb_engine *e)
             bool is_condemned =
                 !e->has_detector && e->adoption.verdicts[peer->slot].since != GB_NO_TIME;
             bool is_on_its_way =
-                peer->dialling != NULL || (!is_condemned && ring_dial(e, peer, PURPOSE_VISIT));
+                peer->dialling != NULL || (!is_condemned && ring_dial(e, peer, DIAL_FOR_VISIT));
             peer->is_visit_due = is_on_its_way;
         } else if ((link->features & GB_FEATURE_LOAD) != 0) {
             paper_begin(e, link);

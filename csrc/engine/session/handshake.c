@@ -519,7 +519,7 @@ void handshake_bye(gb_engine *e, gb_link *link, const gb_notice *notice)
      * it probes that process. */
     if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !e->is_leaving &&
         link->peer != NULL && link->peer->dialling == NULL) {
-        (void)ring_dial(e, link->peer, PURPOSE_VISIT);
+        (void)ring_dial(e, link->peer, DIAL_FOR_VISIT);
     }
     if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
         take_later_generation(e, notice->generation);

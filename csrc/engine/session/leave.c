@@ -82,7 +82,7 @@ void leave_reach_neighbours(gb_engine *e)
             continue;
         }
         if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
-            (void)ring_dial(e, peer, PURPOSE_RING);
+            (void)ring_dial(e, peer, DIAL_FOR_LEAVE);
         }
         peer->was_dialled_to_leave = true;
         if (peer->dialling == NULL || e->now >= peer->dialling->opened_at + LEAVE_DIAL_PATIENCE) {

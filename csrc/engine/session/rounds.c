@@ -107,7 +107,7 @@ static void visit_random(gb_engine *e)
     gb_peer *drawn = draw_unaccused(e);
     gb_peer *peer = drawn != NULL ? drawn : search_visited(e);
     if (peer != NULL) {
-        (void)ring_dial(e, peer, PURPOSE_VISIT);
+        (void)ring_dial(e, peer, DIAL_FOR_VISIT);
     }
 }
 

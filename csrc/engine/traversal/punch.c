@@ -131,6 +131,7 @@ gb_time_us punch_due(gb_engine *e)
         *effect = (gb_queued_effect){.kind = GB_EFFECT_PUNCH, .link = link->id};
         link->is_gone = false;
         e->stats.dials++;
+        e->dials_by_reason[DIAL_FOR_TRAVERSAL]++;
     }
     return next;
 }

@@ -215,7 +215,7 @@ static bool lacks_direct_link(const gb_peer *peer)
 bool reachability_dial_home(gb_engine *e, gb_peer *peer)
 {
     return lacks_direct_link(peer) &&
-           ring_dial(e, peer, peer->link == NULL ? PURPOSE_VISIT : PURPOSE_RING);
+           ring_dial(e, peer, peer->link == NULL ? DIAL_FOR_VISIT : DIAL_FOR_TRAVERSAL);
 }
 
 static void visit_possible_home(gb_engine *e)

@@ -119,7 +119,7 @@ static gb_peer *pick_home(const gb_engine *e, const attempt *a, const gb_peer *p
 static void begin_punch(gb_engine *e, attempt *a, gb_peer *peer)
 {
     if (a->step == STEP_BEGIN && a->is_relayed && peer->dialling == NULL) {
-        (void)ring_dial(e, peer, PURPOSE_RING);
+        (void)ring_dial(e, peer, DIAL_FOR_TRAVERSAL);
     }
     gb_peer *home = pick_home(e, a, peer);
     if (home != NULL && link_is_carrier(home->link)) {

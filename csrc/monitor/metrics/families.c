@@ -159,6 +159,11 @@ static void expose_links(gb_exposition *text, const gb_readings *r)
     gb_expose_gauge(text, "clients", s->clients,
                     "Connections to the client socket and the client port.");
     gb_expose_counter(text, "dials_total", s->dials, "Outgoing connection attempts.");
+    gb_expose_family(text, "dials_by_reason_total", "counter",
+                     "Outgoing connection attempts, by their reason.");
+    for (size_t i = 0; i < DIAL_REASON_COUNT; i++) {
+        gb_expose_labelled(text, "reason", gb_bridge_dial_reason(i), r->loop.dials[i]);
+    }
     gb_expose_counter(text, "dials_failed_total", s->dials_failed,
                       "Outgoing connection attempts that failed.");
     gb_expose_counter(text, "peers_rejected_total", s->rejects_sent,

@@ -7,6 +7,7 @@
 
 #include <goferbroke/shared.h>
 
+#include "engine/core/dial_reason.h"
 #include "engine/driver.h"
 #include "platform/buf.h"
 #include "monitor/metrics/disk.h"
@@ -26,6 +27,7 @@ typedef struct gb_loop_readings {
     gb_handler_counts handlers;
     gb_bridge_detector_work detector;
     gb_shared_stats shared;
+    uint64_t dials[DIAL_REASON_COUNT];
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;
