@@ -22,7 +22,6 @@ KILLED = NODES // 6
 REMAINING = 10
 # Nodes start and leave in groups of this size.
 GROUP = 20
-DETECTION_TARGET_SECONDS = 8
 PHASE_SECONDS = 120
 MEMBER_LINE = re.compile(r"\bmember (joined|died|left|is suspect)\b.*\bmember=(\S+)")
 
@@ -110,7 +109,7 @@ class LargeClusterTests(TLSCase):
         # The seed stays, because a missing seed would be a true finding.
         killed = random.Random(SEED).sample(nodes[1:], KILLED)
         survivors = [node for node in nodes if node not in killed]
-        with phase(f"{KILLED} are killed and all others know it (target: {DETECTION_TARGET_SECONDS} s)"):
+        with phase(f"{KILLED} are killed and all others know it"):
             for node in killed:
                 node.send(signal.SIGKILL)
             logs.await_all(survivors, "died", killed)
@@ -128,6 +127,5 @@ class LargeClusterTests(TLSCase):
         self.assert_update_is_confirmed(remaining)
         self.assertEqual(self.diagnose(remaining), {"member_dead": dead})
 
-        suspected = logs.union(nodes, "is suspect") - set(dead)
-        print(f"large-cluster: {len(suspected)} members were suspected although they were not killed")
+        self.assertEqual(logs.union(nodes, "is suspect") - set(dead), set(), "only killed members were suspected")
         self.assertEqual(sorted(logs.union(nodes, "died")), dead, "only killed members were declared dead")

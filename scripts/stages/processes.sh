@@ -92,6 +92,9 @@ stage_catalog-load() {
 # Hundreds of processes with TLS. It loads all cores, so it runs alone, and only in a long run.
 stage_large-cluster() { integration_tests test_large_cluster; }
 
+# The same for a thousand processes without TLS.
+stage_thousand() { integration_tests test_thousand; }
+
 # The recipes of docs/SERVICES.md with real proxies and resolvers. Only in a long run.
 stage_service-recipes() {
     local unpacked=$c_scratch/systemd-resolved package

@@ -352,9 +352,11 @@ static const char *outcome_name(uint8_t outcome)
 
 static void write_dials(const gb_inspection *check, gb_json_writer *w)
 {
+    size_t skipped = 0;
     gb_json_open(w, "dials", '[');
     for (size_t i = 0; i < check->dial_count; i++) {
         const gb_test_dial *dial = &check->dials[i];
+        skipped += !dial->has_outcome && !dial->is_absent ? 1 : 0;
         if (!dial->has_outcome || (dial->is_absent && !dial->is_tls_refusal)) {
             continue;
         }
@@ -370,6 +372,9 @@ static void write_dials(const gb_inspection *check, gb_json_writer *w)
         gb_json_close(w, '}');
     }
     gb_json_close(w, ']');
+    if (skipped > 0) {
+        gb_json_put_uint(w, "skipped", skipped);
+    }
 }
 
 static bool is_revoked(const gb_inspector *inspector, gb_slice name, gb_time_us now)

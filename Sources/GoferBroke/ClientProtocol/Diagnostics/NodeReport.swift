@@ -45,6 +45,8 @@ package struct NodeReport: Codable, Sendable, Hashable {
         package var dials: [Dial]
         /// Members whose certificates this member's lists revoke. Nil from a release that does not check it.
         package var revoked: [String]?
+        /// The number of planned dials that have no outcome, for lack of time. Nil if there is none.
+        package var skipped: UInt16?
     }
 
     package var node: String

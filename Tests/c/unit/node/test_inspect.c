@@ -158,7 +158,7 @@ GB_TEST(inspect, in_a_large_cluster_a_hanging_dial_is_reported_only_beside_promp
                        i == 0 ? ",\"version\":{\"generation\":1}" : "", i == 15 ? "]}" : "");
     }
     expect_ok(ask(&p, "a", question));
-    expect_part(&p, "\"dials\":[]");
+    expect_part(&p, "\"dials\":[],\"skipped\":1");
     /* "n00" answers at once. */
     gb_node_options prompt = kit_options("n00");
     const gb_endpoint seed = {"127.0.0.1", gb_node_port(p.a)};
