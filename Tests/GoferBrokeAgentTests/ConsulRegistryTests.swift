@@ -40,7 +40,7 @@ struct ConsulRegistryTests {
              "Proxy": {"Expose": {}}, "Connect": null, "Check": {}, "checks": [{"ttl": 5000000000, "Interval": "0s", "Header": {}}]}
             """
         let new = try ConsulRegistry.NewService(Array(body.utf8))
-        #expect(new.registration.text == "web=[fd00::1]:0 id=Web meta.A=")
+        #expect(new.registration.text == "web=[fd00::1]:0 id=Web meta.A= meta.consul.name=Web")
         #expect(new.checks.map(\.consulID) == ["service:Web"])
         #expect(new.checks.first?.check.target == .ttl(milliseconds: 5_000))
     }
