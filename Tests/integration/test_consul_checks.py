@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import http.server
+import re
 import signal
 import ssl
 import subprocess
@@ -41,6 +42,15 @@ class Checks(Case):
         self.data = self.place.folder / "data"
         self.node = self.place.found("a", *OPEN_API, "--data-directory", str(self.data), *flags, **options)
         self.api = api_of(self.node)
+
+    def crash_and_shorten_removals(self):
+        """Turns the stored minimum of a minute into 100 ms, and two minutes into 2 s."""
+        self.node.kill()
+        file = self.data / "services"
+        text = re.sub(r',"checksum":"\w+"', "", file.read_text())
+        self.assertIn('"removalMilliseconds":60000', text)
+        file.write_text(text.replace('Milliseconds":60000', 'Milliseconds":100').replace('Milliseconds":120000', 'Milliseconds":2000'))
+        self.start()
 
     def serve(self, host="127.0.0.1", pair=None):
         server = self.enterContext(http.server.ThreadingHTTPServer((host, 0), Handler))
@@ -129,18 +139,23 @@ class Registered(Checks):
             ("service/maintenance/cart?enable=false", None),
         ):
             self.assertEqual(cart.call(f"agent/{path}", "PUT", body).status, 403, (path, body))
+        cart.put("agent/service/deregister/cart")
+        cart.register("cart")
         self.assertEqual(self.checks(), {"web": "passing", "_service_maintenance:cart": "critical"})
 
     def test_only_a_lasting_failure_removes_an_instance(self):
         self.start()
         self.api.register("web", ID="kept", Check=PASSING | REMOVAL)
         self.api.put("agent/service/maintenance/kept?enable=true")
-        slow = {"DeregisterCriticalServiceAfter": "2s"}
+        slow = {"DeregisterCriticalServiceAfter": "2m"}
         self.api.register("web", ID="recovers", Check=PASSING | slow)
+        self.api.register("web", ID="fails", Check=PASSING | slow)
+        self.api.register("web", ID="probed", Check=probe(f"{self.serve().url}/500") | slow)
+        self.api.register("web", ID="expires", Check={"TTL": "100ms"} | REMOVAL)
+        self.crash_and_shorten_removals()
         self.api.put("agent/check/fail/service:recovers")
         self.api.put("agent/check/warn/service:recovers")
-        self.api.register("web", ID="fails", Check=probe(f"{self.serve().url}/500") | slow)
-        self.api.register("web", ID="expires", Check={"TTL": "100ms"} | REMOVAL)
+        self.api.put("agent/check/fail/service:fails")
         becomes(self.ids, ["kept", "recovers"])
         becomes(lambda: "fails" in (self.data / "services").read_text(), False)
 
@@ -152,8 +167,7 @@ class Registered(Checks):
         self.start()
         self.assertEqual(self.checks(), {"web": "passing", "_node_maintenance": "critical"})
         self.api.put("agent/maintenance?enable=false")
-        self.node.kill()
-        self.start()
+        self.crash_and_shorten_removals()
         self.assertEqual(self.checks(), {"web": "critical"})
         self.api.put("agent/check/fail/service:web")
         becomes(self.ids, [])

@@ -79,7 +79,8 @@ extension ConsulRegistry {
                 ![serviceMaintenancePrefix, ServiceInstance.nativeMark].contains(where: { id.utf8.starts(with: $0.utf8) })
             else { throw ClientFailure(.badRequest, "the check id \(id.quoted) is reserved; choose another") }
             let (name, health) = (try fields.text("Name") ?? name, try health(ofStatus: fields.text("Status") ?? "critical"))
-            let removal = try fields.milliseconds("DeregisterCriticalServiceAfter")
+            // Programs ask for a few seconds and rely on Consul's minimum. Without it, one failed probe would remove them for good.
+            let removal = try fields.milliseconds("DeregisterCriticalServiceAfter").map { max($0, 60_000) }
             var check = try Self.check(&fields)
             // The time until a removal begins with a real failure.
             self.firstState = .init(id: ServiceInstance.consulMark + id, health: health == .failing ? .starting : health)

@@ -32,7 +32,7 @@ final class ConsulRegistry: Sendable {
     /// An unknown id is no error, so that a client can repeat the call.
     func deregister(_ id: String, access: ClientAccess) async throws {
         try await self.change(access) {
-            if let instance = try self.instance(id, access: access) { try self.services.monitor.remove([instance]) }
+            if let instance = try self.instance(id, access: access) { try self.services.monitor.remove([instance], keepsDrains: true) }
         }
     }
 

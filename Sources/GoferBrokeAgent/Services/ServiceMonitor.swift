@@ -141,8 +141,10 @@ final class ServiceMonitor: Sendable {
         }
     }
 
-    func remove(_ instances: [ServiceInstance]) throws(GoferBrokeError) {
+    /// A program that deregisters at each restart must not end an operator's drain, so it passes `keepsDrains`.
+    func remove(_ instances: [ServiceInstance], keepsDrains: Bool = false) throws(GoferBrokeError) {
         try self.change { state throws(GoferBrokeError) in
+            let before = keepsDrains ? state.changes.rules.filter { $0.isDrained && $0.reason.isEmpty } : []
             var table = state.table
             for instance in instances {
                 guard state.announced[instance.id] != nil || instance.flags.contains(.tag) else {
@@ -153,6 +155,10 @@ final class ServiceMonitor: Sendable {
             }
             try self.replaceTable(with: table, &state)
             try self.deleteTags(of: instances.map(\.id))
+            for rule in Set(before).subtracting(try self.node.serviceDrains()) {
+                try self.node.apply(.drainOnly(rule))
+                state.changes.awaited = (state.changes.awaited ?? []) + [rule.name]
+            }
         }
     }
 
