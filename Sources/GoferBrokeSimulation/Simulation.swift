@@ -28,6 +28,8 @@ struct SimulationOptions: Sendable {
     var usesTraversal = false
     /// What is compared with the truth.
     var checks = CheckLevel.everybody
+    /// Where the built-in detector replaces `PhiAccrualDetector`. In a mixed cluster that is every second node.
+    var detectors = DetectorMix.swift
     var makeDetector: @Sendable (String, UInt64, DetectorSettings, UInt64) -> any FailureDetector = {
         PhiAccrualDetector(name: $0, generation: $1, settings: $2, seed: $3)
     }
@@ -106,6 +108,14 @@ final class Simulation {
     private(set) var turnCount: UInt64 = 0
     /// Payload bytes that engines sent, all nodes.
     var bytesSent: UInt64 = 0
+    /// Connections that hosts accepted, also for a frozen process.
+    var acceptedCount = 0
+    /// The dials of processes that have ended, by reason.
+    var dialsOfEnded: [String: UInt64] = [:]
+    /// Microseconds of CPU time that each end spends on a new connection.
+    var handshakeTime: UInt64 = 0
+    /// When the two cores that all nodes share have finished their handshakes.
+    private var coresFreeAt: (first: UInt64, second: UInt64) = (0, 0)
 
     init(_ options: SimulationOptions) {
         self.options = options
@@ -272,7 +282,7 @@ final class Simulation {
             self.take(input, at: place)
             if place.turnCost == 0 {
                 // A burst is read in one go.
-                while let next = place.inbox.popFirst() {
+                while place.busyUntil <= self.now, let next = place.inbox.popFirst() {
                     self.take(next, at: place)
                 }
             }
@@ -297,6 +307,7 @@ final class Simulation {
         case .accepted(let connection, let use): self.accept(connection, use: use, at: place, engine: engine)
         case .connected(let connection, let use):
             guard self.isUsed(connection, use), self.connections[Int(connection)].ends[0].isOpen else { return }
+            self.chargeHandshake(to: place)
             engine.connected(self.connections[Int(connection)].ends[0].link, now: local)
         case .punched(let link): engine.connected(link, now: local)
         case .bytes(var link, let payload, let connection, let use, let side):
@@ -315,6 +326,13 @@ final class Simulation {
             place.links[link] = nil
             engine.closed(link, end, now: local)
         }
+    }
+
+    /// The process waits for a core, and does nothing else until its handshake is done.
+    func chargeHandshake(to place: NodePlace) {
+        guard self.handshakeTime > 0 else { return }
+        place.busyUntil = max(self.now, self.coresFreeAt.first) + self.handshakeTime
+        self.coresFreeAt = (self.coresFreeAt.second, place.busyUntil)
     }
 
     func discard(_ input: NodeInput) {

@@ -106,6 +106,7 @@ extension Simulation {
         if isAccepted, !self.connections[Int(number)].ends[1].isOpen {
             self.connections[Int(number)].ends[1].life = place.life
             self.connections[Int(number)].ends[1].isOpen = true
+            self.acceptedCount += 1
             self.give(.accepted(connection: number, use: event.guardNumber), to: place)
         }
         guard self.isUsed(number, event.guardNumber), !self.roll({ $0.chance(back.loss) }) else { return }
@@ -155,6 +156,7 @@ extension Simulation {
             self.sendReset(number, to: 0)
             return
         }
+        self.chargeHandshake(to: place)
         self.connections[Int(number)].ends[1].link = link
         place.links[link] = NodePlace.LinkPlace(connection: number, use: use, side: 1)
     }

@@ -100,7 +100,6 @@ extension Simulation {
         place.wishes = start.keepsData ? place.wishes.filter { $0.value.endsAt == nil } : [:]
         place.seeds = start.seeds
         place.hasDetector = start.hasDetector
-        place.isBuiltIn = start.hasDetector && start.isBuiltIn
         place.startedAt = self.now
         place.isJoined = false
         place.isLeaving = false
@@ -114,6 +113,8 @@ extension Simulation {
         place.forgotten = [:]
         let detectorSeed = self.roll { $0.next() }
         place.detector = self.options.makeDetector(place.name, generation, DetectorSettings(self.options.cluster), detectorSeed)
+        let isReplaced = self.options.detectors == .builtIn || (self.options.detectors == .mixed && place.slot % 2 == 1)
+        place.isBuiltIn = start.hasDetector && (start.isBuiltIn || (isReplaced && place.detector is PhiAccrualDetector))
         place.logic = self.freshLogic(place.name)
         place.stamps = [:]
         self.open(place, start, deltas: deltas)
@@ -218,6 +219,7 @@ extension Simulation {
             place.keptAddresses = others.isEmpty ? place.keptAddresses : others
         }
         self.history.note(place, engine)
+        self.dialsOfEnded.merge(engine.dialCounts, uniquingKeysWith: +)
         for input in place.inbox {
             self.discard(input)
         }

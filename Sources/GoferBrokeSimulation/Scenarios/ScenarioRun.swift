@@ -29,6 +29,9 @@ public struct ScenarioOptions: Sendable {
     public var progress: (@Sendable (Double) -> Void)?
     /// Told about once a virtual second how many have passed, in all of its simulations.
     public var clock: (@Sendable (Double) -> Void)?
+    package var detectors = DetectorMix.swift
+    /// CPU time for each end of a new connection, in the scenarios that count connections.
+    package var handshakeTime = Duration.zero
 
     /// The scenario's own numbers with a seed.
     public init(seed: UInt64 = 1) {
@@ -115,6 +118,7 @@ final class ScenarioRun {
         var options = SimulationOptions(seed: seed ?? self.options.seed)
         options.checks = CheckLevel(nodeCount: self.nodeCount)
         options.hasConfiguration = false
+        options.detectors = self.options.detectors
         change(&options)
         let simulation = Simulation(options)
         if let trace = self.options.trace {

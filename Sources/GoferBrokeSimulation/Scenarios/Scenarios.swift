@@ -38,7 +38,8 @@ public struct Scenario: Sendable {
     /// All of them, in the order in which they are listed.
     public static let all: [Scenario] = [
         .idle, .killedProcess, .silentHost, .freezes, .loss, .lossyMinority, .flipFlop, .massCrash, .rackCrash, .startStorm, .splitHeal,
-        .sickAccuser, .ghosts, .linkChurn, .bigJoiner, .regions, .zones, .query, .paperReconciliation, .paperFlowControl,
+        .sickAccuser, .ghosts, .linkChurn, .bigJoiner, .regions, .zones, .query, .paperReconciliation, .paperFlowControl, .memberChanges,
+        .rackFailure,
     ]
 
     /// The scenario with that name; nil if there is none.

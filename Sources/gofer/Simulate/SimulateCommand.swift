@@ -80,6 +80,19 @@ struct SimulateScenario: ParsableCommand {
     @Flag(name: .long, help: "Push changes instead of using classic Scuttlebutt mode (paper-reconciliation).") var push = false
     @Option(name: .long, help: ArgumentHelp("Sizes of the two sides of one split, such as 4/8 (split-heal).", valueName: "a/b"))
     var split: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp("The nodes' failure detectors: swift (the default), built-in (the C library's) or mixed.", valueName: "kind")
+    )
+    var detectors: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "CPU time for each end of a new connection, on two cores that all nodes share (member-changes, rack-failure).",
+            valueName: "duration"
+        )
+    )
+    var handshakeCpu: String?
     @Flag(name: .long, help: "Print JSON.") var json = false
     @Flag(name: .long, help: "Print each simulated event on standard error.") var trace = false
 
@@ -124,6 +137,12 @@ struct SimulateScenario: ParsableCommand {
         if self.push, self.name != "paper-reconciliation" {
             throw CommandFailure.usage("--push applies only to paper-reconciliation, not to \(self.name)")
         }
+        if self.handshakeCpu != nil, self.name != "member-changes", self.name != "rack-failure" {
+            throw CommandFailure.usage("--handshake-cpu applies only to member-changes and rack-failure, not to \(self.name)")
+        }
+        if self.detectors != nil, scenario.isOfPaper || self.name == "big-joiner" {
+            throw CommandFailure.usage("--detectors does not apply to \(self.name)")
+        }
         if let split = self.split {
             let sides = split.split(separator: "/", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
             guard self.name == "split-heal", self.nodes == nil else {
@@ -143,6 +162,12 @@ struct SimulateScenario: ParsableCommand {
         options.nodes = self.nodes ?? self.split.map { $0.split(separator: "/").reduce(0) { $0 + (Int($1) ?? 0) } }
         if let duration = self.duration {
             options.duration = .milliseconds(Int64(clamping: try ValueInput.milliseconds(duration, "--duration")))
+        }
+        options.detectors = try self.detectors.map(DetectorMix.init(option:)) ?? .swift
+        if let text = self.handshakeCpu {
+            let time = try ValueInput.milliseconds(text, "--handshake-cpu")
+            guard time <= 1_000 else { throw CommandFailure.usage("--handshake-cpu must be at most 1s, not \(text.quoted)") }
+            options.handshakeTime = .milliseconds(time)
         }
         if let order = self.order, order != "depth", order != "breadth" {
             throw CommandFailure.usage("--order must be depth or breadth, not \(order.quoted)")
@@ -164,6 +189,15 @@ struct SimulateScenario: ParsableCommand {
         options.progress = { progress.show($0) }
         options.clock = { progress.show(note: "\(Int($0)) virtual s") }
         return options
+    }
+}
+
+extension DetectorMix {
+    fileprivate init(option text: String) throws {
+        guard let mix = DetectorMix(rawValue: text) else {
+            throw CommandFailure.usage("--detectors must be swift, built-in or mixed, not \(text.quoted)")
+        }
+        self = mix
     }
 }
 
@@ -212,10 +246,7 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Put the nodes into zones, fail whole zones, and count crossings between zones.") var zones = false
 
     func run() throws {
-        let detectors = self.detectors.flatMap(DetectorMix.init)
-        if let text = self.detectors, detectors == nil {
-            throw CommandFailure.usage("--detectors must be swift, built-in or mixed, not \(text.quoted)")
-        }
+        let detectors = try self.detectors.map(DetectorMix.init(option:))
         guard !(self.shards && (self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shards cannot be combined with --nat, --calls or --detectors")
         }

@@ -346,6 +346,16 @@ package final class EngineHandle {
         return NodeStatistics(stats)
     }
 
+    /// Attempted dials by their reason.
+    package var dialCounts: [String: UInt64] {
+        var counts: [String: UInt64] = [:]
+        for index in 0... {
+            guard let reason = gb_bridge_dial_reason(numericCast(index)) else { break }
+            counts[String(cString: reason)] = gb_bridge_dial_count(self.engine, numericCast(index))
+        }
+        return counts
+    }
+
     /// All members, self included.
     package var members: [Member] {
         var members: [Member] = []
