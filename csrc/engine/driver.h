@@ -118,6 +118,8 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 /* The peer's host has accepted a dialled connection, and TLS is still to come. If a reserved dial
  * runs out of time after this, its GB_EVENT_DIAL_RESULT has the cause GB_CLOSE_TIMED_OUT. */
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
+/* The dials so far for a gb_dial_reason. */
+uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason);
 /* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 

@@ -34,6 +34,11 @@ uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive)
     return e->sync.awaited_members;
 }
 
+uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason)
+{
+    return reason < DIAL_REASON_COUNT ? e->dials_by_reason[reason] : 0;
+}
+
 void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
 {
     *out = e->stats;

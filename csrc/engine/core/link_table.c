@@ -2,8 +2,6 @@
 /* link_table.c: allocating, indexing and freeing links. */
 #include "engine/core/link_table.h"
 
-#include <goferbroke_bridge.h>
-
 #include "codec/frame.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
@@ -81,40 +79,21 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
     return GB_OK;
 }
 
-static const struct {
-    const char *name;
-    gb_link_purpose purpose;
-} dial_reasons[DIAL_REASON_COUNT] = {
-    [DIAL_FOR_SEED] = {"seed", PURPOSE_SEED},
-    [DIAL_FOR_RING] = {"ring", PURPOSE_RING},
-    [DIAL_FOR_LEAVE] = {"leave", PURPOSE_RING},
-    [DIAL_FOR_VISIT] = {"visit", PURPOSE_VISIT},
-    [DIAL_FOR_REVIVE] = {"revive", PURPOSE_REVIVE},
-    [DIAL_FOR_PROBE] = {"probe", PURPOSE_PROBE},
-    [DIAL_FOR_HELPER_LINK] = {"helper_link", PURPOSE_VISIT},
-    [DIAL_FOR_HELPER_PROBE] = {"helper_probe", PURPOSE_PROBE},
-    [DIAL_FOR_PROOF] = {"dial_back", PURPOSE_PROBE},
-    [DIAL_FOR_DIAGNOSIS] = {"diagnosis", PURPOSE_PROBE},
-    [DIAL_FOR_CALL] = {"call", PURPOSE_VISIT},
-    [DIAL_FOR_BULK] = {"bulk", PURPOSE_BULK},
-    [DIAL_FOR_TRAVERSAL] = {"traversal", PURPOSE_RING},
+static const gb_link_purpose dial_purposes[DIAL_REASON_COUNT] = {
+    [DIAL_FOR_SEED] = PURPOSE_SEED,         [DIAL_FOR_RING] = PURPOSE_RING,
+    [DIAL_FOR_LEAVE] = PURPOSE_RING,        [DIAL_FOR_VISIT] = PURPOSE_VISIT,
+    [DIAL_FOR_REVIVE] = PURPOSE_REVIVE,     [DIAL_FOR_PROBE] = PURPOSE_PROBE,
+    [DIAL_FOR_HELPER_LINK] = PURPOSE_VISIT, [DIAL_FOR_HELPER_PROBE] = PURPOSE_PROBE,
+    [DIAL_FOR_PROOF] = PURPOSE_PROBE,       [DIAL_FOR_DIAGNOSIS] = PURPOSE_PROBE,
+    [DIAL_FOR_CALL] = PURPOSE_VISIT,        [DIAL_FOR_BULK] = PURPOSE_BULK,
+    [DIAL_FOR_TRAVERSAL] = PURPOSE_RING,
 };
-
-const char *gb_bridge_dial_reason(size_t reason)
-{
-    return reason < DIAL_REASON_COUNT ? dial_reasons[reason].name : NULL;
-}
-
-uint64_t gb_bridge_dial_count(const gb_engine *e, size_t reason)
-{
-    return reason < DIAL_REASON_COUNT ? e->dials_by_reason[reason] : 0;
-}
 
 gb_link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t port)
 {
     gb_link *link;
     if (e->table.dial_count >= GB_DIALS_MAX || host.len == 0 || port == 0 ||
-        link_open(e, GB_ROLE_MEMBER, dial_reasons[reason].purpose, &link) != GB_OK) {
+        link_open(e, GB_ROLE_MEMBER, dial_purposes[reason], &link) != GB_OK) {
         return NULL;
     }
     link->is_dialled = true;

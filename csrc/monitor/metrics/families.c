@@ -152,6 +152,31 @@ static void expose_flow_control(gb_exposition *text, const gb_engine_stats *s)
                     "Bytes that wait to be sent, on all links.");
 }
 
+const char *gb_bridge_dial_reason(size_t reason)
+{
+    static const char *const names[DIAL_REASON_COUNT] = {
+        [DIAL_FOR_SEED] = "seed",
+        [DIAL_FOR_RING] = "ring",
+        [DIAL_FOR_LEAVE] = "leave",
+        [DIAL_FOR_VISIT] = "visit",
+        [DIAL_FOR_REVIVE] = "revive",
+        [DIAL_FOR_PROBE] = "probe",
+        [DIAL_FOR_HELPER_LINK] = "helper_link",
+        [DIAL_FOR_HELPER_PROBE] = "helper_probe",
+        [DIAL_FOR_PROOF] = "dial_back",
+        [DIAL_FOR_DIAGNOSIS] = "diagnosis",
+        [DIAL_FOR_CALL] = "call",
+        [DIAL_FOR_BULK] = "bulk",
+        [DIAL_FOR_TRAVERSAL] = "traversal",
+    };
+    return reason < DIAL_REASON_COUNT ? names[reason] : NULL;
+}
+
+uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason)
+{
+    return gb_engine_dial_count(engine, reason);
+}
+
 static void expose_links(gb_exposition *text, const gb_readings *r)
 {
     const gb_engine_stats *s = &r->stats;

@@ -258,6 +258,9 @@ GB_TEST(metrics, links_are_described_by_either_detector)
     wait_positive(&k, a, "peer_round_trip_seconds{peer=\"b\"}");
     wait_positive(&k, a, "storage_journal_bytes");
     wait_positive(&k, b, "exchange_duration_seconds_count");
+    wait_positive(&k, b, "dials_by_reason_total{reason=\"seed\"}");
+    wait_positive(&k, a, "dials_by_reason_total{reason=\"dial_back\"}");
+    expect_series(scrape(t, b, NULL), "dials_by_reason_total{reason=\"dial_back\"}", 0);
 
     const gb_bridge_detector_work work = {.deaths = 3, .paused_us = 1500000, .local_health = 2};
     gb_bridge_link links[] = {{S("gone"), 1, 1}, {S("a"), 0.12351, 450}};
