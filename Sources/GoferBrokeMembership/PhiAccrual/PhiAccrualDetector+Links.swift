@@ -115,7 +115,8 @@ extension PhiAccrualDetector {
             self.details[detail].window = self.makeWindow()
         }
         self.details[detail].verificationBackoff = Self.firstVerification
-        self.details[detail].nextVerificationAt = now.advanced(by: Self.firstVerification)
+        let pause = self.names.count > RingPlacement.meshLimit ? Self.firstVerificationOnRings : Self.firstVerification
+        self.details[detail].nextVerificationAt = now.advanced(by: pause)
         self.linked.insert(slot)
         self.linksQuietUntil = .zero
         self.isComponentStale = true
@@ -254,6 +255,8 @@ extension PhiAccrualDetector {
 
     /// The first pause before a peer that is linked is dialled, so that a refusal of that address later proves its end.
     static var firstVerification: Int64 { 500_000 }
+    /// On rings the engine delays its own dial back, which usually makes this one unnecessary.
+    static var firstVerificationOnRings: Int64 { 4_000_000 }
     /// The longest pause between such dials; a peer behind NAT is never reached.
     static var longestVerification: Int64 { 300_000_000 }
 
