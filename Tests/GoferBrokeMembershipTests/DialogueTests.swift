@@ -110,6 +110,19 @@ struct DialogueTests {
         )
     }
 
+    @Test("A new neighbour gets one allowed silence to link before it is checked")
+    func newNeighbourHasTimeToLink() throws {
+        var d = Dialogue(others: (1...30).map { "n\($0)" }, isLinked: false)
+        let neighbours = d.detector.members(at: d.now).filter { $0.monitors.contains("a") }.map(\.name)
+        d.pass(.seconds(20), hearing: neighbours)
+        for name in neighbours {
+            d.say(.memberUpdated(Member(name: name, generation: 1, hasLeft: true)))
+        }
+        let next = try #require(d.detector.members(at: d.now).first { $0.status == .alive && $0.monitors.contains("a") })
+        #expect(d.pass(.seconds(3)).isEmpty)
+        #expect(d.pass(.milliseconds(200)).contains(.probe(target: next.name, generation: 1)))
+    }
+
     @Test("Of two nodes the other's crash is proved by the only judge at once", arguments: [ProbeOutcome.refused, .otherIdentity])
     func crashOfTwo(outcome: ProbeOutcome) {
         var d = Dialogue(others: ["b"])

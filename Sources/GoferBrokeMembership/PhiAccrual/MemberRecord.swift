@@ -36,6 +36,8 @@ struct MemberDetail: Sendable {
     var hasHungUp = false
     /// So many times the usual silence is allowed where it has no link to us: more each time that others reach it.
     var patience: Int64 = 1
+    /// When this node became its observer without having a link to it.
+    var watchedSince = DetectorTime.zero
     var isInPhiAlarm = false
 
     var check: Check?

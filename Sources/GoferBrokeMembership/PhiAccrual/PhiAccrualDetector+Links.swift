@@ -237,6 +237,8 @@ extension PhiAccrualDetector {
     /// one that nobody can dial: it needs the time to find that it has to dial us, and whoever has a link to it says when it ends.
     func isOverdue(_ slot: Int32, now: DetectorTime) -> Bool {
         let allowed = self.timing.heartbeatInterval + self.stretched(self.timing.acceptablePause)
+        // A new neighbour had no reason to speak to this node before, and its link is still being made.
+        if let detail = self.detail(slot), now.micros(since: self.details[detail].watchedSince) <= allowed { return false }
         let record = self.records[Int(slot)]
         let patience = self.detail(slot).map { self.details[$0].patience } ?? MemberDetail().patience
         return now.micros(since: record.lastLife) > patience * (record.isDiallable ? 1 : Self.firstPatience) * allowed

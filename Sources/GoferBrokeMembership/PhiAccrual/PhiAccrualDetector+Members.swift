@@ -293,11 +293,15 @@ extension PhiAccrualDetector {
     mutating func refreshWatched() {
         guard self.isWatchedStale else { return }
         self.isWatchedStale = false
+        let before = Set(self.watched)
         self.watched = self.liveRings.neighbors(of: self.selfSlot, names: self.names)
         for slot in self.bystanders.items {
             if self.liveRings.neighbors(of: slot, names: self.names).contains(self.selfSlot) {
                 self.watched.append(slot)
             }
+        }
+        for slot in self.watched where !before.contains(slot) && !self.linked.contains(slot) {
+            self.details[self.ensureDetail(slot)].watchedSince = self.clock
         }
     }
 }
