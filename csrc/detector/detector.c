@@ -16,6 +16,8 @@
 #define LENIENT_INTERVALS 15
 /* A peer that dialled this node is dialled back after this time. */
 #define VERIFY_FIRST_US (200 * GB_FD_MS)
+/* On rings the engine delays its own dial back, which usually makes this one unnecessary. */
+#define VERIFY_FIRST_ON_RINGS_US (4 * GB_FD_S)
 
 /* ---- Options --------------------------------------------------------------------------------- */
 
@@ -290,7 +292,8 @@ static void on_bytes(gb_detector *d, gb_fd_member *m)
         m->patience = 0;
         m->round_trip_us = 0;
         m->verify_backoff_us = VERIFY_FIRST_US;
-        m->verify_at = d->now + VERIFY_FIRST_US;
+        m->verify_at = d->now + (d->by_name.count > GB_FD_MESH_MAX ? VERIFY_FIRST_ON_RINGS_US
+                                                                   : VERIFY_FIRST_US);
         d->is_component_stale = d->is_component_stale || !m->is_in_component;
         restart_phi(d, m);
     }

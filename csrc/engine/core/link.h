@@ -94,6 +94,7 @@ typedef struct gb_link {
         uint64_t expected_slot; /* dialled for this participant; UINT64_MAX: a seed or probe */
         uint64_t expected_generation;
         uint32_t seed_index; /* PURPOSE_SEED */
+        bool owes_dial_back; /* see traversal/reachability.h */
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
         uint16_t dial_port;

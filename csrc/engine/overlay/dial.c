@@ -209,6 +209,23 @@ static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighb
     return GB_NO_TIME;
 }
 
+/* Both ends of a new link learn of it at about the same time, so one of them waits for the other's
+ * dial. A time to dial that is long past shows that the member has only now become a neighbour. */
+static gb_time_us plan_dial(gb_engine *e, gb_peer *peer)
+{
+    if (peer->is_successor) {
+        return peer->dial_at;
+    }
+    gb_time_us at = peer->known_since + ENGINE_DIAL_PATIENCE;
+    at = peer->dial_at > at ? peer->dial_at : at;
+    if (at + ENGINE_DIAL_PATIENCE < e->now && e->nat.home_count == 0 &&
+        !engine_is_cut_off(e, NULL)) {
+        peer->dial_at = e->now + ENGINE_DIAL_PATIENCE;
+        return peer->dial_at;
+    }
+    return at;
+}
+
 static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
 {
     *has_all_neighbours = true;
@@ -222,10 +239,7 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
         if (peer->dialling != NULL || e->is_leaving) { /* session/leave.c dials then */
             continue;
         }
-        gb_time_us at = peer->dial_at;
-        if (!peer->is_successor && at < peer->known_since + ENGINE_DIAL_PATIENCE) {
-            at = peer->known_since + ENGINE_DIAL_PATIENCE;
-        }
+        gb_time_us at = plan_dial(e, peer);
         if (at <= e->now) {
             (void)ring_dial(e, peer, DIAL_FOR_RING);
             at = peer->dialling != NULL ? GB_NO_TIME : peer->dial_at;

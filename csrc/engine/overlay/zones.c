@@ -9,7 +9,6 @@
 #include <goferbroke/messaging.h>
 
 #include "engine/core/link.h"
-#include "engine/overlay/dial.h"
 #include "engine/overlay/rings.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
@@ -181,18 +180,6 @@ static void drop_zones(gb_engine *e)
     e->rings.zones = NULL;
 }
 
-/* Both ends of a new link settle at about the same time, and would dial each other. */
-static void stagger_dials(gb_engine *e)
-{
-    for (size_t i = 0; i < ZONE_DEGREE; i++) {
-        gb_peer *peer = peer_at(e, e->rings.zones->added[i]);
-        if (peer != NULL && peer->link == NULL && !peer->is_successor &&
-            peer->dial_at < e->now + ENGINE_DIAL_PATIENCE) {
-            peer->dial_at = e->now + ENGINE_DIAL_PATIENCE;
-        }
-    }
-}
-
 void zones_work(gb_engine *e)
 {
     if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME || e->is_leaving) {
@@ -203,7 +190,6 @@ void zones_work(gb_engine *e)
     e->rings.zones = members_use_zones(e) ? make_zones(e) : NULL;
     if (e->rings.zones != NULL) {
         zones_want_neighbours(e);
-        stagger_dials(e);
     }
     if (had_zones || e->rings.zones != NULL) {
         e->rings.dial_check_at = e->now;

@@ -315,10 +315,8 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     if (is_direct && link->is_dialled) {
         peer_proved_diallable(e, peer, link);
     }
-    bool is_unproved = !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
-    if (is_direct && is_unproved && (e->has_detector || link_is_carrier(link))) {
-        /* Only an address that answered before can prove a crash by refusing: see that it does. */
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    if (is_direct && (e->has_detector || link_is_carrier(link))) {
+        gb_dial_back_plan(e, link);
     }
     if (old == NULL) {
         peer->link = link;

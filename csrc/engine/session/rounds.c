@@ -18,7 +18,7 @@
 #include "engine/session/bulk.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/lifecycle.h"
-#include "engine/session/pace.h"
+#include "engine/traversal/reachability.h"
 #include "platform/hash.h"
 #include "platform/hints.h"
 #include "platform/limits.h"
@@ -27,7 +27,8 @@
 
 /* A link dialled for one exchange is closed after this at the latest. */
 #define ENGINE_VISIT_MAX (5 * ENGINE_S)
-/* A calm node makes one of this many random visits. */
+/* A calm node makes one of this many random visits, and fewer in a cluster of more members, so that
+ * all together make about one in each turn. */
 #define ENGINE_CALM_VISIT_TURNS 32u
 /* Slots that are drawn for a random visit before all are looked at. */
 #define ENGINE_LOTS_MAX 32u
@@ -111,21 +112,18 @@ static void visit_random(gb_engine *e)
     }
 }
 
-/* Whether there is no sign of trouble, and the node has all its ring links. Heartbeats then compare
- * everything that a visit would. */
+/* Whether the node's own neighbours are in order. Heartbeats then compare everything that a visit
+ * would, and trouble elsewhere is left to the nodes beside it. */
 static bool is_calm(const gb_engine *e)
 {
-    if (e->now < e->rounds.alert_until || e->now < e->rings.changed_at + ENGINE_PACE_ALERT) {
-        return false;
-    }
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer_is_live(peer) &&
-            (peer->accuser_count > 0 || (peer->is_wanted && peer->link == NULL))) {
+        if (peer != NULL && peer->is_wanted &&
+            (peer->accuser_count > 0 || (peer->link == NULL && peer->dial_failures > 0))) {
             return false;
         }
     }
-    return true;
+    return !engine_is_cut_off(e, NULL);
 }
 
 /* A visit costs a new connection, which with TLS is most of an idle node's work. The turns keep
@@ -135,7 +133,8 @@ static void take_visit_turn(gb_engine *e)
 {
     e->rounds.visit_turn++;
     uint64_t turn = gb_hash_mix(e->self->name_hash) + e->rounds.visit_turn;
-    if (turn % ENGINE_CALM_VISIT_TURNS == 0 || !is_calm(e)) {
+    uint32_t turns = ENGINE_CALM_VISIT_TURNS * (1 + e->rings.alive_count / ENGINE_CALM_VISIT_TURNS);
+    if (turn % turns == 0 || !is_calm(e)) {
         visit_random(e);
     }
 }
@@ -162,7 +161,8 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         link_close(e, link, GB_CLOSE_TIMED_OUT);
         return next;
     }
-    next = silent_until;
+    next =
+        link->dial.owes_dial_back ? earlier(silent_until, gb_dial_back_due(e, link)) : silent_until;
     if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
         link_close(e, link, GB_CLOSE_TIMED_OUT); /* it was to stay, and does not answer */
         return GB_NO_TIME;

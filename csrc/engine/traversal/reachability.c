@@ -12,6 +12,10 @@
 
 /* A caller whose address was translated is reported after this, while the dial back still runs. */
 #define FIRST_CHECK ENGINE_S
+/* On rings a dial back waits until the change that caused the link has spread. */
+#define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
+/* Visits, and the links to seeds and to displaced neighbours, have usually closed after this. */
+#define STRANGER_DELAY (3500 * ENGINE_MS)
 #define RETRY_PAUSE_MAX (300 * ENGINE_S)
 /* A node stays "behind NAT" this long after it has lost its last home. */
 #define HOMELESS_MAX (60 * ENGINE_S)
@@ -80,6 +84,50 @@ static bool is_translated(const gb_address *addresses, uint8_t count, gb_slice o
     return observed.len > 0;
 }
 
+static bool is_caller_translated(const gb_engine *e, const gb_link *link)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, link->peer, &memory, &addresses);
+    return is_translated(addresses, count, link_observed_host(link));
+}
+
+static bool is_unproved(const gb_peer *peer)
+{
+    return !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
+}
+
+void gb_dial_back_plan(gb_engine *e, gb_link *link)
+{
+    const gb_peer *peer = link->peer;
+    if (!is_unproved(peer)) {
+        return;
+    }
+    /* In a mesh, the member with the least name is dialled by nobody else. */
+    if (e->rings.is_mesh || link->is_dialled ||
+        (link_is_carrier(link) && is_caller_translated(e, link))) {
+        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    } else {
+        link->dial.owes_dial_back = true;
+        gossip_look_at(link, e->now + NEIGHBOUR_DELAY);
+    }
+}
+
+gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link)
+{
+    const gb_peer *peer = link->peer;
+    gb_time_us at = link->established_at + NEIGHBOUR_DELAY;
+    at = e->now < at || peer->is_wanted ? at : link->established_at + STRANGER_DELAY;
+    if (e->now < at) {
+        return at;
+    }
+    link->dial.owes_dial_back = false;
+    if (is_unproved(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
+        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    }
+    return GB_NO_TIME;
+}
+
 static gb_time_us dial_back_time(const gb_engine *e)
 {
     return e->settings.dial_timeout_us + ENGINE_S / 2;
@@ -107,10 +155,7 @@ static void check_dial_back(gb_engine *e, gb_link *link)
     }
     uint8_t step = link->nat.dial_back_step;
     link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    if (step >= 2 || is_translated(addresses, count, link_observed_host(link))) {
+    if (step >= 2 || is_caller_translated(e, link)) {
         report(e, link, true);
     }
     if (step % 2 == 1) {

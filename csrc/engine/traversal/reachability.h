@@ -27,5 +27,10 @@ void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame);
 bool reachability_dial_home(gb_engine *e, gb_peer *peer);
 /* Returns when it has work next. */
 gb_time_us reachability_due(gb_engine *e);
+/* Only an address that answered before can prove a crash by refusing. So the peer of a new direct
+ * link is dialled, now or later, unless it has answered already. */
+void gb_dial_back_plan(gb_engine *e, gb_link *link);
+/* For a link that owes its dial back. Returns when to look again. */
+gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link);
 
 #endif

@@ -326,7 +326,7 @@ static bool visits_in_next_turn(world *w)
     return visits_of_first(w) != 0;
 }
 
-GB_TEST(detector, a_calm_node_visits_in_one_of_32_turns_and_an_alerted_node_in_each)
+GB_TEST(detector, a_calm_node_visits_in_one_of_32_turns_and_one_that_lost_a_neighbour_in_each)
 {
     world *w = open_rings(t);
     (void)visits_in_next_turn(w);
@@ -335,11 +335,12 @@ GB_TEST(detector, a_calm_node_visits_in_one_of_32_turns_and_an_alerted_node_in_e
         visits += visits_in_next_turn(w) ? 1 : 0;
     }
     expect_uint(visits, 1);
+    uint32_t neighbour = 1;
+    while (!peer_at(w->nodes[0].engine, world_participant(w, 0, neighbour)->slot)->is_wanted) {
+        neighbour++;
+    }
+    world_kill(w, neighbour);
     for (int turn = 0; turn < 2; turn++) {
-        world_run(w, w->nodes[0].engine->rounds.random_at - w->now - WORLD_S);
-        watcher_act(&w->nodes[0], GB_ACT_SUSPECT, w->nodes[1].name, 0);
-        watcher_act(&w->nodes[0], GB_ACT_ALIVE, w->nodes[1].name, 0);
-        world_flush(w, 0);
         expect_true(visits_in_next_turn(w));
     }
     world_close(w);
