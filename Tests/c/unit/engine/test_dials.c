@@ -4,6 +4,8 @@
 
 #include "engine/core/peer.h"
 
+#include <stdio.h>
+
 #define COUNT 40u /* a further node can join */
 
 static void reset_dials(world *w)
@@ -110,6 +112,7 @@ GB_TEST(dials, a_joiner_behind_nat_is_found_out_without_delay)
 {
     world *w = open_rings(t);
     w->nodes[COUNT].lan = 1;
+    (void)snprintf(w->nodes[COUNT].host, sizeof w->nodes[COUNT].host, "10.0.0.1");
     world_start(w, COUNT, 0);
     world_run(w, 1200 * WORLD_MS);
     expect_true(peer_of(w, 0, COUNT)->is_behind_nat);
