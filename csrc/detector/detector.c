@@ -157,6 +157,7 @@ static void advance_clock(gb_detector *d, gb_time_us time)
     d->host_time += gap;
     if (gap > PAUSE_TICKS * d->tick_us && gap > 100 * GB_FD_MS) {
         if (d->host_time != gap) { /* the time before the first event is no pause */
+            d->unsettled_until = d->now + d->options.suspicion_max_us;
             d->counts.pauses++;
             d->counts.paused_us += gap - d->tick_us;
         }
@@ -318,7 +319,7 @@ static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us
         d->lenient_until = d->now + LENIENT_INTERVALS * d->heartbeat_us;
     }
     /* Neither a single stall nor the burst after it is the peer's rhythm. Two late heartbeats in a
-     * row are: this node keeps no cluster configuration, so the peer's interval may be longer. */
+     * row are: the peer may have a longer interval than this node. */
     if (m->heartbeat_at != 0 && gap * 4 >= d->heartbeat_us &&
         (!m->was_late || m->was_late_before)) {
         /* Outliers would widen the deviation, and delay detection for minutes afterwards. */

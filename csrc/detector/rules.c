@@ -40,6 +40,9 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
     bool was_live = gb_fd_is_live(m);
     d->counts.suspicions += status == GB_STATUS_SUSPECT ? 1 : 0;
     d->counts.deaths += status == GB_STATUS_DEAD ? 1 : 0;
+    if (status < m->status && m->status != GB_STATUS_LEFT) {
+        d->unsettled_until = d->now + d->options.suspicion_max_us;
+    }
     m->status = status;
     m->suspect_at = d->now;
     m->majority_at = 0;
@@ -292,8 +295,25 @@ static uint64_t suspicion_time(const gb_detector *d, uint32_t reports, uint32_t 
     return most - span * logarithms[smaller(reports, expected)] / logarithms[expected];
 }
 
-/* The majority rule. Reports may be old, for example after a partition has healed, so a member is
- * dead only if a probe that ends after the timeout has failed too. */
+/* Most nodes rely on the observers' final probes, or a whole cluster would dial each silent member.
+ * They do not if the reports may be old: those from a healed partition arrive all at once, come
+ * from suspects, or come while other members return. */
+static bool needs_final_probe(const gb_detector *d, const gb_fd_member *m,
+                              const gb_fd_group *observers)
+{
+    uint32_t sudden = 0;
+    uint32_t trusted = 0;
+    for (uint32_t i = 0; i < observers->count; i++) {
+        const gb_fd_member *by = observers->members[i];
+        sudden += gb_fd_was_reported(m, by, m->suspect_at + d->probe_us / 15) ? 1 : 0;
+        trusted += by->status == GB_STATUS_ALIVE && gb_fd_reason(d, m, by) != 0 ? 1 : 0;
+    }
+    return m->is_ours || m->is_linked || m->heard_at >= m->suspect_at ||
+           d->now < d->unsettled_until || sudden * 2 > observers->count ||
+           trusted * 2 <= observers->count;
+}
+
+/* The majority rule. A final probe counts only if it ends after the timeout. */
 static void judge_suspect(gb_detector *d, gb_fd_member *m)
 {
     gb_fd_group observers = gb_fd_observers(d, m);
@@ -308,14 +328,16 @@ static void judge_suspect(gb_detector *d, gb_fd_member *m)
     if ((is_heard(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;
     }
-    if (m->final_failed_at >= due) {
+    bool needs_probe = needs_final_probe(d, m, &observers);
+    if ((needs_probe ? m->final_failed_at : d->now) >= due) {
         gb_fd_declare(d, m, GB_STATUS_DEAD);
         return;
     }
     /* The probe starts early, so that it ends with the timeout. One that fails sooner is repeated
      * when the timeout has ended. */
     uint64_t lead = m->final_failed_at >= m->majority_at ? 0 : timeout_of(d, m, GB_FD_CHECK_FINAL);
-    if (d->now + lead >= due && (m->check == GB_FD_CHECK_NONE || m->check == GB_FD_CHECK_AGAIN)) {
+    if (needs_probe && d->now + lead >= due &&
+        (m->check == GB_FD_CHECK_NONE || m->check == GB_FD_CHECK_AGAIN)) {
         start_check(d, m, GB_FD_CHECK_FINAL);
     }
 }
@@ -344,11 +366,13 @@ static void watch_link(gb_detector *d, gb_fd_member *m)
     }
 }
 
-/* A member that never answered a dial may need time to find out that it must dial this node. */
+/* A new neighbour had no reason to speak to this node before, and its link is still being made. A
+ * member that never answered a dial may need time to find out that it must dial this node. */
 static bool is_overdue(const gb_detector *d, const gb_fd_member *m)
 {
-    uint64_t allowed = (d->heartbeat_us + d->options.acceptable_pause_us) << m->patience;
-    return d->now - m->heard_at > allowed * (m->is_diallable ? 1 : 4);
+    uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
+    return d->now - m->watched_since > allowed &&
+           d->now - m->heard_at > (allowed << m->patience) * (m->is_diallable ? 1 : 4);
 }
 
 static gb_fd_check check_needed(const gb_detector *d, const gb_fd_member *m)

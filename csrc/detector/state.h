@@ -29,6 +29,7 @@ typedef struct gb_fd_report {
     uint64_t by_generation;
     uint64_t generation;
     uint64_t incarnation;
+    gb_time_us arrived_at;
     uint8_t reason;
 } gb_fd_report;
 
@@ -98,6 +99,7 @@ struct gb_fd_member {
     bool is_in_component;  /* this and the next two: as of gb_fd_observers_update */
     bool is_watched;       /* this node is its neighbour among the live members */
     bool is_ours;          /* this node is its neighbour within the component */
+    gb_time_us watched_since;
     gb_time_us suspect_at;
     gb_time_us majority_at;
     gb_time_us final_failed_at;
@@ -130,7 +132,8 @@ struct gb_detector {
 
     gb_time_us now; /* stands still while the process is paused */
     gb_time_us host_time;
-    gb_time_us lenient_until; /* a heartbeat came late, so all traffic earns a whole interval */
+    gb_time_us lenient_until;   /* a heartbeat came late, so all traffic earns a whole interval */
+    gb_time_us unsettled_until; /* a member came back, or this process paused */
     bool needs_members;
     gb_detector_counts counts;
 
@@ -178,6 +181,8 @@ gb_fd_member *gb_fd_report_put(gb_detector *d, const gb_event *event);
 bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by);
 /* The reason of the report by `by` (which may be self) if it counts, otherwise 0. */
 uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_member *by);
+/* Whether `by` has a report on `m` that counts and arrived before `time`. */
+bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time);
 bool gb_fd_is_reported(const gb_fd_member *m);
 
 /* ---- observers.c ----------------------------------------------------------------------------- */

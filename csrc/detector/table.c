@@ -163,6 +163,9 @@ gb_fd_member *gb_fd_report_put(gb_detector *d, const gb_event *event)
         by->reports_made++;
         d->report_count++;
     }
+    if (r->generation != event->generation || r->incarnation != event->incarnation) {
+        r->arrived_at = d->now;
+    }
     r->by_generation = event->accuser_generation;
     r->generation = event->generation;
     r->incarnation = event->incarnation;
@@ -202,6 +205,12 @@ uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_me
     }
     const gb_fd_report *r = find_report(m, by);
     return r != NULL && counts(m, r) ? r->reason : 0;
+}
+
+bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time)
+{
+    const gb_fd_report *r = find_report(m, by);
+    return r != NULL && counts(m, r) && r->arrived_at < time;
 }
 
 bool gb_fd_is_reported(const gb_fd_member *m)

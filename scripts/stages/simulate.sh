@@ -32,17 +32,43 @@ stage_simulate() {
     run_swarm swarm-mixed "$detector_seeds" --detectors mixed || status=1
     [ "$is_long" = no ] || run_swarm swarm-mixed-nat "$detector_seeds" --detectors mixed --nat || status=1
     # The tests with real processes print these times. Here they have bounds.
-    local scenario
-    for scenario in killed-process silent-host split-heal; do
-        check "$scenario" timeout 600 "$gofer" simulate "$scenario" --nodes 16 || status=1
-    done
+    run_detection killed-process --nodes 16 || status=1
+    run_detection silent-host --nodes 16 || status=1
+    run_detection split-heal --nodes 16 || status=1
+    run_detection rack-crash --nodes 48 || status=1
+    run_detection rack-failure --nodes 48 --handshake-cpu 5ms || status=1
+    run_detection flip-flop --nodes 32 --duration 40s || status=1
+    [ "$is_long" = no ] || run_long_detection || status=1
     check query timeout 600 "$gofer" simulate query --nodes 64 || status=1
-    check rack-crash timeout 600 "$gofer" simulate rack-crash --nodes 48 || status=1
     replay_regressions || status=1
     # Nodes under load that lose a link each second: it fails where changes come late.
     local churn_nodes=16
     [ "$is_long" = no ] || churn_nodes=64
     check link-churn timeout 300 "$gofer" simulate link-churn --duration 5s --nodes "$churn_nodes" || status=1
+    return $status
+}
+
+# run_detection SCENARIO OPTION…: runs the scenario with each failure detector
+run_detection() {
+    local kind status=0
+    for kind in swift built-in; do
+        check "$1 ($kind)" timeout 600 "$(release_path gofer)" simulate "$@" --detectors "$kind" || status=1
+    done
+    return $status
+}
+
+run_long_detection() {
+    local status=0
+    run_detection mass-crash --nodes 200 || status=1
+    run_detection member-changes --nodes 192 || status=1
+    run_detection silent-host --nodes 128 || status=1
+    run_detection split-heal --split 20/20 || status=1
+    run_detection ghosts --nodes 8 || status=1
+    run_detection freezes --nodes 32 || status=1
+    run_detection loss --nodes 32 || status=1
+    run_detection regions --nodes 30 || status=1
+    run_detection lossy-minority --nodes 100 || status=1
+    run_detection sick-accuser --nodes 64 || status=1
     return $status
 }
 

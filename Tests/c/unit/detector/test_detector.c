@@ -352,6 +352,88 @@ GB_TEST(detector, old_reports_do_not_end_a_member_that_answers)
     gb_detector_close(r.d);
 }
 
+/* Opens a cluster with rings, and returns a member that member 0 neither observes nor has a link
+ * to. */
+static uint32_t rig_open_with_far_member(rig *r, gb_test *t)
+{
+    rig_open(r, t, MEMBERS_MAX);
+    uint32_t k = 2;
+    while (gb_fd_find(r->d, name_of(r, k))->is_ours) {
+        k++;
+    }
+    r->peers[k].is_quiet = true;
+    tell(r, k, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+    run(r, S);
+    return k;
+}
+
+static void report_by_observers(rig *r, uint32_t k, uint64_t apart)
+{
+    gb_fd_group observers = gb_fd_neighbours(r->d, gb_fd_find(r->d, name_of(r, k)));
+    for (uint32_t i = 0; i < observers.count; i++) {
+        report(r, index_of(r, observers.members[i]->name), k, GB_ACCUSE_SILENT);
+        run(r, i == 0 ? apart : 0);
+    }
+}
+
+GB_TEST(detector, only_its_observers_dial_a_silent_member)
+{
+    rig r;
+    uint32_t k = rig_open_with_far_member(&r, t);
+    peer *p = silence(&r, k);
+    report_by_observers(&r, k, 300 * MS);
+    run(&r, 1600 * MS);
+    expect_uint(p->status, GB_STATUS_SUSPECT);
+    run(&r, 200 * MS);
+    expect_uint(p->status, GB_STATUS_DEAD);
+    expect_uint(p->dials, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, any_node_dials_a_member_whose_reports_may_be_old)
+{
+    enum { ALL_AT_ONCE, AFTER_A_PAUSE, AFTER_A_RETURN, BY_SUSPECTS, CASE_COUNT };
+    for (int sign = 0; sign < CASE_COUNT; sign++) {
+        rig r;
+        uint32_t k = rig_open_with_far_member(&r, t);
+        r.now += sign == AFTER_A_PAUSE ? 2 * S : 0;
+        if (sign == AFTER_A_RETURN) {
+            report(&r, k, 1, GB_ACCUSE_SILENT);
+            update(&r, 1, 1, 1);
+        }
+        for (uint32_t other = 1; other < r.count && sign == BY_SUSPECTS; other++) {
+            report(&r, k, other, GB_ACCUSE_SILENT);
+        }
+        report_by_observers(&r, k, sign == ALL_AT_ONCE ? 0 : 300 * MS);
+        run(&r, 30 * S);
+        expect_uint(r.peers[k].status, GB_STATUS_SUSPECT);
+        expect_uint(gb_detector_read_counts(r.d)->deaths, 0);
+        gb_detector_close(r.d);
+    }
+}
+
+static void become_observer_of(rig *r, uint32_t k)
+{
+    for (uint32_t other = r->count - 1; !gb_fd_find(r->d, name_of(r, k))->is_watched; other--) {
+        tell(r, other, (gb_event){.kind = GB_EVENT_MEMBER, .status = GB_STATUS_LEFT});
+        tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
+    }
+}
+
+GB_TEST(detector, a_new_neighbour_has_time_to_link)
+{
+    rig r;
+    uint32_t k = rig_open_with_far_member(&r, t);
+    peer *p = silence(&r, k);
+    run(&r, 60 * S);
+    become_observer_of(&r, k);
+    run(&r, 3 * S);
+    expect_uint(p->dials, 0);
+    run(&r, S);
+    expect_uint(p->reason, GB_ACCUSE_UNREACHABLE);
+    gb_detector_close(r.d);
+}
+
 GB_TEST(detector, a_majority_of_crash_reports_needs_no_timeout)
 {
     rig r;
