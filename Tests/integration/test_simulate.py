@@ -50,6 +50,25 @@ class SimulateTests(unittest.TestCase):
             self.assertEqual(found["scenario"], words[0])
             self.assertEqual(found["violations"], [])
 
+    def test_the_reasons_account_for_all_dials(self):
+        found = json.loads(simulate("member-changes", "--nodes", "24", "--json").stdout)["metrics"]
+        for change in ("join", "leave", "kill", "mass_kill", "mass_leave"):
+            reasons = [count for name, count in found.items() if name.startswith(f"{change}_dials_")]
+            self.assertAlmostEqual(sum(reasons), found[f"{change}_dials"], places=2)
+        self.assertGreaterEqual(found["join_dials_seed"], 1)
+        self.assertGreaterEqual(found["join_accepted"], 4)
+        # A killed process refuses its observers' dials.
+        self.assertGreater(found["kill_dials"], found["kill_accepted"])
+
+    def test_handshakes_take_time_only_on_request(self):
+        free, slow = (
+            json.loads(simulate("member-changes", "--nodes", "16", "--json", *flags).stdout)["metrics"]["join_known_s"]
+            for flags in ([], ["--handshake-cpu", "200ms"])
+        )
+        self.assertLess(free, 0.2)
+        self.assertGreater(slow, 0.2)
+        self.assertIn("applies only to", simulate("idle", "--handshake-cpu", "5ms").stderr)
+
     def test_the_shard_swarm_finds_two_owners(self):
         # Both seeds restart. Without their founding time they take all shards before the other members find them.
         scenario = "seed 1\nnodes 4\nfounders 4\nseed-count 2\nchecks\noperation 8s restart 0,1 61s\nshards 8 replicas 1 {}\n0s calm\n"

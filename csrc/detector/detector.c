@@ -14,6 +14,8 @@
 #define PAUSE_TICKS 5
 /* A late heartbeat counts as a sign of packet loss or overload for this many intervals. */
 #define LENIENT_INTERVALS 15
+/* A slow round trip is remembered for this many intervals. */
+#define SLOW_TRIP_INTERVALS 10
 /* A peer that dialled this node is dialled back after this time. */
 #define VERIFY_FIRST_US (200 * GB_FD_MS)
 /* On rings the engine delays its own dial back, which usually makes this one unnecessary. */
@@ -326,6 +328,12 @@ static void on_heartbeat(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us
         uint64_t least = d->heartbeat_us * 3 / 4;
         uint64_t most = (uint64_t)(m->phi.mean * 1.5);
         gb_phi_record(&m->phi, gap < least ? least : gap > most ? most : gap);
+    }
+    /* The round trip across a pause of either process says nothing about the network. */
+    if (m->heartbeat_at != 0 && !m->was_late &&
+        (round_trip_us >= d->slow_trip_us || d->now >= d->slow_trip_until)) {
+        d->slow_trip_us = round_trip_us;
+        d->slow_trip_until = d->now + SLOW_TRIP_INTERVALS * d->heartbeat_us;
     }
     m->heartbeat_at = d->now;
     m->was_late_before = m->was_late;

@@ -180,8 +180,10 @@ void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
     d->helped = m;
     d->helper_count = 0;
     bool is_observer = m->is_ours || m->is_watched;
-    /* If nobody can dial the member, only a helper that has a link to it can reach it. */
-    bool asks_all = is_observer && !m->is_diallable && d->options.helper_count > 0;
+    /* If nobody can dial the member, only a helper that has a link to it can reach it. A node
+     * that only confirms a report asks them all no sooner than in its final probe. */
+    bool is_deciding = m->status == GB_STATUS_ALIVE || m->check == GB_FD_CHECK_FINAL;
+    bool asks_all = is_observer && is_deciding && !m->is_diallable && d->options.helper_count > 0;
     uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
     /* A helper without a link must be dialled first, and a first check has no time for that. */
     bool may_dial = asks_all || (is_observer && m->check >= GB_FD_CHECK_AGAIN);

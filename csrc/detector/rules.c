@@ -295,6 +295,13 @@ static uint64_t suspicion_time(const gb_detector *d, uint32_t reports, uint32_t 
     return most - span * logarithms[smaller(reports, expected)] / logarithms[expected];
 }
 
+/* How long a majority must stand. Under packet loss a refutation takes seconds to arrive. */
+static uint64_t refutation_time(const gb_detector *d)
+{
+    return larger(d->options.suspicion_min_us * 3 / 4,
+                  8 * smaller(d->slow_trip_us, d->options.suspicion_max_us / 8));
+}
+
 /* Most nodes rely on the observers' final probes, or a whole cluster would dial each silent member.
  * They do not if the reports may be old: those from a healed partition arrive all at once, come
  * from suspects, or come while other members return. */
@@ -324,7 +331,7 @@ static void judge_suspect(gb_detector *d, gb_fd_member *m)
     }
     m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
     gb_time_us due = larger(m->suspect_at + suspicion_time(d, reports, observers.count),
-                            m->majority_at + d->options.suspicion_min_us * 3 / 4);
+                            m->majority_at + refutation_time(d));
     if ((is_heard(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;
     }

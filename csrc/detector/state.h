@@ -134,6 +134,8 @@ struct gb_detector {
     gb_time_us host_time;
     gb_time_us lenient_until;   /* a heartbeat came late, so all traffic earns a whole interval */
     gb_time_us unsettled_until; /* a member came back, or this process paused */
+    uint64_t slow_trip_us;      /* the slowest recent round trip on any link */
+    gb_time_us slow_trip_until;
     bool needs_members;
     gb_detector_counts counts;
 

@@ -434,6 +434,35 @@ GB_TEST(detector, a_new_neighbour_has_time_to_link)
     gb_detector_close(r.d);
 }
 
+GB_TEST(detector, a_new_observer_confirms_a_report_without_asking_all_its_peers)
+{
+    rig r;
+    uint32_t k = rig_open_with_far_member(&r, t);
+    peer *p = silence(&r, k);
+    become_observer_of(&r, k);
+    report(&r, 1, k, GB_ACCUSE_SILENT);
+    run(&r, S);
+    expect_uint(p->reason, GB_ACCUSE_UNREACHABLE);
+    expect_true(gb_detector_read_counts(r.d)->probes_through_others <= 3);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_recent_slow_round_trip_leaves_more_time_to_refute)
+{
+    for (uint64_t age = 0; age <= 20 * S; age += 20 * S) {
+        rig r;
+        rig_open(&r, t, 5);
+        tell(&r, 2, (gb_event){.kind = GB_EVENT_HEARTBEAT, .duration_us = 600 * MS});
+        run(&r, age);
+        peer *p = freeze(&r, 4);
+        run(&r, 4500 * MS);
+        expect_uint(p->status, age == 0 ? GB_STATUS_SUSPECT : GB_STATUS_DEAD);
+        run(&r, S);
+        expect_uint(p->status, GB_STATUS_DEAD);
+        gb_detector_close(r.d);
+    }
+}
+
 GB_TEST(detector, a_majority_of_crash_reports_needs_no_timeout)
 {
     rig r;
