@@ -159,7 +159,10 @@ static void advance_clock(gb_detector *d, gb_time_us time)
     d->host_time += gap;
     if (gap > PAUSE_TICKS * d->tick_us && gap > 100 * GB_FD_MS) {
         if (d->host_time != gap) { /* the time before the first event is no pause */
-            d->unsettled_until = d->now + d->options.suspicion_max_us;
+            /* Short pauses come from overload, to which more probes would add. */
+            if (gap >= d->heartbeat_us) {
+                d->unsettled_until = d->now + d->options.suspicion_max_us;
+            }
             d->counts.pauses++;
             d->counts.paused_us += gap - d->tick_us;
         }
