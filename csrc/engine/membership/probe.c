@@ -136,7 +136,8 @@ static bool op_awaits_answer(const gb_engine *e, const gb_probe_op *op)
     {
         const gb_link *link = link_of(node);
         if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no &&
-            link->dial.is_reached && link->state != LINK_CLOSING) {
+            (link->dial.is_reached || link->state == LINK_HELLO_SENT) &&
+            link->state != LINK_CLOSING) {
             return true;
         }
     }
@@ -239,11 +240,48 @@ static void note_answer(gb_engine *e, const gb_probe_op *op)
     }
 }
 
+/* Whether both are detectors' probes of one process, so that one connection can serve both. */
+static bool op_is_sibling(const gb_probe_op *op, const gb_probe_op *other)
+{
+    return other != op && other->generation == op->generation &&
+           (op->kind == PROBE_LOCAL || op->kind == PROBE_FOR_PEER) &&
+           (other->kind == PROBE_LOCAL || other->kind == PROBE_FOR_PEER) &&
+           gb_slice_equal(op_name(other), op_name(op));
+}
+
+/* The probes that waited for the dial of `op` take its answer or refusal, or else dial now. */
+static void op_release_siblings(gb_engine *e, const gb_probe_op *op, uint8_t outcome)
+{
+    /* A PONG does not show that the member can be dialled. */
+    bool is_shared =
+        outcome == GB_PROBE_REFUSED || (outcome == GB_PROBE_ANSWERED && op->ping_link == 0);
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *other = op_of(node);
+        if (!other->is_deferred || !op_is_sibling(op, other)) {
+            continue;
+        }
+        e->probing.is_probe_due = true;
+        other->redial_at = is_shared ? GB_NO_TIME : e->now;
+        if (is_shared) {
+            other->is_deferred = false;
+            other->is_settled = other->has_dialled = true;
+            other->settled_outcome = outcome;
+            other->begun_at = op->begun_at;
+            bool awaits_pong = outcome == GB_PROBE_REFUSED && other->ping_link != 0;
+            other->deadline = awaits_pong ? other->deadline : e->now;
+        }
+    }
+}
+
 static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
     if (e->is_stopped) {
         op_close(e, op);
         return;
+    }
+    if (op->has_dialled) {
+        op_release_siblings(e, op, outcome);
     }
     /* Dials that are given up now. */
     e->stats.dials_failed += outcome == GB_PROBE_ANSWERED ? 0 : op->dial_count;
@@ -334,6 +372,23 @@ static void op_dial_addresses(gb_engine *e, gb_probe_op *op)
         !op->has_dialled && count > 0 && (!may_dial(e, op) || e->table.dial_count >= GB_DIALS_MAX);
 }
 
+/* A sibling that is dialling, or with `must_have_connected` one that the host has accepted. */
+static const gb_probe_op *op_leader(gb_engine *e, const gb_probe_op *op, bool must_have_connected)
+{
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        const gb_probe_op *other = op_of(node);
+        bool is_dialling =
+            other->dial_count > 0 || (other->has_dialled && other->redial_at != GB_NO_TIME);
+        if (is_dialling && op_is_sibling(op, other) &&
+            (!must_have_connected || other->redials_left < ENGINE_PROBE_REDIALS_MAX ||
+             op_awaits_answer(e, other))) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
 static void op_dial(gb_engine *e, gb_probe_op *op)
 {
     op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
@@ -346,8 +401,37 @@ static void op_dial(gb_engine *e, gb_probe_op *op)
         op->redial_at = e->now + ENGINE_PROBE_REDIAL_PAUSE;
     } else if (op->dial_count == 0) {
         op->is_refused_only = false;
-        op->deadline = e->now; /* finished by the next look, not inside the caller's turn */
+        if (op->ping_link == 0) {
+            op->deadline = e->now; /* finished by the next look, not inside the caller's turn */
+        }
     }
+}
+
+/* Dials, unless a PING or the dial of a sibling is under way. That gets a head start. */
+static void op_begin(gb_engine *e, gb_probe_op *op)
+{
+    if (op->ping_link == 0 && op_leader(e, op, false) == NULL) {
+        op_dial(e, op);
+        return;
+    }
+    op->is_deferred = true;
+    op->begun_at = e->now;
+    op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
+    op->redial_at = e->now + earlier(op->timeout_us, e->settings.probe_timeout_us) / 6;
+}
+
+/* Further dials help against a lost SYN. Once the host has accepted one, TCP repeats what is lost,
+ * and another would only cost a handshake. */
+static void op_resume(gb_engine *e, gb_probe_op *op)
+{
+    gb_time_us waited = e->now - op->begun_at;
+    if (waited >= op->timeout_us || op_leader(e, op, true) != NULL) {
+        op->redial_at = op->deadline;
+        return;
+    }
+    op->is_deferred = false;
+    op->timeout_us -= waited;
+    op_dial(e, op);
 }
 
 /* Ask over the link that we have to it. */
@@ -361,13 +445,10 @@ static void op_ping(gb_engine *e, gb_probe_op *op, gb_link *link)
 /* Another node can't reach it, and we have a link to it: it may be one that nobody can dial. */
 static void op_ping_linked(gb_engine *e, gb_probe_op *op)
 {
-    gb_participant *p = gb_map_find(e->map, op_name(op));
-    gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
-    if (peer == NULL || peer->generation != op->generation || peer->link == NULL) {
-        return;
+    const gb_peer *peer = op_peer(e, op);
+    if (peer != NULL && peer->link != NULL) {
+        op_ping(e, op, peer->link);
     }
-    op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
-    op_ping(e, op, peer->link);
 }
 
 static void op_dial_within(gb_engine *e, gb_probe_op *op, gb_time_us timeout_us)
@@ -377,7 +458,7 @@ static void op_dial_within(gb_engine *e, gb_probe_op *op, gb_time_us timeout_us)
     if (timeout_us != 0) {
         op->timeout_us = timeout_us < most ? timeout_us : most;
     }
-    op_dial(e, op);
+    op_begin(e, op);
 }
 
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
@@ -388,6 +469,14 @@ void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us ti
         return;
     }
     op_dial_within(e, op, timeout_us);
+    /* A busy member answers on its link sooner than it finishes a handshake. The detector sees the
+     * PONG as activity; the result of the probe stays that of the dial. */
+    const gb_peer *peer = op_peer(e, op);
+    if (!op->is_deferred && peer != NULL && peer->is_diallable && peer->link != NULL) {
+        peer->link->activity_at = e->now;
+        op_ping(e, op, peer->link);
+        op->ping_link = 0;
+    }
 }
 
 bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
@@ -429,10 +518,10 @@ void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t genera
     if (asker != NULL) {
         asker->asked_probe_count++;
     }
-    op_dial(e, op);
     if (kind == PROBE_FOR_PEER) {
         op_ping_linked(e, op);
     }
+    op_begin(e, op);
 }
 
 /* The connection was accepted and ended without a word: by a process that is just dying, or by one
@@ -445,8 +534,12 @@ static bool op_plan_redial(gb_engine *e, gb_probe_op *op, uint8_t cause)
         return false;
     }
     if (op->redial_at == GB_NO_TIME) {
+        /* A listener that closes resets its backlog, so the next dial is usually refused. */
+        bool is_first_reset =
+            cause == GB_CLOSE_RESET && op->redials_left == ENGINE_PROBE_REDIALS_MAX;
         op->redials_left--;
-        op->redial_at = e->now + ENGINE_PROBE_REDIAL_PAUSE;
+        op->redial_at = e->now + (is_first_reset ? 0 : ENGINE_PROBE_REDIAL_PAUSE);
+        e->probing.is_probe_due = true;
     }
     return true;
 }
@@ -470,6 +563,7 @@ static void op_dial_answered(gb_engine *e, gb_probe_op *op, const gb_link *link)
     if (peer != NULL && !e->is_stopped) {
         peer_proved_diallable(e, peer, link);
     }
+    op->ping_link = 0;
     op_finish(e, op, GB_PROBE_ANSWERED, 0);
 }
 
@@ -686,6 +780,10 @@ void probe_link_lost(gb_engine *e, uint64_t link)
         gb_probe_op *op = op_of(node);
         bool was_pinged = op->ping_link == link;
         op->ping_link = was_pinged ? 0 : op->ping_link;
+        if (was_pinged && op->is_deferred) {
+            op->redial_at = e->now;
+            e->probing.is_probe_due = true;
+        }
         if ((was_pinged && op_is_over(op)) || (op->link == link && op->kind != PROBE_LOCAL)) {
             op->deadline = e->now; /* judged by probe_due: the list may be under another walk */
             e->probing.is_probe_due = true;
@@ -713,7 +811,9 @@ gb_time_us probe_due(gb_engine *e)
             }
             if (op->redial_at <= e->now) {
                 op->redial_at = GB_NO_TIME;
-                if (op->is_waiting) {
+                if (op->is_deferred) {
+                    op_resume(e, op);
+                } else if (op->is_waiting) {
                     op_dial(e, op);
                 } else {
                     op_dial_addresses(e, op);

@@ -38,6 +38,7 @@ typedef struct gb_probe_op {
     bool is_settled;         /* the other addresses need not be awaited */
     bool has_dialled;        /* at least once */
     bool is_waiting;         /* not dialled yet, for want of a place among our dials */
+    bool is_deferred;        /* not dialled yet, because a PING or another dial may answer it */
     bool has_other;          /* somebody else answered */
     bool is_answered;        /* whom we asked has answered */
     bool is_reserved;        /* PROBE_FOR_HOST: see gb_engine_dial */

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The connections that probes make. With TLS, each one that is accepted costs a handshake. */
+#include "watcher.h"
+
+enum { PROBER, HELPER, TARGET };
+
+static void count_outcome(world_node *node, const gb_event *event, void *user)
+{
+    uint32_t *outcomes = user;
+    if (node->index == PROBER && event->kind == GB_EVENT_PROBE_RESULT) {
+        outcomes[event->outcome]++;
+    }
+}
+
+static world *open_three(gb_test *t, void *outcomes)
+{
+    world_options options = {.node_count = 3,
+                             .has_detector = true,
+                             .on_event = count_outcome,
+                             .on_event_user = outcomes};
+    world *w = world_open(t, &options);
+    for (uint32_t i = 0; i < 3; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 5 * WORLD_S);
+    w->nodes[TARGET].dial_count = 0;
+    return w;
+}
+
+static void probe_three_times(world *w)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        watcher_act(&w->nodes[PROBER], GB_ACT_PROBE, w->nodes[TARGET].name, 0);
+    }
+    world_flush(w, PROBER);
+}
+
+static void ask_helper(world *w)
+{
+    gb_action action = {.kind = GB_ACT_PROBE_THROUGH,
+                        .name = gb_slice_from_str(w->nodes[TARGET].name),
+                        .generation = w->nodes[TARGET].generation,
+                        .helper = gb_slice_from_str(w->nodes[HELPER].name)};
+    gb_engine_act(w->nodes[PROBER].engine, w->now, &action);
+    world_flush(w, PROBER);
+}
+
+GB_TEST(probe_cost, a_check_of_a_healthy_member_makes_one_connection)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    probe_three_times(w);
+    ask_helper(w);
+    world_run(w, 2 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_ANSWERED], 4);
+    world_run(w, WORLD_S);
+    expect_uint(w->nodes[TARGET].dial_count, 1);
+    world_close(w);
+}
+
+GB_TEST(probe_cost, each_node_connects_to_a_frozen_member_once)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    w->nodes[TARGET].is_frozen = true;
+    probe_three_times(w);
+    ask_helper(w);
+    world_run(w, 5 * WORLD_MS);
+    ask_helper(w);
+    world_run(w, 510 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_UNREACHABLE], 5);
+    expect_uint(w->nodes[TARGET].dial_count, 2);
+    world_close(w);
+}
+
+GB_TEST(probe_cost, the_other_probes_dial_if_the_first_dial_is_lost)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    w->nodes[TARGET].part = 1;
+    probe_three_times(w);
+    world_run(w, 10 * WORLD_MS);
+    w->nodes[TARGET].part = 0;
+    world_run(w, 100 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_ANSWERED], 2);
+    world_close(w);
+}
+
+GB_TEST(probe_cost, waiting_for_another_dial_does_not_lengthen_a_probe)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    w->nodes[TARGET].part = 1;
+    probe_three_times(w);
+    world_run(w, 310 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_UNREACHABLE], 3);
+    world_close(w);
+}
+
+GB_TEST(probe_cost, a_refusal_ends_all_probes_at_once)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    world_kill(w, TARGET);
+    probe_three_times(w);
+    ask_helper(w);
+    world_run(w, 2 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_REFUSED], 4);
+    world_close(w);
+}
+
+GB_TEST(probe_cost, a_working_link_shows_life_although_the_dial_fails)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    w->nodes[TARGET].lan = 1;
+    uint32_t before = w->nodes[PROBER].events[GB_EVENT_ACTIVITY];
+    probe_three_times(w);
+    world_run(w, 2 * WORLD_MS);
+    expect_uint(w->nodes[PROBER].events[GB_EVENT_ACTIVITY], before + 1);
+    expect_uint(outcomes[GB_PROBE_ANSWERED], 0);
+    world_close(w);
+}
