@@ -549,6 +549,21 @@ struct DialogueTests {
         #expect(!actions.contains(Self.lastLook(name)) && !actions.contains(probes(name)[0]))
     }
 
+    @Test("A long pause of this node causes a final probe, and a short one does not", arguments: [1, 5])
+    func finalProbeAfterPause(seconds: Int) throws {
+        let others = (1...30).map { "n\($0)" }
+        var d = Dialogue(others: others, isLinked: false)
+        let target = try #require(d.detector.members(at: d.now).first { !$0.monitors.contains("a") })
+        for observer in target.monitors {
+            d.accuse(target.name, by: observer)
+            d.pass(.milliseconds(100))
+        }
+        d.now += .seconds(seconds)
+        let actions = d.pass(.seconds(10), answering: others.filter { $0 != target.name })
+        #expect(d.status(target.name) == .dead)
+        #expect(actions.contains(Self.lastLook(target.name)) == (seconds == 5))
+    }
+
     @Test("Where round trips take long a majority waits for eight of them; after as many quick ones it does not")
     func slowNetworks() {
         for quick in [0, 80] {

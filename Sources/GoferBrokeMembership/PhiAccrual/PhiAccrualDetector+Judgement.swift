@@ -69,9 +69,7 @@ extension PhiAccrualDetector {
         let needsLook =
             isOthersWord
             && (self.isSudden(accusing, judges, since: self.details[detail].suspectSince) || isHeardHere
-                || self.isUnsettled(accusing, judges, now: now)
-                // Whatever was said before a pause of ours may have been refuted during it.
-                || self.lastPauseEnd.map { majoritySince <= $0 } ?? false)
+                || self.isUnsettled(accusing, judges, now: now) || majoritySince < self.outdatedBefore)
         // It was told of its accusers when it first answered, and has the longest time from then on to refute them.
         let reprieve = self.reprieve(of: slot, since: majoritySince, isLooking: needsLook)
         // Who accuses looks again after a second, through others too, and may take its word back.

@@ -59,7 +59,9 @@ public struct PhiAccrualDetector: FailureDetector {
     /// When a member last came back from suspicion or death.
     var lastReprieve: DetectorTime?
     /// When our own loop ran again after it had not.
-    var lastPauseEnd: DetectorTime?
+    var lastPauseEnd = DetectorTime.zero
+    /// A majority that formed before this time may have been refuted during a long pause of this process.
+    var outdatedBefore = DetectorTime.zero
     /// A heartbeat came late on some link, so until this time all traffic earns a whole interval of silence.
     var lenientUntil = DetectorTime.zero
     var tokens: Int64
@@ -244,12 +246,17 @@ public struct PhiAccrualDetector: FailureDetector {
         self.lastTick = now
         self.health.missedDeadline(now: now)
         // A loop that is late again and again would never judge: after a while it does, with its timeouts stretched.
-        let ranFor = lastEnd.map { now.micros(since: $0) - pause } ?? .max
+        let ranFor = now.micros(since: lastEnd) - pause
         if max(pause, ranFor) >= self.timing.heartbeatInterval {
             self.holdingSince = now
         }
         if now.micros(since: self.holdingSince) < Self.longestHold {
             self.holdUntil = now.advanced(by: min(pause, self.timing.heartbeatInterval))
+        }
+        // After a short pause the links still work, and deliver a refutation during the hold. Such pauses come from overload, to which
+        // a final probe of every suspect would add.
+        if pause >= self.timing.heartbeatInterval || now >= self.holdUntil {
+            self.outdatedBefore = now.advanced(by: 1)
         }
         for slot in self.records.indices where self.records[slot].isUsed {
             self.records[slot].lastLife = min(self.records[slot].lastLife.advanced(by: pause), now)
