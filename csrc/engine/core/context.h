@@ -274,6 +274,7 @@ struct gb_engine {
         bool is_probe_due; /* one has lost what it depended on */
         uint32_t probe_count;
         uint64_t probe_no;
+        gb_time_us lossy_until; /* until then each probe dials at once */
     } probing;
 
     /* replication/graft.c, ring_tree.c */

@@ -24,7 +24,9 @@
 /* A process that is being torn down accepts until its listener goes: a probe whose connection ends
  * without a word is dialled again after this, so often. */
 #define ENGINE_PROBE_REDIAL_PAUSE (20 * ENGINE_MS)
-#define ENGINE_PROBE_REDIALS_MAX 8u
+#define ENGINE_PROBE_REDIALS_MAX 9u
+/* How long a lost SYN counts as a sign of packet loss. */
+#define ENGINE_PROBE_LOSS_MEMORY (60 * ENGINE_S)
 
 typedef struct gb_probe_refusal {
     uint8_t reason;
@@ -410,7 +412,8 @@ static void op_dial(gb_engine *e, gb_probe_op *op)
 /* Dials, unless a PING or the dial of a sibling is under way. That gets a head start. */
 static void op_begin(gb_engine *e, gb_probe_op *op)
 {
-    if (op->ping_link == 0 && op_leader(e, op, false) == NULL) {
+    if (e->now < e->probing.lossy_until ||
+        (op->ping_link == 0 && op_leader(e, op, false) == NULL)) {
         op_dial(e, op);
         return;
     }
@@ -562,6 +565,12 @@ static void op_dial_answered(gb_engine *e, gb_probe_op *op, const gb_link *link)
     gb_peer *peer = op_peer(e, op);
     if (peer != NULL && !e->is_stopped) {
         peer_proved_diallable(e, peer, link);
+    }
+    /* An earlier dial has not even connected, so packets are being lost. Independent dials are then
+     * worth their handshakes. */
+    const gb_probe_op *first = op_leader(e, op, false);
+    if (first != NULL && first->begun_at <= op->begun_at && !op_awaits_answer(e, first)) {
+        e->probing.lossy_until = e->now + ENGINE_PROBE_LOSS_MEMORY;
     }
     op->ping_link = 0;
     op_finish(e, op, GB_PROBE_ANSWERED, 0);

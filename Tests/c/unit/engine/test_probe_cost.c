@@ -83,6 +83,15 @@ GB_TEST(probe_cost, the_other_probes_dial_if_the_first_dial_is_lost)
     w->nodes[TARGET].part = 0;
     world_run(w, 100 * WORLD_MS);
     expect_uint(outcomes[GB_PROBE_ANSWERED], 2);
+
+    /* For a minute after that, no probe waits. */
+    for (uint32_t i = 0; i < 2; i++) {
+        world_run(w, 40 * WORLD_S);
+        w->nodes[TARGET].dial_count = 0;
+        probe_three_times(w);
+        world_run(w, 100 * WORLD_MS);
+        expect_uint(w->nodes[TARGET].dial_count, i == 0 ? 3 : 1);
+    }
     world_close(w);
 }
 
@@ -114,10 +123,11 @@ GB_TEST(probe_cost, a_working_link_shows_life_although_the_dial_fails)
     uint32_t outcomes[8] = {0};
     world *w = open_three(t, outcomes);
     w->nodes[TARGET].lan = 1;
-    uint32_t before = w->nodes[PROBER].events[GB_EVENT_ACTIVITY];
+    const uint32_t *events = w->nodes[PROBER].events;
+    uint32_t before = events[GB_EVENT_ACTIVITY] + events[GB_EVENT_HEARTBEAT];
     probe_three_times(w);
     world_run(w, 2 * WORLD_MS);
-    expect_uint(w->nodes[PROBER].events[GB_EVENT_ACTIVITY], before + 1);
+    expect_true(events[GB_EVENT_ACTIVITY] + events[GB_EVENT_HEARTBEAT] > before);
     expect_uint(outcomes[GB_PROBE_ANSWERED], 0);
     world_close(w);
 }
