@@ -66,6 +66,9 @@
 #define ENGINE_EFFECTS_KEPT 4096u
 /* One flush looks again where closing a link gave cause, this often at most. */
 #define ENGINE_FLUSH_PASSES 8u
+/* A tick that is this late shows overload, which is then assumed to last for a while. */
+#define ENGINE_TICK_LATE (100 * ENGINE_MS)
+#define ENGINE_OVERLOAD_MEMORY (2 * ENGINE_S)
 
 static bool is_unsettled(const gb_engine *e)
 {
@@ -476,6 +479,9 @@ void gb_engine_tick(gb_engine *e, gb_time_us now)
     if (e->has_detector && e->now >= e->tick_at) {
         gb_event event = event_make(e, GB_EVENT_TICK);
         effect_notify(e, &event);
+        if (e->now > e->tick_at + ENGINE_TICK_LATE) {
+            e->overloaded_until = e->now + ENGINE_OVERLOAD_MEMORY;
+        }
         /* In step, however late this one is; but not one after the other. */
         e->tick_at += e->tick_us;
         if (e->tick_at <= e->now) {

@@ -70,7 +70,7 @@ void gb_guard_send(gb_guard *guard, gb_out *buffer)
     if (guard->phase == GB_GUARD_TLS) {
         write_records(guard, gb_slice_make(buffer->base, buffer->len));
     } else if (gb_out_reserve(&guard->early, buffer->len) == GB_OK) {
-        /* The engine sends nothing but its HELLO before the answer, so this stays small. */
+        /* The engine sends only its HELLO and a BYE before the answer, so this stays small. */
         memcpy(guard->early.base + guard->early.len, buffer->base, buffer->len);
         guard->early.len += buffer->len;
     } else {

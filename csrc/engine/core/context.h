@@ -162,7 +162,8 @@ struct gb_engine {
     gb_time_us links_look_at;
     uint32_t request_no;
     gb_time_us tick_at;
-    uint64_t tick_us; /* between ticks, as the detector asked */
+    gb_time_us overloaded_until; /* a tick came late, so handshakes are slow */
+    uint64_t tick_us;            /* between ticks, as the detector asked */
     gb_time_us expire_at;
     gb_time_us copies_expire_at; /* no value of another member expires before this */
     gb_time_us handover_at;      /* when handover_work is due */

@@ -87,6 +87,15 @@ static void op_free(gb_engine *e, gb_probe_op *op)
     gb_free(e->allocator, op);
 }
 
+static void op_leave_asker(gb_engine *e, const gb_probe_op *op)
+{
+    gb_link *asker = op->kind == PROBE_FOR_PEER ? link_find(e, op->link) : NULL;
+    if (asker != NULL) {
+        GB_ASSERT(asker->asked_probe_count > 0);
+        asker->asked_probe_count--;
+    }
+}
+
 static void op_close(gb_engine *e, gb_probe_op *op)
 {
     GB_LIST_EACH(node, &e->table.links)
@@ -99,11 +108,7 @@ static void op_close(gb_engine *e, gb_probe_op *op)
             }
         }
     }
-    gb_link *asker = op->kind == PROBE_FOR_PEER ? link_find(e, op->link) : NULL;
-    if (asker != NULL) {
-        GB_ASSERT(asker->asked_probe_count > 0);
-        asker->asked_probe_count--;
-    }
+    op_leave_asker(e, op);
     e->probing.probe_count--;
     op_free(e, op);
 }
@@ -131,6 +136,22 @@ static void tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, g
     effect_notify(e, &event);
 }
 
+/* The member that is probed, if this node knows that generation of it. */
+static gb_peer *op_peer(const gb_engine *e, const gb_probe_op *op)
+{
+    gb_participant *p = gb_map_find(e->map, op_name(op));
+    gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    return peer != NULL && peer->generation == op->generation ? peer : NULL;
+}
+
+/* Of several addresses, one that never answered may lead to another host. */
+static bool is_at_own_address(const gb_engine *e, const gb_probe_op *op, const gb_link *link)
+{
+    const gb_peer *peer = op_peer(e, op);
+    uint8_t place = peer == NULL ? 0 : peer_dialled_address(e, peer, link);
+    return place != 0 && (peer->address_count == 1 || place == peer->answered_at);
+}
+
 /* Whether a dial of the probe has connected and still waits for its answer. */
 static bool op_awaits_answer(const gb_engine *e, const gb_probe_op *op)
 {
@@ -139,7 +160,7 @@ static bool op_awaits_answer(const gb_engine *e, const gb_probe_op *op)
         const gb_link *link = link_of(node);
         if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no &&
             (link->dial.is_reached || link->state == LINK_HELLO_SENT) &&
-            link->state != LINK_CLOSING) {
+            link->state != LINK_CLOSING && (op->is_reserved || is_at_own_address(e, op, link))) {
             return true;
         }
     }
@@ -219,14 +240,6 @@ static void visit_who_answered(gb_engine *e, gb_peer *peer)
     (void)ring_dial(e, peer, is_dead ? DIAL_FOR_REVIVE : DIAL_FOR_VISIT);
 }
 
-/* The member that is probed, if this node knows that generation of it. */
-static gb_peer *op_peer(const gb_engine *e, const gb_probe_op *op)
-{
-    gb_participant *p = gb_map_find(e->map, op_name(op));
-    gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
-    return peer != NULL && peer->generation == op->generation ? peer : NULL;
-}
-
 /* The very life answered, us or a helper. */
 static void note_answer(gb_engine *e, const gb_probe_op *op)
 {
@@ -242,13 +255,16 @@ static void note_answer(gb_engine *e, const gb_probe_op *op)
     }
 }
 
-/* Whether both are detectors' probes of one process, so that one connection can serve both. */
+static bool op_may_share(const gb_probe_op *op)
+{
+    return op->kind == PROBE_LOCAL || op->kind == PROBE_FOR_PEER || op->kind == PROBE_PROOF;
+}
+
+/* Whether one connection can serve both probes. */
 static bool op_is_sibling(const gb_probe_op *op, const gb_probe_op *other)
 {
-    return other != op && other->generation == op->generation &&
-           (op->kind == PROBE_LOCAL || op->kind == PROBE_FOR_PEER) &&
-           (other->kind == PROBE_LOCAL || other->kind == PROBE_FOR_PEER) &&
-           gb_slice_equal(op_name(other), op_name(op));
+    return other != op && other->generation == op->generation && op_may_share(op) &&
+           op_may_share(other) && gb_slice_equal(op_name(other), op_name(op));
 }
 
 /* The probes that waited for the dial of `op` take its answer or refusal, or else dial now. */
@@ -282,11 +298,17 @@ static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t n
         op_close(e, op);
         return;
     }
-    if (op->has_dialled) {
+    /* Under overload a handshake takes longer than one probe lasts. The connection stays for
+     * the next probe, which would otherwise start the same work again. */
+    gb_time_us kept_until = op->begun_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
+    bool is_kept = outcome == GB_PROBE_UNREACHABLE && op_may_share(op) && e->now < kept_until &&
+                   e->now >= e->probing.lossy_until && e->probing.probe_count < GB_DIALS_MAX / 2 &&
+                   e->now < e->overloaded_until && op_awaits_answer(e, op);
+    if (op->has_dialled && !is_kept) {
         op_release_siblings(e, op, outcome);
     }
     /* Dials that are given up now. */
-    e->stats.dials_failed += outcome == GB_PROBE_ANSWERED ? 0 : op->dial_count;
+    e->stats.dials_failed += outcome == GB_PROBE_ANSWERED || is_kept ? 0 : op->dial_count;
     gb_link *link = link_find(e, op->link);
     if (outcome == GB_PROBE_ANSWERED && op->kind != PROBE_SELF) {
         note_answer(e, op);
@@ -313,7 +335,15 @@ static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t n
         self_result(e, op->generation, outcome, op->is_answered);
         break;
     }
-    op_close(e, op);
+    if (!is_kept) {
+        op_close(e, op);
+        return;
+    }
+    op_leave_asker(e, op);
+    op->kind = PROBE_PROOF;
+    op->link = op->ping_link = 0;
+    op->redials_left = 0;
+    op->deadline = kept_until;
 }
 
 /* Nothing more can come of it. */
@@ -698,13 +728,27 @@ void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link *link, gb_slice name, u
     }
 }
 
+/* A busy node links to one helper at a time, because each handshake delays the others. */
+static bool may_dial_helper(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if (link->purpose == PURPOSE_VISIT && link->state <= LINK_HELLO_SENT) {
+            return e->now >= e->overloaded_until;
+        }
+    }
+    return true;
+}
+
 void probe_through(gb_engine *e, gb_peer *helper, gb_slice name, uint64_t generation)
 {
     if (helper->link != NULL && link_is_member(helper->link)) {
         probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
         return;
     }
-    bool is_on_its_way = helper->dialling != NULL || ring_dial(e, helper, DIAL_FOR_HELPER_LINK);
+    bool is_on_its_way = helper->dialling != NULL ||
+                         (may_dial_helper(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK));
     gb_probe_op *op = is_on_its_way ? op_open(e, PROBE_REMOTE, name, generation) : NULL;
     if (op == NULL) {
         tell_unreachable(e, name, generation, peer_name(e, helper));

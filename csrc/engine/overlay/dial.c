@@ -220,7 +220,8 @@ static gb_time_us plan_dial(gb_engine *e, gb_peer *peer)
     at = peer->dial_at > at ? peer->dial_at : at;
     if (at + ENGINE_DIAL_PATIENCE < e->now && e->nat.home_count == 0 &&
         !engine_is_cut_off(e, NULL)) {
-        peer->dial_at = e->now + ENGINE_DIAL_PATIENCE;
+        /* Under overload the other end's handshake takes seconds. */
+        peer->dial_at = e->now + ENGINE_DIAL_PATIENCE * (e->now < e->overloaded_until ? 6 : 1);
         return peer->dial_at;
     }
     return at;

@@ -210,7 +210,9 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
 
 void link_bye(gb_engine *e, gb_link *link, uint8_t cause, gb_err code, const char *text)
 {
-    if (link->state == LINK_OPEN) {
+    /* The acceptor opens the link on our HELLO, and would take a bare close for a crash. */
+    if (link->state == LINK_OPEN ||
+        (link->state == LINK_HELLO_SENT && link->purpose != PURPOSE_PROBE)) {
         gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
         /* Best effort: without it the peer sees the link end all the same. */
         (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice);

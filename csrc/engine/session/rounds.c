@@ -148,7 +148,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     if (link->state != LINK_OPEN) {
         gb_time_us until = link->opened_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
         if (e->now >= until) {
-            link_close(e, link, GB_CLOSE_TIMED_OUT);
+            link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the handshake did not finish in time");
             return next;
         }
         return until;
@@ -164,7 +164,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     next =
         link->dial.owes_dial_back ? earlier(silent_until, gb_dial_back_due(e, link)) : silent_until;
     if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
-        link_close(e, link, GB_CLOSE_TIMED_OUT); /* it was to stay, and does not answer */
+        link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the duplicate link did not answer");
         return GB_NO_TIME;
     }
     if (link->duplicate_ping != 0) {

@@ -73,6 +73,53 @@ GB_TEST(probe_cost, each_node_connects_to_a_frozen_member_once)
     world_close(w);
 }
 
+GB_TEST(probe_cost, under_overload_a_slow_handshake_serves_the_next_check)
+{
+    uint32_t outcomes[8] = {0};
+    world *w = open_three(t, outcomes);
+    w->nodes[PROBER].is_frozen = true;
+    world_run(w, 400 * WORLD_MS);
+    w->nodes[PROBER].is_frozen = false;
+    w->nodes[TARGET].is_frozen = true;
+    probe_three_times(w);
+    world_run(w, 600 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_UNREACHABLE], 3);
+    probe_three_times(w);
+    world_run(w, 100 * WORLD_MS);
+    w->nodes[TARGET].is_frozen = false;
+    world_run(w, 300 * WORLD_MS);
+    expect_uint(outcomes[GB_PROBE_ANSWERED], 3);
+    expect_uint(w->nodes[TARGET].dial_count, 1);
+    world_close(w);
+}
+
+static void count_hang_up(world_node *node, const gb_event *event, void *user)
+{
+    uint32_t *causes = user;
+    if (node->index == 0 && event->kind == GB_EVENT_LINK_CLOSED) {
+        causes[event->cause == GB_CLOSE_BYE ? 0 : 1]++;
+    }
+}
+
+GB_TEST(probe_cost, a_dialler_that_gives_up_does_not_look_like_a_crash)
+{
+    uint32_t causes[2] = {0};
+    world_options options = {
+        .node_count = 2, .has_detector = true, .on_event = count_hang_up, .on_event_user = causes};
+    world *w = world_open(t, &options);
+    world_start(w, 0, 0);
+    world_run(w, WORLD_S);
+    world_start(w, 1, 0);
+    world_run(w, 700); /* HELLO has arrived, and WELCOME is on its way */
+    w->nodes[0].part = 1;
+    world_run(w, 5010 * WORLD_MS);
+    w->nodes[0].part = 0;
+    world_run(w, WORLD_S);
+    expect_uint(causes[0], 1);
+    expect_uint(causes[1], 0);
+    world_close(w);
+}
+
 GB_TEST(probe_cost, the_other_probes_dial_if_the_first_dial_is_lost)
 {
     uint32_t outcomes[8] = {0};
