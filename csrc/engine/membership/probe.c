@@ -12,6 +12,7 @@
 #include "engine/core/peer.h"
 #include "engine/core/reserved.h"
 #include "engine/core/upcalls.h"
+#include "engine/membership/probe_op.h"
 #include "engine/overlay/dial.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -34,16 +35,6 @@ typedef struct gb_probe_refusal {
     uint8_t text[];
 } gb_probe_refusal;
 
-static gb_probe_op *op_of(gb_list_node *node)
-{
-    return GB_CONTAINER_OF(node, gb_probe_op, node);
-}
-
-static gb_slice op_name(const gb_probe_op *op)
-{
-    return gb_slice_make(op->name, op->name_size);
-}
-
 static gb_probe_op *op_find(gb_engine *e, uint64_t no)
 {
     GB_LIST_EACH(node, &e->probing.probes)
@@ -55,7 +46,7 @@ static gb_probe_op *op_find(gb_engine *e, uint64_t no)
     return NULL;
 }
 
-static gb_probe_op *op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
+gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
 {
     if (e->probing.probe_count >= GB_PROBES_MAX || name.len > GB_NAME_SIZE_MAX) {
         return NULL;
@@ -126,7 +117,7 @@ void probe_deinit(gb_engine *e)
  * ----------------------------------------------------------------------------------------- */
 
 /* A probe that could not even begin. */
-static void tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper)
+void gb_probe_tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper)
 {
     gb_event event = event_make(e, GB_EVENT_PROBE_RESULT);
     event.name = name;
@@ -200,8 +191,8 @@ static void tell_detector(gb_engine *e, const gb_probe_op *op, uint8_t outcome, 
     effect_notify(e, &event);
 }
 
-static void tell_asker(gb_engine *e, gb_link *link, uint32_t request_id, uint8_t outcome,
-                       uint64_t newer)
+void gb_probe_tell_asker(gb_engine *e, gb_link *link, uint32_t request_id, uint8_t outcome,
+                         uint64_t newer)
 {
     gb_probe_result result = {.outcome = outcome, .generation = newer};
     (void)link_encoded(e, link, gb_probe_result_encode(&link->out, request_id, &result));
@@ -292,7 +283,7 @@ static void op_release_siblings(gb_engine *e, const gb_probe_op *op, uint8_t out
     }
 }
 
-static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
+void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
     if (e->is_stopped) {
         op_close(e, op);
@@ -321,7 +312,7 @@ static void op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t n
         break;
     case PROBE_FOR_PEER:
         if (link != NULL && link_is_member(link)) {
-            tell_asker(e, link, op->request_id, outcome, newer);
+            gb_probe_tell_asker(e, link, op->request_id, outcome, newer);
         }
         break;
     case PROBE_TAKEOVER:
@@ -496,9 +487,9 @@ static void op_dial_within(gb_engine *e, gb_probe_op *op, gb_time_us timeout_us)
 
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
 {
-    gb_probe_op *op = op_open(e, PROBE_LOCAL, name, generation);
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_LOCAL, name, generation);
     if (op == NULL) {
-        tell_unreachable(e, name, generation, gb_slice_make(NULL, 0));
+        gb_probe_tell_unreachable(e, name, generation, gb_slice_make(NULL, 0));
         return;
     }
     op_dial_within(e, op, timeout_us);
@@ -523,7 +514,7 @@ bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us
     /* Most of the room for dials stays with the detector. */
     bool has_room = is_reserved ? reserved_count < GB_DIALS_MAX / 8
                                 : e->probing.probe_count - reserved_count < GB_DIALS_MAX / 4;
-    gb_probe_op *op = has_room ? op_open(e, PROBE_FOR_HOST, name, generation) : NULL;
+    gb_probe_op *op = has_room ? gb_probe_op_open(e, PROBE_FOR_HOST, name, generation) : NULL;
     if (op != NULL) {
         op->is_reserved = is_reserved;
         op_dial_within(e, op, timeout_us);
@@ -534,11 +525,11 @@ bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us
 void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation, uint64_t link,
                 uint32_t request_id)
 {
-    gb_probe_op *op = op_open(e, kind, name, generation);
+    gb_probe_op *op = gb_probe_op_open(e, kind, name, generation);
     gb_link *asker = kind == PROBE_FOR_PEER ? link_find(e, link) : NULL;
     if (op == NULL) {
         if (asker != NULL) {
-            tell_asker(e, asker, request_id, GB_PROBE_UNREACHABLE, 0);
+            gb_probe_tell_asker(e, asker, request_id, GB_PROBE_UNREACHABLE, 0);
         }
         return;
     }
@@ -603,7 +594,7 @@ static void op_dial_answered(gb_engine *e, gb_probe_op *op, const gb_link *link)
         e->probing.lossy_until = e->now + ENGINE_PROBE_LOSS_MEMORY;
     }
     op->ping_link = 0;
-    op_finish(e, op, GB_PROBE_ANSWERED, 0);
+    gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
 }
 
 void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_t cause)
@@ -622,7 +613,7 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
             return;
         }
         if (is_it && hello->generation > op->generation) {
-            op_finish(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
+            gb_probe_op_finish(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
             return;
         }
         /* The former process answered, so the record with the new address may be on its way. */
@@ -640,7 +631,7 @@ void probe_dial_ended(gb_engine *e, gb_link *link, const gb_hello *hello, uint8_
         op->is_refused_only = false;
     }
     if (op_is_over(op)) {
-        op_finish(e, op, op_failure(op), 0);
+        gb_probe_op_finish(e, op, op_failure(op), 0);
     }
 }
 
@@ -674,7 +665,8 @@ void probe_planted_answer(gb_engine *e, gb_link *link)
 
 void probe_takeover(gb_engine *e, gb_link *held, gb_peer *incumbent)
 {
-    gb_probe_op *op = op_open(e, PROBE_TAKEOVER, peer_name(e, incumbent), incumbent->generation);
+    gb_probe_op *op =
+        gb_probe_op_open(e, PROBE_TAKEOVER, peer_name(e, incumbent), incumbent->generation);
     if (op == NULL) {
         link_fail(e, held, GB_ENOMEM, "out of memory");
         return;
@@ -696,124 +688,10 @@ void probe_pong(gb_engine *e, gb_link *link, uint32_t request_id)
     {
         gb_probe_op *op = op_of(node);
         if (op->ping_link == link->id && op->ping_no == request_id) {
-            op_finish(e, op, GB_PROBE_ANSWERED, 0);
+            gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
             return;
         }
     }
-}
-
-/* ---- Through others
- * ----------------------------------------------------------------------------------------- */
-
-/* PROBE over `link`, which is open. */
-static void op_ask(gb_engine *e, gb_probe_op *op, gb_link *link)
-{
-    gb_probe probe = {.name = op_name(op), .generation = op->generation};
-    op->link = link->id;
-    op->request_id = engine_request_no(e);
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us + 400 * ENGINE_MS;
-    (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
-}
-
-void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link *link, gb_slice name, uint64_t generation)
-{
-    gb_probe_op *op = op_open(e, kind, name, generation);
-    if (op != NULL) {
-        op->helper_slot = link->peer->slot;
-        op->helper_generation = link->peer->generation;
-        op_ask(e, op, link);
-    } else if (kind == PROBE_REMOTE) {
-        tell_unreachable(e, name, generation, peer_name(e, link->peer));
-    }
-}
-
-/* A busy node links to one helper at a time, because each handshake delays the others. */
-static bool may_dial_helper(const gb_engine *e)
-{
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link *link = link_of(node);
-        if (link->purpose == PURPOSE_VISIT && link->state <= LINK_HELLO_SENT) {
-            return e->now >= e->overloaded_until;
-        }
-    }
-    return true;
-}
-
-void probe_through(gb_engine *e, gb_peer *helper, gb_slice name, uint64_t generation)
-{
-    if (helper->link != NULL && link_is_member(helper->link)) {
-        probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
-        return;
-    }
-    bool is_on_its_way = helper->dialling != NULL ||
-                         (may_dial_helper(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK));
-    gb_probe_op *op = is_on_its_way ? op_open(e, PROBE_REMOTE, name, generation) : NULL;
-    if (op == NULL) {
-        tell_unreachable(e, name, generation, peer_name(e, helper));
-        return;
-    }
-    op->helper_slot = helper->slot;
-    op->helper_generation = helper->generation;
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us;
-}
-
-void probe_helper_linked(gb_engine *e, gb_link *link)
-{
-    GB_LIST_EACH(node, &e->probing.probes)
-    {
-        gb_probe_op *op = op_of(node);
-        if (op->kind == PROBE_REMOTE && op->link == 0 && op->helper_slot == link->peer->slot &&
-            op->helper_generation == link->peer->generation) {
-            op_ask(e, op, link);
-        }
-    }
-}
-
-void probe_requested(gb_engine *e, gb_link *link, const gb_frame *frame)
-{
-    gb_probe probe;
-    gb_err err = gb_probe_decode(frame->payload, &probe);
-    if (err != GB_OK) {
-        link_fail(e, link, err, "malformed PROBE");
-        return;
-    }
-    if (gb_slice_equal(probe.name, engine_name(e))) {
-        uint8_t outcome = probe.generation == e->self->generation  ? GB_PROBE_ANSWERED
-                          : probe.generation < e->self->generation ? GB_PROBE_NEWER_GENERATION
-                                                                   : GB_PROBE_OTHER_IDENTITY;
-        tell_asker(e, link, frame->request_id, outcome,
-                   outcome == GB_PROBE_NEWER_GENERATION ? e->self->generation : 0);
-        return;
-    }
-    if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
-        tell_asker(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
-        return;
-    }
-    probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
-}
-
-void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame)
-{
-    gb_probe_result result;
-    gb_err err = gb_probe_result_decode(frame->payload, &result);
-    if (err != GB_OK) {
-        link_fail(e, link, err, "malformed PROBE-RESULT");
-        return;
-    }
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
-    {
-        gb_probe_op *op = op_of(node);
-        bool is_asked = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
-        if (is_asked && op->link == link->id && op->request_id == frame->request_id) {
-            op->is_answered = true;
-            op_finish(e, op, result.outcome, result.generation);
-            return;
-        }
-    }
-    e->stats.frames_ignored++; /* too late */
 }
 
 /* ---- Ends
@@ -858,7 +736,7 @@ gb_time_us probe_due(gb_engine *e)
             if (op->deadline <= e->now) {
                 op->is_refused_only =
                     op->is_refused_only && op->dial_count == 0 && op->redial_at == GB_NO_TIME;
-                op_finish(e, op, op_failure(op), 0);
+                gb_probe_op_finish(e, op, op_failure(op), 0);
                 is_again = true; /* finishing may open or close others: look anew */
                 break;
             }
