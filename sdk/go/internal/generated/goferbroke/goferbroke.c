@@ -1360,6 +1360,30 @@ static inline bool lane_is_data(gb_lane lane)
 }
 
 #endif
+#line 1 "csrc/engine/core/dial_reason.h"
+
+
+#ifndef GB_ENGINE_CORE_DIAL_REASON_H
+#define GB_ENGINE_CORE_DIAL_REASON_H
+
+typedef enum gb_dial_reason {
+    DIAL_FOR_SEED,
+    DIAL_FOR_RING,
+    DIAL_FOR_LEAVE,
+    DIAL_FOR_VISIT,
+    DIAL_FOR_REVIVE,
+    DIAL_FOR_PROBE,
+    DIAL_FOR_HELPER_LINK,
+    DIAL_FOR_HELPER_PROBE,
+    DIAL_FOR_PROOF,
+    DIAL_FOR_DIAGNOSIS,
+    DIAL_FOR_CALL,
+    DIAL_FOR_BULK,
+    DIAL_FOR_TRAVERSAL,
+    DIAL_REASON_COUNT,
+} gb_dial_reason;
+
+#endif
 #line 1 "csrc/platform/list.h"
 
 
@@ -2213,6 +2237,7 @@ void gb_map_check(const gb_map *map);
 
 
 
+
 #define ENGINE_EVENT_BYTES 64u
 #define ENGINE_EVENTS_KEPT 4u
 #define ENGINE_BUFFERS_KEPT 16u
@@ -2350,6 +2375,7 @@ struct gb_engine {
     gb_time_us links_look_at;
     uint32_t request_no;
     gb_time_us tick_at;
+    gb_time_us overloaded_until;
     uint64_t tick_us;
     gb_time_us expire_at;
     gb_time_us copies_expire_at;
@@ -2361,6 +2387,7 @@ struct gb_engine {
     uint32_t scratch_capacity;
 
     gb_engine_stats stats;
+    uint64_t dials_by_reason[DIAL_REASON_COUNT];
 
 
     struct {
@@ -2461,6 +2488,7 @@ struct gb_engine {
         bool is_probe_due;
         uint32_t probe_count;
         uint64_t probe_no;
+        gb_time_us lossy_until;
     } probing;
 
 
@@ -2752,9 +2780,11 @@ typedef struct gb_link {
         uint64_t expected_slot;
         uint64_t expected_generation;
         uint32_t seed_index;
+        bool owes_dial_back;
         uint64_t probe_no;
         char *dial_host;
         uint16_t dial_port;
+        uint8_t reason;
         bool is_to_own_address;
         bool is_reached;
         bool is_racing;
@@ -3264,6 +3294,8 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 
 
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
+
+uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason);
 
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 
@@ -4031,6 +4063,11 @@ bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
 
 
 bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
+
+
+const char *gb_bridge_dial_reason(size_t reason);
+
+uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason);
 
 #define GB_BRIDGE_IDENTITY_SIZE 64
 
@@ -7471,6 +7508,7 @@ typedef struct gb_fd_report {
     uint64_t by_generation;
     uint64_t generation;
     uint64_t incarnation;
+    gb_time_us arrived_at;
     uint8_t reason;
 } gb_fd_report;
 
@@ -7540,6 +7578,7 @@ struct gb_fd_member {
     bool is_in_component;
     bool is_watched;
     bool is_ours;
+    gb_time_us watched_since;
     gb_time_us suspect_at;
     gb_time_us majority_at;
     gb_time_us final_failed_at;
@@ -7573,6 +7612,9 @@ struct gb_detector {
     gb_time_us now;
     gb_time_us host_time;
     gb_time_us lenient_until;
+    gb_time_us unsettled_until;
+    uint64_t slow_trip_us;
+    gb_time_us slow_trip_until;
     bool needs_members;
     gb_detector_counts counts;
 
@@ -7620,6 +7662,8 @@ gb_fd_member *gb_fd_report_put(gb_detector *d, const gb_event *event);
 bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by);
 
 uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_member *by);
+
+bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time);
 bool gb_fd_is_reported(const gb_fd_member *m);
 
 
@@ -8473,6 +8517,7 @@ typedef struct gb_probe_op {
     bool is_settled;
     bool has_dialled;
     bool is_waiting;
+    bool is_deferred;
     bool has_other;
     bool is_answered;
     bool is_reserved;
@@ -8808,7 +8853,7 @@ void gb_cluster_settings_end_override(gb_cluster_config *c, gb_slice key);
 
 gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__link **out);
 
-gb_link__link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_t port);
+gb_link__link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t port);
 void link_free(gb_engine *e, gb_link__link *link);
 
 void link_trim(gb_engine *e, gb_link__link *link);
@@ -9284,7 +9329,7 @@ gb_time_us ring_due(gb_engine *e);
 void ring_dial_failed(gb_engine *e, gb_peer__peer *peer);
 
 
-bool ring_dial(gb_engine *e, gb_peer__peer *peer, gb_link_purpose purpose);
+bool ring_dial(gb_engine *e, gb_peer__peer *peer, gb_dial_reason reason);
 
 bool ring_race_goes_on(gb_engine *e, gb_peer__peer *peer, const gb_link__link *failed);
 
@@ -9841,6 +9886,31 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 
 
 void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
+
+#endif
+#line 1 "csrc/engine/membership/probe_op.h"
+
+
+#ifndef GB_ENGINE_MEMBERSHIP_PROBE_OP_H
+#define GB_ENGINE_MEMBERSHIP_PROBE_OP_H
+
+
+
+static inline gb_probe_op *op_of(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_probe_op, node);
+}
+
+static inline gb_slice op_name(const gb_probe_op *op)
+{
+    return gb_slice_make(op->name, op->name_size);
+}
+
+gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation);
+void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer);
+void gb_probe_tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper);
+void gb_probe_tell_asker(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
+                         uint64_t newer);
 
 #endif
 #line 1 "csrc/engine/overlay/revive.h"
@@ -10432,6 +10502,11 @@ bool reachability_dial_home(gb_engine *e, gb_peer__peer *peer);
 
 gb_time_us reachability_due(gb_engine *e);
 
+
+void gb_dial_back_plan(gb_engine *e, gb_link__link *link);
+
+gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link);
+
 #endif
 #line 1 "csrc/engine/session/scope.h"
 
@@ -10838,6 +10913,7 @@ void gb_expose_instances(gb_exposition *text, const gb_buf *counts);
 
 
 
+
 typedef struct gb_peer_reading {
     gb_link_health health;
     size_t name_size;
@@ -10850,6 +10926,7 @@ typedef struct gb_loop_readings {
     gb_handler_counts handlers;
     gb_bridge_detector_work detector;
     gb_shared_stats shared;
+    uint64_t dials[DIAL_REASON_COUNT];
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;
@@ -12983,6 +13060,13 @@ static const struct {
     {"DNSTimeToLive", NULL},
     {"DNSNegativeTimeToLive", NULL},
     {"DNSMaxAddresses", NULL},
+    {"ConsulAPIPort", NULL},
+    {"ConsulAPIHost", NULL},
+    {"ConsulAPITLS", NULL},
+    {"ConsulDatacenter", NULL},
+    {"ConsulKeyGroup", NULL},
+    {"ConsulAnonymousWrites", NULL},
+    {"ConsulCheckNetworks", NULL},
     {"ClientTokenFile", NULL},
     {"ClientSocketUsers", NULL},
     {"ClientSocketGroup", NULL},
@@ -17398,12 +17482,16 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
 #pragma push_macro("HOUR_US")
 #pragma push_macro("LENIENT_INTERVALS")
 #pragma push_macro("PAUSE_TICKS")
+#pragma push_macro("SLOW_TRIP_INTERVALS")
+#pragma push_macro("VERIFY_FIRST_ON_RINGS_US")
 #pragma push_macro("VERIFY_FIRST_US")
 #pragma push_macro("on_accusation")
 #undef FLAGS_KNOWN
 #undef HOUR_US
 #undef LENIENT_INTERVALS
 #undef PAUSE_TICKS
+#undef SLOW_TRIP_INTERVALS
+#undef VERIFY_FIRST_ON_RINGS_US
 #undef VERIFY_FIRST_US
 #undef on_accusation
 #line 1 "csrc/detector/detector.c"
@@ -17424,7 +17512,11 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
 
 #define LENIENT_INTERVALS 15
 
+#define SLOW_TRIP_INTERVALS 10
+
 #define VERIFY_FIRST_US (200 * GB_FD_MS)
+
+#define VERIFY_FIRST_ON_RINGS_US (4 * GB_FD_S)
 
 
 
@@ -17564,6 +17656,10 @@ static void advance_clock__detector(gb_detector *d, gb_time_us time)
     d->host_time += gap;
     if (gap > PAUSE_TICKS * d->tick_us && gap > 100 * GB_FD_MS) {
         if (d->host_time != gap) {
+
+            if (gap >= d->heartbeat_us) {
+                d->unsettled_until = d->now + d->options.suspicion_max_us;
+            }
             d->counts.pauses++;
             d->counts.paused_us += gap - d->tick_us;
         }
@@ -17699,7 +17795,8 @@ static void on_bytes__detector(gb_detector *d, gb_fd_member *m)
         m->patience = 0;
         m->round_trip_us = 0;
         m->verify_backoff_us = VERIFY_FIRST_US;
-        m->verify_at = d->now + VERIFY_FIRST_US;
+        m->verify_at = d->now + (d->by_name.count > GB_FD_MESH_MAX ? VERIFY_FIRST_ON_RINGS_US
+                                                                   : VERIFY_FIRST_US);
         d->is_component_stale = d->is_component_stale || !m->is_in_component;
         restart_phi__detector(d, m);
     }
@@ -17731,6 +17828,12 @@ static void on_heartbeat__detector(gb_detector *d, gb_fd_member *m, uint64_t rou
         uint64_t least = d->heartbeat_us * 3 / 4;
         uint64_t most = (uint64_t)(m->phi.mean * 1.5);
         gb_phi_record(&m->phi, gap < least ? least : gap > most ? most : gap);
+    }
+
+    if (m->heartbeat_at != 0 && !m->was_late &&
+        (round_trip_us >= d->slow_trip_us || d->now >= d->slow_trip_until)) {
+        d->slow_trip_us = round_trip_us;
+        d->slow_trip_until = d->now + SLOW_TRIP_INTERVALS * d->heartbeat_us;
     }
     m->heartbeat_at = d->now;
     m->was_late_before = m->was_late;
@@ -17886,6 +17989,8 @@ bool gb_detector_action_next(gb_detector *d, gb_action *out)
 #pragma pop_macro("HOUR_US")
 #pragma pop_macro("LENIENT_INTERVALS")
 #pragma pop_macro("PAUSE_TICKS")
+#pragma pop_macro("SLOW_TRIP_INTERVALS")
+#pragma pop_macro("VERIFY_FIRST_ON_RINGS_US")
 #pragma pop_macro("VERIFY_FIRST_US")
 #pragma pop_macro("on_accusation")
 #pragma GCC diagnostic pop
@@ -18085,6 +18190,7 @@ void gb_fd_observers_update(gb_detector *d)
     {
         gb_fd_member *m = GB_FD_MEMBER__state(at);
         gb_fd_group group = neighbours_on__observers(&d->live, m);
+        m->watched_since = m->is_watched ? m->watched_since : d->now;
         m->is_watched = contains__observers(group.members, group.count, d->self);
 
         for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
@@ -18113,7 +18219,9 @@ void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
     d->helper_count = 0;
     bool is_observer = m->is_ours || m->is_watched;
 
-    bool asks_all = is_observer && !m->is_diallable && d->options.helper_count > 0;
+
+    bool is_deciding = m->status == GB_STATUS_ALIVE || m->check == GB_FD_CHECK_FINAL;
+    bool asks_all = is_observer && is_deciding && !m->is_diallable && d->options.helper_count > 0;
     uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
 
     bool may_dial = asks_all || (is_observer && m->check >= GB_FD_CHECK_AGAIN);
@@ -18311,6 +18419,9 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
     bool was_live = gb_fd_is_live(m);
     d->counts.suspicions += status == GB_STATUS_SUSPECT ? 1 : 0;
     d->counts.deaths += status == GB_STATUS_DEAD ? 1 : 0;
+    if (status < m->status && m->status != GB_STATUS_LEFT) {
+        d->unsettled_until = d->now + d->options.suspicion_max_us;
+    }
     m->status = status;
     m->suspect_at = d->now;
     m->majority_at = 0;
@@ -18564,6 +18675,30 @@ static uint64_t suspicion_time__rules(const gb_detector *d, uint32_t reports, ui
 }
 
 
+static uint64_t refutation_time__rules(const gb_detector *d)
+{
+    return larger__rules(d->options.suspicion_min_us * 3 / 4,
+                  8 * smaller__rules(d->slow_trip_us, d->options.suspicion_max_us / 8));
+}
+
+
+
+
+static bool needs_final_probe__rules(const gb_detector *d, const gb_fd_member *m,
+                              const gb_fd_group *observers)
+{
+    uint32_t sudden = 0;
+    uint32_t trusted = 0;
+    for (uint32_t i = 0; i < observers->count; i++) {
+        const gb_fd_member *by = observers->members[i];
+        sudden += gb_fd_was_reported(m, by, m->suspect_at + d->probe_us / 15) ? 1 : 0;
+        trusted += by->status == GB_STATUS_ALIVE && gb_fd_reason(d, m, by) != 0 ? 1 : 0;
+    }
+    return m->is_ours || m->is_linked || m->heard_at >= m->suspect_at ||
+           d->now < d->unsettled_until || sudden * 2 > observers->count ||
+           trusted * 2 <= observers->count;
+}
+
 
 static void judge_suspect__rules(gb_detector *d, gb_fd_member *m)
 {
@@ -18575,18 +18710,20 @@ static void judge_suspect__rules(gb_detector *d, gb_fd_member *m)
     }
     m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
     gb_time_us due = larger__rules(m->suspect_at + suspicion_time__rules(d, reports, observers.count),
-                            m->majority_at + d->options.suspicion_min_us * 3 / 4);
+                            m->majority_at + refutation_time__rules(d));
     if ((is_heard__rules(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;
     }
-    if (m->final_failed_at >= due) {
+    bool needs_probe = needs_final_probe__rules(d, m, &observers);
+    if ((needs_probe ? m->final_failed_at : d->now) >= due) {
         gb_fd_declare(d, m, GB_STATUS_DEAD);
         return;
     }
 
 
     uint64_t lead = m->final_failed_at >= m->majority_at ? 0 : timeout_of__rules(d, m, GB_FD_CHECK_FINAL);
-    if (d->now + lead >= due && (m->check == GB_FD_CHECK_NONE || m->check == GB_FD_CHECK_AGAIN)) {
+    if (needs_probe && d->now + lead >= due &&
+        (m->check == GB_FD_CHECK_NONE || m->check == GB_FD_CHECK_AGAIN)) {
         start_check__rules(d, m, GB_FD_CHECK_FINAL);
     }
 }
@@ -18616,10 +18753,12 @@ static void watch_link__rules(gb_detector *d, gb_fd_member *m)
 }
 
 
+
 static bool is_overdue__rules(const gb_detector *d, const gb_fd_member *m)
 {
-    uint64_t allowed = (d->heartbeat_us + d->options.acceptable_pause_us) << m->patience;
-    return d->now - m->heard_at > allowed * (m->is_diallable ? 1 : 4);
+    uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
+    return d->now - m->watched_since > allowed &&
+           d->now - m->heard_at > (allowed << m->patience) * (m->is_diallable ? 1 : 4);
 }
 
 static gb_fd_check check_needed__rules(const gb_detector *d, const gb_fd_member *m)
@@ -18875,6 +19014,9 @@ gb_fd_member *gb_fd_report_put(gb_detector *d, const gb_event *event)
         by->reports_made++;
         d->report_count++;
     }
+    if (r->generation != event->generation || r->incarnation != event->incarnation) {
+        r->arrived_at = d->now;
+    }
     r->by_generation = event->accuser_generation;
     r->generation = event->generation;
     r->incarnation = event->incarnation;
@@ -18914,6 +19056,12 @@ uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_me
     }
     const gb_fd_report *r = find_report__table(m, by);
     return r != NULL && counts__table(m, r) ? r->reason : 0;
+}
+
+bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time)
+{
+    const gb_fd_report *r = find_report__table(m, by);
+    return r != NULL && counts__table(m, r) && r->arrived_at < time;
 }
 
 bool gb_fd_is_reported(const gb_fd_member *m)
@@ -22340,6 +22488,7 @@ void effect_dial(gb_engine *e, gb_link__link *link)
     effect->kind = GB_EFFECT_DIAL;
     effect->link = link->id;
     e->stats.dials++;
+    e->dials_by_reason[link->dial.reason]++;
 }
 
 bool effect_send(gb_engine *e, gb_link__link *link)
@@ -22467,17 +22616,28 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__l
     return GB_OK;
 }
 
-gb_link__link *link_dial(gb_engine *e, gb_link_purpose purpose, gb_slice host, uint16_t port)
+static const gb_link_purpose dial_purposes__link_table[DIAL_REASON_COUNT] = {
+    [DIAL_FOR_SEED] = PURPOSE_SEED,         [DIAL_FOR_RING] = PURPOSE_RING,
+    [DIAL_FOR_LEAVE] = PURPOSE_RING,        [DIAL_FOR_VISIT] = PURPOSE_VISIT,
+    [DIAL_FOR_REVIVE] = PURPOSE_REVIVE,     [DIAL_FOR_PROBE] = PURPOSE_PROBE,
+    [DIAL_FOR_HELPER_LINK] = PURPOSE_VISIT, [DIAL_FOR_HELPER_PROBE] = PURPOSE_PROBE,
+    [DIAL_FOR_PROOF] = PURPOSE_PROBE,       [DIAL_FOR_DIAGNOSIS] = PURPOSE_PROBE,
+    [DIAL_FOR_CALL] = PURPOSE_VISIT,        [DIAL_FOR_BULK] = PURPOSE_BULK,
+    [DIAL_FOR_TRAVERSAL] = PURPOSE_RING,
+};
+
+gb_link__link *link_dial(gb_engine *e, gb_dial_reason reason, gb_slice host, uint16_t port)
 {
     gb_link__link *link;
     if (e->table.dial_count >= GB_DIALS_MAX || host.len == 0 || port == 0 ||
-        link_open(e, GB_ROLE_MEMBER, purpose, &link) != GB_OK) {
+        link_open(e, GB_ROLE_MEMBER, dial_purposes__link_table[reason], &link) != GB_OK) {
         return NULL;
     }
     link->is_dialled = true;
     link->state = LINK_DIALLING;
     link->dial.dial_host = gb_alloc_copy(e->allocator, host.base, host.len);
     link->dial.dial_port = port;
+    link->dial.reason = (uint8_t)reason;
     e->table.dial_count++;
     if (link->dial.dial_host == NULL) {
         link_free(e, link);
@@ -23423,8 +23583,12 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_EFFECTS_KEPT")
 #pragma push_macro("ENGINE_FLUSH_PASSES")
+#pragma push_macro("ENGINE_OVERLOAD_MEMORY")
+#pragma push_macro("ENGINE_TICK_LATE")
 #undef ENGINE_EFFECTS_KEPT
 #undef ENGINE_FLUSH_PASSES
+#undef ENGINE_OVERLOAD_MEMORY
+#undef ENGINE_TICK_LATE
 #line 1 "csrc/engine/engine.c"
 
 
@@ -23494,6 +23658,9 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 #define ENGINE_EFFECTS_KEPT 4096u
 
 #define ENGINE_FLUSH_PASSES 8u
+
+#define ENGINE_TICK_LATE (100 * ENGINE_MS)
+#define ENGINE_OVERLOAD_MEMORY (2 * ENGINE_S)
 
 static bool is_unsettled__engine(const gb_engine *e)
 {
@@ -23904,6 +24071,9 @@ void gb_engine_tick(gb_engine *e, gb_time_us now)
     if (e->has_detector && e->now >= e->tick_at) {
         gb_event event = event_make(e, GB_EVENT_TICK);
         effect_notify(e, &event);
+        if (e->now > e->tick_at + ENGINE_TICK_LATE) {
+            e->overloaded_until = e->now + ENGINE_OVERLOAD_MEMORY;
+        }
 
         e->tick_at += e->tick_us;
         if (e->tick_at <= e->now) {
@@ -24124,6 +24294,8 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 }
 #pragma pop_macro("ENGINE_EFFECTS_KEPT")
 #pragma pop_macro("ENGINE_FLUSH_PASSES")
+#pragma pop_macro("ENGINE_OVERLOAD_MEMORY")
+#pragma pop_macro("ENGINE_TICK_LATE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/inspect.c"
@@ -24161,6 +24333,11 @@ uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive)
 {
     *alive = e->members.member_counts[GB_STATUS_ALIVE];
     return e->sync.awaited_members;
+}
+
+uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason)
+{
+    return reason < DIAL_REASON_COUNT ? e->dials_by_reason[reason] : 0;
 }
 
 void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
@@ -25377,11 +25554,14 @@ void act_retract(gb_engine *e, gb_slice target)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ENGINE_PROBE_LOSS_MEMORY")
 #pragma push_macro("ENGINE_PROBE_REDIALS_MAX")
 #pragma push_macro("ENGINE_PROBE_REDIAL_PAUSE")
+#undef ENGINE_PROBE_LOSS_MEMORY
 #undef ENGINE_PROBE_REDIALS_MAX
 #undef ENGINE_PROBE_REDIAL_PAUSE
 #line 1 "csrc/engine/membership/probe.c"
+
 
 
 
@@ -25408,7 +25588,9 @@ void act_retract(gb_engine *e, gb_slice target)
 
 
 #define ENGINE_PROBE_REDIAL_PAUSE (20 * ENGINE_MS)
-#define ENGINE_PROBE_REDIALS_MAX 8u
+#define ENGINE_PROBE_REDIALS_MAX 9u
+
+#define ENGINE_PROBE_LOSS_MEMORY (60 * ENGINE_S)
 
 typedef struct gb_probe_refusal {
     uint8_t reason;
@@ -25416,28 +25598,18 @@ typedef struct gb_probe_refusal {
     uint8_t text[];
 } gb_probe_refusal__probe;
 
-static gb_probe_op *op_of__probe(gb_list_node *node)
-{
-    return GB_CONTAINER_OF(node, gb_probe_op, node);
-}
-
-static gb_slice op_name__probe(const gb_probe_op *op)
-{
-    return gb_slice_make(op->name, op->name_size);
-}
-
 static gb_probe_op *op_find__probe(gb_engine *e, uint64_t no)
 {
     GB_LIST_EACH(node, &e->probing.probes)
     {
-        if (op_of__probe(node)->no == no) {
-            return op_of__probe(node);
+        if (op_of(node)->no == no) {
+            return op_of(node);
         }
     }
     return NULL;
 }
 
-static gb_probe_op *op_open__probe(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
+gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
 {
     if (e->probing.probe_count >= GB_PROBES_MAX || name.len > GB_NAME_SIZE_MAX) {
         return NULL;
@@ -25469,6 +25641,15 @@ static void op_free__probe(gb_engine *e, gb_probe_op *op)
     gb_free(e->allocator, op);
 }
 
+static void op_leave_asker__probe(gb_engine *e, const gb_probe_op *op)
+{
+    gb_link__link *asker = op->kind == PROBE_FOR_PEER ? link_find(e, op->link) : NULL;
+    if (asker != NULL) {
+        GB_ASSERT(asker->asked_probe_count > 0);
+        asker->asked_probe_count--;
+    }
+}
+
 static void op_close__probe(gb_engine *e, gb_probe_op *op)
 {
     GB_LIST_EACH(node, &e->table.links)
@@ -25481,11 +25662,7 @@ static void op_close__probe(gb_engine *e, gb_probe_op *op)
             }
         }
     }
-    gb_link__link *asker = op->kind == PROBE_FOR_PEER ? link_find(e, op->link) : NULL;
-    if (asker != NULL) {
-        GB_ASSERT(asker->asked_probe_count > 0);
-        asker->asked_probe_count--;
-    }
+    op_leave_asker__probe(e, op);
     e->probing.probe_count--;
     op_free__probe(e, op);
 }
@@ -25494,7 +25671,7 @@ void probe_deinit(gb_engine *e)
 {
     GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
-        op_free__probe(e, op_of__probe(node));
+        op_free__probe(e, op_of(node));
     }
     e->probing.probe_count = 0;
 }
@@ -25503,7 +25680,7 @@ void probe_deinit(gb_engine *e)
 
 
 
-static void tell_unreachable__probe(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper)
+void gb_probe_tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper)
 {
     gb_event event = event_make(e, GB_EVENT_PROBE_RESULT);
     event.name = name;
@@ -25514,13 +25691,30 @@ static void tell_unreachable__probe(gb_engine *e, gb_slice name, uint64_t genera
 }
 
 
+static gb_peer__peer *op_peer__probe(const gb_engine *e, const gb_probe_op *op)
+{
+    gb_participant *p = gb_map_find(e->map, op_name(op));
+    gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    return peer != NULL && peer->generation == op->generation ? peer : NULL;
+}
+
+
+static bool is_at_own_address__probe(const gb_engine *e, const gb_probe_op *op, const gb_link__link *link)
+{
+    const gb_peer__peer *peer = op_peer__probe(e, op);
+    uint8_t place = peer == NULL ? 0 : peer_dialled_address(e, peer, link);
+    return place != 0 && (peer->address_count == 1 || place == peer->answered_at);
+}
+
+
 static bool op_awaits_answer__probe(const gb_engine *e, const gb_probe_op *op)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
         if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no &&
-            link->dial.is_reached && link->state != LINK_CLOSING) {
+            (link->dial.is_reached || link->state == LINK_HELLO_SENT) &&
+            link->state != LINK_CLOSING && (op->is_reserved || is_at_own_address__probe(e, op, link))) {
             return true;
         }
     }
@@ -25534,7 +25728,7 @@ static void tell_detector__probe(gb_engine *e, const gb_probe_op *op, uint8_t ou
         return;
     }
     gb_event event = event_make(e, is_for_host ? GB_EVENT_DIAL_RESULT : GB_EVENT_PROBE_RESULT);
-    event.name = op_name__probe(op);
+    event.name = op_name(op);
     event.generation = op->generation;
     event.outcome = outcome;
     event.newer_generation = newer;
@@ -25560,8 +25754,8 @@ static void tell_detector__probe(gb_engine *e, const gb_probe_op *op, uint8_t ou
     effect_notify(e, &event);
 }
 
-static void tell_asker__probe(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
-                       uint64_t newer)
+void gb_probe_tell_asker(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
+                         uint64_t newer)
 {
     gb_probe_result result = {.outcome = outcome, .generation = newer};
     (void)link_encoded(e, link, gb_probe_result_encode(&link->out, request_id, &result));
@@ -25597,15 +25791,7 @@ static void visit_who_answered__probe(gb_engine *e, gb_peer__peer *peer)
         !(is_mute || is_dead || peer->accuser_count > 0 || engine_is_cut_off(e, NULL))) {
         return;
     }
-    (void)ring_dial(e, peer, is_dead ? PURPOSE_REVIVE : PURPOSE_VISIT);
-}
-
-
-static gb_peer__peer *op_peer__probe(const gb_engine *e, const gb_probe_op *op)
-{
-    gb_participant *p = gb_map_find(e->map, op_name__probe(op));
-    gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
-    return peer != NULL && peer->generation == op->generation ? peer : NULL;
+    (void)ring_dial(e, peer, is_dead ? DIAL_FOR_REVIVE : DIAL_FOR_VISIT);
 }
 
 
@@ -25623,14 +25809,60 @@ static void note_answer__probe(gb_engine *e, const gb_probe_op *op)
     }
 }
 
-static void op_finish__probe(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
+static bool op_may_share__probe(const gb_probe_op *op)
+{
+    return op->kind == PROBE_LOCAL || op->kind == PROBE_FOR_PEER || op->kind == PROBE_PROOF;
+}
+
+
+static bool op_is_sibling__probe(const gb_probe_op *op, const gb_probe_op *other)
+{
+    return other != op && other->generation == op->generation && op_may_share__probe(op) &&
+           op_may_share__probe(other) && gb_slice_equal(op_name(other), op_name(op));
+}
+
+
+static void op_release_siblings__probe(gb_engine *e, const gb_probe_op *op, uint8_t outcome)
+{
+
+    bool is_shared =
+        outcome == GB_PROBE_REFUSED || (outcome == GB_PROBE_ANSWERED && op->ping_link == 0);
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *other = op_of(node);
+        if (!other->is_deferred || !op_is_sibling__probe(op, other)) {
+            continue;
+        }
+        e->probing.is_probe_due = true;
+        other->redial_at = is_shared ? GB_NO_TIME : e->now;
+        if (is_shared) {
+            other->is_deferred = false;
+            other->is_settled = other->has_dialled = true;
+            other->settled_outcome = outcome;
+            other->begun_at = op->begun_at;
+            bool awaits_pong = outcome == GB_PROBE_REFUSED && other->ping_link != 0;
+            other->deadline = awaits_pong ? other->deadline : e->now;
+        }
+    }
+}
+
+void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
 {
     if (e->is_stopped) {
         op_close__probe(e, op);
         return;
     }
 
-    e->stats.dials_failed += outcome == GB_PROBE_ANSWERED ? 0 : op->dial_count;
+
+    gb_time_us kept_until = op->begun_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
+    bool is_kept = outcome == GB_PROBE_UNREACHABLE && op_may_share__probe(op) && e->now < kept_until &&
+                   e->now >= e->probing.lossy_until && e->probing.probe_count < GB_DIALS_MAX / 2 &&
+                   e->now < e->overloaded_until && op_awaits_answer__probe(e, op);
+    if (op->has_dialled && !is_kept) {
+        op_release_siblings__probe(e, op, outcome);
+    }
+
+    e->stats.dials_failed += outcome == GB_PROBE_ANSWERED || is_kept ? 0 : op->dial_count;
     gb_link__link *link = link_find(e, op->link);
     if (outcome == GB_PROBE_ANSWERED && op->kind != PROBE_SELF) {
         note_answer__probe(e, op);
@@ -25643,7 +25875,7 @@ static void op_finish__probe(gb_engine *e, gb_probe_op *op, uint8_t outcome, uin
         break;
     case PROBE_FOR_PEER:
         if (link != NULL && link_is_member(link)) {
-            tell_asker__probe(e, link, op->request_id, outcome, newer);
+            gb_probe_tell_asker(e, link, op->request_id, outcome, newer);
         }
         break;
     case PROBE_TAKEOVER:
@@ -25657,7 +25889,15 @@ static void op_finish__probe(gb_engine *e, gb_probe_op *op, uint8_t outcome, uin
         self_result__probe(e, op->generation, outcome, op->is_answered);
         break;
     }
-    op_close__probe(e, op);
+    if (!is_kept) {
+        op_close__probe(e, op);
+        return;
+    }
+    op_leave_asker__probe(e, op);
+    op->kind = PROBE_PROOF;
+    op->link = op->ping_link = 0;
+    op->redials_left = 0;
+    op->deadline = kept_until;
 }
 
 
@@ -25688,10 +25928,18 @@ static bool may_dial__probe(const gb_engine *e, const gb_probe_op *op)
     return op->kind != PROBE_FOR_PEER || e->table.dial_count < GB_DIALS_MAX / 2;
 }
 
+static gb_dial_reason op_dial_reason__probe(const gb_probe_op *op)
+{
+    return op->kind == PROBE_FOR_PEER   ? DIAL_FOR_HELPER_PROBE
+           : op->kind == PROBE_PROOF    ? DIAL_FOR_PROOF
+           : op->kind == PROBE_FOR_HOST ? DIAL_FOR_DIAGNOSIS
+                                        : DIAL_FOR_PROBE;
+}
+
 
 static void op_dial_addresses__probe(gb_engine *e, gb_probe_op *op)
 {
-    gb_participant *p = gb_map_find(e->map, op_name__probe(op));
+    gb_participant *p = gb_map_find(e->map, op_name(op));
     gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
     gb_node_record memory;
     const gb_address *addresses;
@@ -25699,7 +25947,7 @@ static void op_dial_addresses__probe(gb_engine *e, gb_probe_op *op)
     for (uint8_t i = 0; i < count && may_dial__probe(e, op); i++) {
 
         const gb_address *address = &addresses[(peer_preferred_address(peer, count) + i) % count];
-        gb_link__link *link = link_dial(e, PURPOSE_PROBE, address->host, address->port);
+        gb_link__link *link = link_dial(e, op_dial_reason__probe(op), address->host, address->port);
         if (link != NULL) {
             link->dial.probe_no = op->no;
             op->dial_count++;
@@ -25708,6 +25956,23 @@ static void op_dial_addresses__probe(gb_engine *e, gb_probe_op *op)
     op->has_dialled = op->has_dialled || op->dial_count > 0;
     op->is_waiting =
         !op->has_dialled && count > 0 && (!may_dial__probe(e, op) || e->table.dial_count >= GB_DIALS_MAX);
+}
+
+
+static const gb_probe_op *op_leader__probe(gb_engine *e, const gb_probe_op *op, bool must_have_connected)
+{
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        const gb_probe_op *other = op_of(node);
+        bool is_dialling =
+            other->dial_count > 0 || (other->has_dialled && other->redial_at != GB_NO_TIME);
+        if (is_dialling && op_is_sibling__probe(op, other) &&
+            (!must_have_connected || other->redials_left < ENGINE_PROBE_REDIALS_MAX ||
+             op_awaits_answer__probe(e, other))) {
+            return other;
+        }
+    }
+    return NULL;
 }
 
 static void op_dial__probe(gb_engine *e, gb_probe_op *op)
@@ -25722,8 +25987,38 @@ static void op_dial__probe(gb_engine *e, gb_probe_op *op)
         op->redial_at = e->now + ENGINE_PROBE_REDIAL_PAUSE;
     } else if (op->dial_count == 0) {
         op->is_refused_only = false;
-        op->deadline = e->now;
+        if (op->ping_link == 0) {
+            op->deadline = e->now;
+        }
     }
+}
+
+
+static void op_begin__probe(gb_engine *e, gb_probe_op *op)
+{
+    if (e->now < e->probing.lossy_until ||
+        (op->ping_link == 0 && op_leader__probe(e, op, false) == NULL)) {
+        op_dial__probe(e, op);
+        return;
+    }
+    op->is_deferred = true;
+    op->begun_at = e->now;
+    op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
+    op->redial_at = e->now + earlier(op->timeout_us, e->settings.probe_timeout_us) / 6;
+}
+
+
+
+static void op_resume__probe(gb_engine *e, gb_probe_op *op)
+{
+    gb_time_us waited = e->now - op->begun_at;
+    if (waited >= op->timeout_us || op_leader__probe(e, op, true) != NULL) {
+        op->redial_at = op->deadline;
+        return;
+    }
+    op->is_deferred = false;
+    op->timeout_us -= waited;
+    op_dial__probe(e, op);
 }
 
 
@@ -25737,13 +26032,10 @@ static void op_ping__probe(gb_engine *e, gb_probe_op *op, gb_link__link *link)
 
 static void op_ping_linked__probe(gb_engine *e, gb_probe_op *op)
 {
-    gb_participant *p = gb_map_find(e->map, op_name__probe(op));
-    gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
-    if (peer == NULL || peer->generation != op->generation || peer->link == NULL) {
-        return;
+    const gb_peer__peer *peer = op_peer__probe(e, op);
+    if (peer != NULL && peer->link != NULL) {
+        op_ping__probe(e, op, peer->link);
     }
-    op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
-    op_ping__probe(e, op, peer->link);
 }
 
 static void op_dial_within__probe(gb_engine *e, gb_probe_op *op, gb_time_us timeout_us)
@@ -25753,17 +26045,25 @@ static void op_dial_within__probe(gb_engine *e, gb_probe_op *op, gb_time_us time
     if (timeout_us != 0) {
         op->timeout_us = timeout_us < most ? timeout_us : most;
     }
-    op_dial__probe(e, op);
+    op_begin__probe(e, op);
 }
 
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
 {
-    gb_probe_op *op = op_open__probe(e, PROBE_LOCAL, name, generation);
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_LOCAL, name, generation);
     if (op == NULL) {
-        tell_unreachable__probe(e, name, generation, gb_slice_make(NULL, 0));
+        gb_probe_tell_unreachable(e, name, generation, gb_slice_make(NULL, 0));
         return;
     }
     op_dial_within__probe(e, op, timeout_us);
+
+
+    const gb_peer__peer *peer = op_peer__probe(e, op);
+    if (!op->is_deferred && peer != NULL && peer->is_diallable && peer->link != NULL) {
+        peer->link->activity_at = e->now;
+        op_ping__probe(e, op, peer->link);
+        op->ping_link = 0;
+    }
 }
 
 bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
@@ -25772,12 +26072,12 @@ bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us
     uint32_t reserved_count = 0;
     GB_LIST_EACH(node, &e->probing.probes)
     {
-        reserved_count += op_of__probe(node)->is_reserved ? 1 : 0;
+        reserved_count += op_of(node)->is_reserved ? 1 : 0;
     }
 
     bool has_room = is_reserved ? reserved_count < GB_DIALS_MAX / 8
                                 : e->probing.probe_count - reserved_count < GB_DIALS_MAX / 4;
-    gb_probe_op *op = has_room ? op_open__probe(e, PROBE_FOR_HOST, name, generation) : NULL;
+    gb_probe_op *op = has_room ? gb_probe_op_open(e, PROBE_FOR_HOST, name, generation) : NULL;
     if (op != NULL) {
         op->is_reserved = is_reserved;
         op_dial_within__probe(e, op, timeout_us);
@@ -25788,11 +26088,11 @@ bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us
 void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation, uint64_t link,
                 uint32_t request_id)
 {
-    gb_probe_op *op = op_open__probe(e, kind, name, generation);
+    gb_probe_op *op = gb_probe_op_open(e, kind, name, generation);
     gb_link__link *asker = kind == PROBE_FOR_PEER ? link_find(e, link) : NULL;
     if (op == NULL) {
         if (asker != NULL) {
-            tell_asker__probe(e, asker, request_id, GB_PROBE_UNREACHABLE, 0);
+            gb_probe_tell_asker(e, asker, request_id, GB_PROBE_UNREACHABLE, 0);
         }
         return;
     }
@@ -25805,10 +26105,10 @@ void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t genera
     if (asker != NULL) {
         asker->asked_probe_count++;
     }
-    op_dial__probe(e, op);
     if (kind == PROBE_FOR_PEER) {
         op_ping_linked__probe(e, op);
     }
+    op_begin__probe(e, op);
 }
 
 
@@ -25821,8 +26121,12 @@ static bool op_plan_redial__probe(gb_engine *e, gb_probe_op *op, uint8_t cause)
         return false;
     }
     if (op->redial_at == GB_NO_TIME) {
+
+        bool is_first_reset =
+            cause == GB_CLOSE_RESET && op->redials_left == ENGINE_PROBE_REDIALS_MAX;
         op->redials_left--;
-        op->redial_at = e->now + ENGINE_PROBE_REDIAL_PAUSE;
+        op->redial_at = e->now + (is_first_reset ? 0 : ENGINE_PROBE_REDIAL_PAUSE);
+        e->probing.is_probe_due = true;
     }
     return true;
 }
@@ -25846,7 +26150,14 @@ static void op_dial_answered__probe(gb_engine *e, gb_probe_op *op, const gb_link
     if (peer != NULL && !e->is_stopped) {
         peer_proved_diallable(e, peer, link);
     }
-    op_finish__probe(e, op, GB_PROBE_ANSWERED, 0);
+
+
+    const gb_probe_op *first = op_leader__probe(e, op, false);
+    if (first != NULL && first->begun_at <= op->begun_at && !op_awaits_answer__probe(e, first)) {
+        e->probing.lossy_until = e->now + ENGINE_PROBE_LOSS_MEMORY;
+    }
+    op->ping_link = 0;
+    gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
 }
 
 void probe_dial_ended(gb_engine *e, gb_link__link *link, const gb_hello *hello, uint8_t cause)
@@ -25858,14 +26169,14 @@ void probe_dial_ended(gb_engine *e, gb_link__link *link, const gb_hello *hello, 
     GB_ASSERT(op->dial_count > 0);
     op->dial_count--;
     if (hello != NULL) {
-        bool is_it = gb_slice_equal(hello->name, op_name__probe(op)) &&
+        bool is_it = gb_slice_equal(hello->name, op_name(op)) &&
                      gb_slice_equal(hello->cluster, gb_slice_make(e->cluster, e->cluster_size));
         if (is_it && hello->generation == op->generation) {
             op_dial_answered__probe(e, op, link);
             return;
         }
         if (is_it && hello->generation > op->generation) {
-            op_finish__probe(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
+            gb_probe_op_finish(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
             return;
         }
 
@@ -25883,7 +26194,7 @@ void probe_dial_ended(gb_engine *e, gb_link__link *link, const gb_hello *hello, 
         op->is_refused_only = false;
     }
     if (op_is_over__probe(op)) {
-        op_finish__probe(e, op, op_failure__probe(op), 0);
+        gb_probe_op_finish(e, op, op_failure__probe(op), 0);
     }
 }
 
@@ -25917,7 +26228,8 @@ void probe_planted_answer__probe(gb_engine *e, gb_link__link *link)
 
 void probe_takeover(gb_engine *e, gb_link__link *held, gb_peer__peer *incumbent)
 {
-    gb_probe_op *op = op_open__probe(e, PROBE_TAKEOVER, peer_name(e, incumbent), incumbent->generation);
+    gb_probe_op *op =
+        gb_probe_op_open(e, PROBE_TAKEOVER, peer_name(e, incumbent), incumbent->generation);
     if (op == NULL) {
         link_fail(e, held, GB_ENOMEM, "out of memory");
         return;
@@ -25937,112 +26249,12 @@ void probe_pong(gb_engine *e, gb_link__link *link, uint32_t request_id)
 {
     GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
-        gb_probe_op *op = op_of__probe(node);
+        gb_probe_op *op = op_of(node);
         if (op->ping_link == link->id && op->ping_no == request_id) {
-            op_finish__probe(e, op, GB_PROBE_ANSWERED, 0);
+            gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
             return;
         }
     }
-}
-
-
-
-
-
-static void op_ask__probe(gb_engine *e, gb_probe_op *op, gb_link__link *link)
-{
-    gb_probe probe = {.name = op_name__probe(op), .generation = op->generation};
-    op->link = link->id;
-    op->request_id = engine_request_no(e);
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us + 400 * ENGINE_MS;
-    (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
-}
-
-void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link__link *link, gb_slice name, uint64_t generation)
-{
-    gb_probe_op *op = op_open__probe(e, kind, name, generation);
-    if (op != NULL) {
-        op->helper_slot = link->peer->slot;
-        op->helper_generation = link->peer->generation;
-        op_ask__probe(e, op, link);
-    } else if (kind == PROBE_REMOTE) {
-        tell_unreachable__probe(e, name, generation, peer_name(e, link->peer));
-    }
-}
-
-void probe_through(gb_engine *e, gb_peer__peer *helper, gb_slice name, uint64_t generation)
-{
-    if (helper->link != NULL && link_is_member(helper->link)) {
-        probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
-        return;
-    }
-    bool is_on_its_way = helper->dialling != NULL || ring_dial(e, helper, PURPOSE_VISIT);
-    gb_probe_op *op = is_on_its_way ? op_open__probe(e, PROBE_REMOTE, name, generation) : NULL;
-    if (op == NULL) {
-        tell_unreachable__probe(e, name, generation, peer_name(e, helper));
-        return;
-    }
-    op->helper_slot = helper->slot;
-    op->helper_generation = helper->generation;
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us;
-}
-
-void probe_helper_linked(gb_engine *e, gb_link__link *link)
-{
-    GB_LIST_EACH(node, &e->probing.probes)
-    {
-        gb_probe_op *op = op_of__probe(node);
-        if (op->kind == PROBE_REMOTE && op->link == 0 && op->helper_slot == link->peer->slot &&
-            op->helper_generation == link->peer->generation) {
-            op_ask__probe(e, op, link);
-        }
-    }
-}
-
-void probe_requested(gb_engine *e, gb_link__link *link, const gb_frame *frame)
-{
-    gb_probe probe;
-    gb_err err = gb_probe_decode(frame->payload, &probe);
-    if (err != GB_OK) {
-        link_fail(e, link, err, "malformed PROBE");
-        return;
-    }
-    if (gb_slice_equal(probe.name, engine_name(e))) {
-        uint8_t outcome = probe.generation == e->self->generation  ? GB_PROBE_ANSWERED
-                          : probe.generation < e->self->generation ? GB_PROBE_NEWER_GENERATION
-                                                                   : GB_PROBE_OTHER_IDENTITY;
-        tell_asker__probe(e, link, frame->request_id, outcome,
-                   outcome == GB_PROBE_NEWER_GENERATION ? e->self->generation : 0);
-        return;
-    }
-    if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
-        tell_asker__probe(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
-        return;
-    }
-    probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
-}
-
-void probe_result(gb_engine *e, gb_link__link *link, const gb_frame *frame)
-{
-    gb_probe_result result;
-    gb_err err = gb_probe_result_decode(frame->payload, &result);
-    if (err != GB_OK) {
-        link_fail(e, link, err, "malformed PROBE-RESULT");
-        return;
-    }
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
-    {
-        gb_probe_op *op = op_of__probe(node);
-        bool is_asked = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
-        if (is_asked && op->link == link->id && op->request_id == frame->request_id) {
-            op->is_answered = true;
-            op_finish__probe(e, op, result.outcome, result.generation);
-            return;
-        }
-    }
-    e->stats.frames_ignored++;
 }
 
 
@@ -26059,9 +26271,13 @@ void probe_link_lost(gb_engine *e, uint64_t link)
 {
     GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
     {
-        gb_probe_op *op = op_of__probe(node);
+        gb_probe_op *op = op_of(node);
         bool was_pinged = op->ping_link == link;
         op->ping_link = was_pinged ? 0 : op->ping_link;
+        if (was_pinged && op->is_deferred) {
+            op->redial_at = e->now;
+            e->probing.is_probe_due = true;
+        }
         if ((was_pinged && op_is_over__probe(op)) || (op->link == link && op->kind != PROBE_LOCAL)) {
             op->deadline = e->now;
             e->probing.is_probe_due = true;
@@ -26079,17 +26295,19 @@ gb_time_us probe_due(gb_engine *e)
         next_at = GB_NO_TIME;
         GB_LIST_EACH(node, &e->probing.probes)
         {
-            gb_probe_op *op = op_of__probe(node);
+            gb_probe_op *op = op_of(node);
             if (op->deadline <= e->now) {
                 op->is_refused_only =
                     op->is_refused_only && op->dial_count == 0 && op->redial_at == GB_NO_TIME;
-                op_finish__probe(e, op, op_failure__probe(op), 0);
+                gb_probe_op_finish(e, op, op_failure__probe(op), 0);
                 is_again = true;
                 break;
             }
             if (op->redial_at <= e->now) {
                 op->redial_at = GB_NO_TIME;
-                if (op->is_waiting) {
+                if (op->is_deferred) {
+                    op_resume__probe(e, op);
+                } else if (op->is_waiting) {
                     op_dial__probe(e, op);
                 } else {
                     op_dial_addresses__probe(e, op);
@@ -26101,8 +26319,136 @@ gb_time_us probe_due(gb_engine *e)
     }
     return next_at;
 }
+#pragma pop_macro("ENGINE_PROBE_LOSS_MEMORY")
 #pragma pop_macro("ENGINE_PROBE_REDIALS_MAX")
 #pragma pop_macro("ENGINE_PROBE_REDIAL_PAUSE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/membership/probe_indirect.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+static void op_ask__probe_indirect(gb_engine *e, gb_probe_op *op, gb_link__link *link)
+{
+    gb_probe probe = {.name = op_name(op), .generation = op->generation};
+    op->link = link->id;
+    op->request_id = engine_request_no(e);
+    op->is_refused_only = false;
+    op->deadline = e->now + 2 * e->settings.probe_timeout_us + 400 * ENGINE_MS;
+    (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
+}
+
+void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link__link *link, gb_slice name, uint64_t generation)
+{
+    gb_probe_op *op = gb_probe_op_open(e, kind, name, generation);
+    if (op != NULL) {
+        op->helper_slot = link->peer->slot;
+        op->helper_generation = link->peer->generation;
+        op_ask__probe_indirect(e, op, link);
+    } else if (kind == PROBE_REMOTE) {
+        gb_probe_tell_unreachable(e, name, generation, peer_name(e, link->peer));
+    }
+}
+
+
+static bool may_dial_helper__probe_indirect(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (link->purpose == PURPOSE_VISIT && link->state <= LINK_HELLO_SENT) {
+            return e->now >= e->overloaded_until;
+        }
+    }
+    return true;
+}
+
+void probe_through(gb_engine *e, gb_peer__peer *helper, gb_slice name, uint64_t generation)
+{
+    if (helper->link != NULL && link_is_member(helper->link)) {
+        probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
+        return;
+    }
+    bool is_on_its_way = helper->dialling != NULL ||
+                         (may_dial_helper__probe_indirect(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK));
+    gb_probe_op *op = is_on_its_way ? gb_probe_op_open(e, PROBE_REMOTE, name, generation) : NULL;
+    if (op == NULL) {
+        gb_probe_tell_unreachable(e, name, generation, peer_name(e, helper));
+        return;
+    }
+    op->helper_slot = helper->slot;
+    op->helper_generation = helper->generation;
+    op->is_refused_only = false;
+    op->deadline = e->now + 2 * e->settings.probe_timeout_us;
+}
+
+void probe_helper_linked(gb_engine *e, gb_link__link *link)
+{
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *op = op_of(node);
+        if (op->kind == PROBE_REMOTE && op->link == 0 && op->helper_slot == link->peer->slot &&
+            op->helper_generation == link->peer->generation) {
+            op_ask__probe_indirect(e, op, link);
+        }
+    }
+}
+
+void probe_requested(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    gb_probe probe;
+    gb_err err = gb_probe_decode(frame->payload, &probe);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed PROBE");
+        return;
+    }
+    if (gb_slice_equal(probe.name, engine_name(e))) {
+        uint8_t outcome = probe.generation == e->self->generation  ? GB_PROBE_ANSWERED
+                          : probe.generation < e->self->generation ? GB_PROBE_NEWER_GENERATION
+                                                                   : GB_PROBE_OTHER_IDENTITY;
+        gb_probe_tell_asker(e, link, frame->request_id, outcome,
+                            outcome == GB_PROBE_NEWER_GENERATION ? e->self->generation : 0);
+        return;
+    }
+    if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
+        gb_probe_tell_asker(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
+        return;
+    }
+    probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
+}
+
+void probe_result(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    gb_probe_result result;
+    gb_err err = gb_probe_result_decode(frame->payload, &result);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed PROBE-RESULT");
+        return;
+    }
+    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
+    {
+        gb_probe_op *op = op_of(node);
+        bool is_asked = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
+        if (is_asked && op->link == link->id && op->request_id == frame->request_id) {
+            op->is_answered = true;
+            gb_probe_op_finish(e, op, result.outcome, result.generation);
+            return;
+        }
+    }
+    e->stats.frames_ignored++;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/membership/records.c"
@@ -27322,7 +27668,7 @@ gb_time_us peer_believe_verdicts(gb_engine *e)
 
             verdict->since = verdict->dial_count == 0 ? e->now : verdict->since;
             verdict->dial_count++;
-            if (!ring_dial(e, peer, PURPOSE_VISIT)) {
+            if (!ring_dial(e, peer, DIAL_FOR_VISIT)) {
                 verdict->dial_count = ENGINE_VERDICT_DIALS_MAX;
             }
         }
@@ -29397,7 +29743,7 @@ static gb_link__link *bulk_link__sending(gb_engine *e, const gb_peer__peer *peer
         return NULL;
     }
     const gb_address *address = &addresses[peer_preferred_address(peer, count)];
-    gb_link__link *link = link_dial(e, PURPOSE_BULK, address->host, address->port);
+    gb_link__link *link = link_dial(e, DIAL_FOR_BULK, address->host, address->port);
     if (link != NULL) {
         link->role = GB_ROLE_BULK;
         link->dial.expected_slot = peer->slot;
@@ -29409,7 +29755,7 @@ static gb_link__link *bulk_link__sending(gb_engine *e, const gb_peer__peer *peer
 static void dial__sending(gb_engine *e, gb_peer__peer *peer)
 {
     if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
-        (void)ring_dial(e, peer, PURPOSE_VISIT);
+        (void)ring_dial(e, peer, DIAL_FOR_CALL);
     }
 }
 
@@ -29934,10 +30280,10 @@ void ring_dial_failed(gb_engine *e, gb_peer__peer *peer)
     e->rings.dial_check_at = e->now;
 }
 
-static gb_link__link *dial_address__dial(gb_engine *e, gb_peer__peer *peer, gb_link_purpose purpose,
+static gb_link__link *dial_address__dial(gb_engine *e, gb_peer__peer *peer, gb_dial_reason reason,
                              const gb_address *address)
 {
-    gb_link__link *link = link_dial(e, purpose, address->host, address->port);
+    gb_link__link *link = link_dial(e, reason, address->host, address->port);
     if (link != NULL) {
         link->dial.expected_slot = peer->slot;
         link->dial.expected_generation = peer->generation;
@@ -29955,7 +30301,7 @@ static void race_enter__dial(gb_engine *e, gb_link__link *link, uint8_t index, u
     e->rings.dial_check_at = earlier(e->rings.dial_check_at, link->dial.next_at);
 }
 
-bool ring_dial(gb_engine *e, gb_peer__peer *peer, gb_link_purpose purpose)
+bool ring_dial(gb_engine *e, gb_peer__peer *peer, gb_dial_reason reason)
 {
     gb_node_record memory;
     const gb_address *addresses;
@@ -29965,7 +30311,7 @@ bool ring_dial(gb_engine *e, gb_peer__peer *peer, gb_link_purpose purpose)
         return false;
     }
     uint8_t first = peer_preferred_address(peer, count);
-    gb_link__link *link = dial_address__dial(e, peer, purpose, &addresses[first]);
+    gb_link__link *link = dial_address__dial(e, peer, reason, &addresses[first]);
     if (link == NULL) {
         peer->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return false;
@@ -29987,7 +30333,7 @@ static bool race_advance__dial(gb_engine *e, gb_peer__peer *peer)
         return false;
     }
     uint8_t index = (uint8_t)((latest->dial.address_index + 1) % count);
-    gb_link__link *link = dial_address__dial(e, peer, latest->purpose, &addresses[index]);
+    gb_link__link *link = dial_address__dial(e, peer, (gb_dial_reason)latest->dial.reason, &addresses[index]);
     if (link == NULL) {
         return false;
     }
@@ -30106,6 +30452,24 @@ static gb_time_us drop_unwanted__dial(gb_engine *e, gb_link__link *link, bool ha
     return GB_NO_TIME;
 }
 
+
+
+static gb_time_us plan_dial__dial(gb_engine *e, gb_peer__peer *peer)
+{
+    if (peer->is_successor) {
+        return peer->dial_at;
+    }
+    gb_time_us at = peer->known_since + ENGINE_DIAL_PATIENCE;
+    at = peer->dial_at > at ? peer->dial_at : at;
+    if (at + ENGINE_DIAL_PATIENCE < e->now && e->nat.home_count == 0 &&
+        !engine_is_cut_off(e, NULL)) {
+
+        peer->dial_at = e->now + ENGINE_DIAL_PATIENCE * (e->now < e->overloaded_until ? 6 : 1);
+        return peer->dial_at;
+    }
+    return at;
+}
+
 static gb_time_us dial_wanted__dial(gb_engine *e, bool *has_all_neighbours)
 {
     *has_all_neighbours = true;
@@ -30119,12 +30483,9 @@ static gb_time_us dial_wanted__dial(gb_engine *e, bool *has_all_neighbours)
         if (peer->dialling != NULL || e->is_leaving) {
             continue;
         }
-        gb_time_us at = peer->dial_at;
-        if (!peer->is_successor && at < peer->known_since + ENGINE_DIAL_PATIENCE) {
-            at = peer->known_since + ENGINE_DIAL_PATIENCE;
-        }
+        gb_time_us at = plan_dial__dial(e, peer);
         if (at <= e->now) {
-            (void)ring_dial(e, peer, PURPOSE_RING);
+            (void)ring_dial(e, peer, DIAL_FOR_RING);
             at = peer->dialling != NULL ? GB_NO_TIME : peer->dial_at;
         }
         next = at < next ? at : next;
@@ -30338,7 +30699,7 @@ static void revive__revive(gb_engine *e)
     bool is_turn_of_left = found[0] == NULL || gb_rng_below(&e->rng, 2) != 0;
     gb_peer__peer *departed = found[is_turn_of_left && found[1] != NULL ? 1 : 0];
     if (departed != NULL) {
-        (void)ring_dial(e, departed, PURPOSE_REVIVE);
+        (void)ring_dial(e, departed, DIAL_FOR_REVIVE);
     }
     (void)revive_seed__revive(e, false);
 
@@ -31168,7 +31529,7 @@ void gb_seeds_dial(gb_engine *e, uint32_t index)
 {
     gb_seed *seed = &e->join.seeds[index];
     seed->is_new = seed->is_new && seed->sweep == NULL;
-    gb_link__link *link = link_dial(e, PURPOSE_SEED, gb_slice_from_str(seed->host), seed->port);
+    gb_link__link *link = link_dial(e, DIAL_FOR_SEED, gb_slice_from_str(seed->host), seed->port);
     if (link == NULL) {
         seed->dial_at = e->now + ENGINE_DIAL_BACKOFF_MIN;
         return;
@@ -31444,7 +31805,6 @@ void zone_tree_free(const gb_engine *e, gb_zone_tree *tree)
 
 
 
-
 #include <stdlib.h>
 #include <string.h>
 
@@ -31611,18 +31971,6 @@ static void drop_zones__zones(gb_engine *e)
     e->rings.zones = NULL;
 }
 
-
-static void stagger_dials__zones(gb_engine *e)
-{
-    for (size_t i = 0; i < ZONE_DEGREE; i++) {
-        gb_peer__peer *peer = peer_at(e, e->rings.zones->added[i]);
-        if (peer != NULL && peer->link == NULL && !peer->is_successor &&
-            peer->dial_at < e->now + ENGINE_DIAL_PATIENCE) {
-            peer->dial_at = e->now + ENGINE_DIAL_PATIENCE;
-        }
-    }
-}
-
 void zones_work(gb_engine *e)
 {
     if (e->tree.is_settled || e->now < e->rings.changed_at + RING_SETTLE_TIME || e->is_leaving) {
@@ -31633,7 +31981,6 @@ void zones_work(gb_engine *e)
     e->rings.zones = members_use_zones__zones(e) ? make_zones__zones(e) : NULL;
     if (e->rings.zones != NULL) {
         zones_want_neighbours(e);
-        stagger_dials__zones(e);
     }
     if (had_zones || e->rings.zones != NULL) {
         e->rings.dial_check_at = e->now;
@@ -32635,6 +32982,8 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_CALM_COUNT")
 #pragma push_macro("FLOW_JUDGE_PAUSE")
@@ -33007,8 +33356,6 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
 #pragma pop_macro("FLOW_JUDGE_PAUSE")
 #pragma pop_macro("FLOW_RATE_MIN")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("CROSSING_GRAFT_DELAY")
 #undef CROSSING_GRAFT_DELAY
@@ -34212,7 +34559,7 @@ void paper_round(gb_engine *e)
             bool is_condemned =
                 !e->has_detector && e->adoption.verdicts[peer->slot].since != GB_NO_TIME;
             bool is_on_its_way =
-                peer->dialling != NULL || (!is_condemned && ring_dial(e, peer, PURPOSE_VISIT));
+                peer->dialling != NULL || (!is_condemned && ring_dial(e, peer, DIAL_FOR_VISIT));
             peer->is_visit_due = is_on_its_way;
         } else if ((link->features & GB_FEATURE_LOAD) != 0) {
             paper_begin(e, link);
@@ -36389,7 +36736,7 @@ void handshake_bye(gb_engine *e, gb_link__link *link, const gb_notice *notice)
 
     if (notice->code == GB_EREJECTED_NAME_IN_USE && !link->is_dialled && !e->is_leaving &&
         link->peer != NULL && link->peer->dialling == NULL) {
-        (void)ring_dial(e, link->peer, PURPOSE_VISIT);
+        (void)ring_dial(e, link->peer, DIAL_FOR_VISIT);
     }
     if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
         take_later_generation__handshake(e, notice->generation);
@@ -37339,7 +37686,7 @@ void leave_reach_neighbours(gb_engine *e)
             continue;
         }
         if (peer->dialling == NULL && !peer->was_dialled_to_leave) {
-            (void)ring_dial(e, peer, PURPOSE_RING);
+            (void)ring_dial(e, peer, DIAL_FOR_LEAVE);
         }
         peer->was_dialled_to_leave = true;
         if (peer->dialling == NULL || e->now >= peer->dialling->opened_at + LEAVE_DIAL_PATIENCE) {
@@ -37778,7 +38125,9 @@ void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
 
 void link_bye(gb_engine *e, gb_link__link *link, uint8_t cause, gb_err code, const char *text)
 {
-    if (link->state == LINK_OPEN) {
+
+    if (link->state == LINK_OPEN ||
+        (link->state == LINK_HELLO_SENT && link->purpose != PURPOSE_PROBE)) {
         gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
 
         (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice);
@@ -37883,10 +38232,8 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     if (is_direct && link->is_dialled) {
         peer_proved_diallable(e, peer, link);
     }
-    bool is_unproved = !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
-    if (is_direct && is_unproved && (e->has_detector || link_is_carrier(link))) {
-
-        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    if (is_direct && (e->has_detector || link_is_carrier(link))) {
+        gb_dial_back_plan(e, link);
     }
     if (old == NULL) {
         peer->link = link;
@@ -38058,6 +38405,7 @@ uint8_t pace_offer(const gb_engine *e, const gb_link__link *link)
 
 #define ENGINE_VISIT_MAX (5 * ENGINE_S)
 
+
 #define ENGINE_CALM_VISIT_TURNS 32u
 
 #define ENGINE_LOTS_MAX 32u
@@ -38137,7 +38485,7 @@ static void visit_random__rounds(gb_engine *e)
     gb_peer__peer *drawn = draw_unaccused__rounds(e);
     gb_peer__peer *peer = drawn != NULL ? drawn : search_visited__rounds(e);
     if (peer != NULL) {
-        (void)ring_dial(e, peer, PURPOSE_VISIT);
+        (void)ring_dial(e, peer, DIAL_FOR_VISIT);
     }
 }
 
@@ -38145,17 +38493,14 @@ static void visit_random__rounds(gb_engine *e)
 
 static bool is_calm__rounds(const gb_engine *e)
 {
-    if (e->now < e->rounds.alert_until || e->now < e->rings.changed_at + ENGINE_PACE_ALERT) {
-        return false;
-    }
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer_is_live(peer) &&
-            (peer->accuser_count > 0 || (peer->is_wanted && peer->link == NULL))) {
+        if (peer != NULL && peer->is_wanted &&
+            (peer->accuser_count > 0 || (peer->link == NULL && peer->dial_failures > 0))) {
             return false;
         }
     }
-    return true;
+    return !engine_is_cut_off(e, NULL);
 }
 
 
@@ -38165,7 +38510,8 @@ static void take_visit_turn__rounds(gb_engine *e)
 {
     e->rounds.visit_turn++;
     uint64_t turn = gb_hash_mix(e->self->name_hash) + e->rounds.visit_turn;
-    if (turn % ENGINE_CALM_VISIT_TURNS == 0 || !is_calm__rounds(e)) {
+    uint32_t turns = ENGINE_CALM_VISIT_TURNS * (1 + e->rings.alive_count / ENGINE_CALM_VISIT_TURNS);
+    if (turn % turns == 0 || !is_calm__rounds(e)) {
         visit_random__rounds(e);
     }
 }
@@ -38179,7 +38525,7 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
     if (link->state != LINK_OPEN) {
         gb_time_us until = link->opened_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
         if (e->now >= until) {
-            link_close(e, link, GB_CLOSE_TIMED_OUT);
+            link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the handshake did not finish in time");
             return next;
         }
         return until;
@@ -38192,9 +38538,10 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
         link_close(e, link, GB_CLOSE_TIMED_OUT);
         return next;
     }
-    next = silent_until;
+    next =
+        link->dial.owes_dial_back ? earlier(silent_until, gb_dial_back_due(e, link)) : silent_until;
     if (link->duplicate_ping != 0 && e->now >= link->duplicate_at + ENGINE_DUPLICATE_BOUND) {
-        link_close(e, link, GB_CLOSE_TIMED_OUT);
+        link_bye(e, link, GB_CLOSE_TIMED_OUT, GB_OK, "the duplicate link did not answer");
         return GB_NO_TIME;
     }
     if (link->duplicate_ping != 0) {
@@ -42426,6 +42773,7 @@ gb_time_us punch_due(gb_engine *e)
         *effect = (gb_queued_effect){.kind = GB_EFFECT_PUNCH, .link = link->id};
         link->is_gone = false;
         e->stats.dials++;
+        e->dials_by_reason[DIAL_FOR_TRAVERSAL]++;
     }
     return next;
 }
@@ -42445,15 +42793,19 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 #pragma push_macro("FIRST_CHECK")
 #pragma push_macro("FIRST_HOME_PAUSE")
 #pragma push_macro("HOMELESS_MAX")
+#pragma push_macro("NEIGHBOUR_DELAY")
 #pragma push_macro("PUBLISH_PAUSE")
 #pragma push_macro("RETRY_PAUSE_MAX")
 #pragma push_macro("SECOND_HOME_PAUSE")
+#pragma push_macro("STRANGER_DELAY")
 #undef FIRST_CHECK
 #undef FIRST_HOME_PAUSE
 #undef HOMELESS_MAX
+#undef NEIGHBOUR_DELAY
 #undef PUBLISH_PAUSE
 #undef RETRY_PAUSE_MAX
 #undef SECOND_HOME_PAUSE
+#undef STRANGER_DELAY
 #line 1 "csrc/engine/traversal/reachability.c"
 
 
@@ -42469,6 +42821,10 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 
 
 #define FIRST_CHECK ENGINE_S
+
+#define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
+
+#define STRANGER_DELAY (3500 * ENGINE_MS)
 #define RETRY_PAUSE_MAX (300 * ENGINE_S)
 
 #define HOMELESS_MAX (60 * ENGINE_S)
@@ -42537,6 +42893,50 @@ static bool is_translated__reachability(const gb_address *addresses, uint8_t cou
     return observed.len > 0;
 }
 
+static bool is_caller_translated__reachability(const gb_engine *e, const gb_link__link *link)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, link->peer, &memory, &addresses);
+    return is_translated__reachability(addresses, count, link_observed_host(link));
+}
+
+static bool is_unproved__reachability(const gb_peer__peer *peer)
+{
+    return !peer->is_diallable || (peer->address_count > 1 && peer->answered_at == 0);
+}
+
+void gb_dial_back_plan(gb_engine *e, gb_link__link *link)
+{
+    const gb_peer__peer *peer = link->peer;
+    if (!is_unproved__reachability(peer)) {
+        return;
+    }
+
+    if (e->rings.is_mesh || link->is_dialled ||
+        (link_is_carrier(link) && is_caller_translated__reachability(e, link))) {
+        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    } else {
+        link->dial.owes_dial_back = true;
+        gossip_look_at(link, e->now + NEIGHBOUR_DELAY);
+    }
+}
+
+gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link)
+{
+    const gb_peer__peer *peer = link->peer;
+    gb_time_us at = link->established_at + NEIGHBOUR_DELAY;
+    at = e->now < at || peer->is_wanted ? at : link->established_at + STRANGER_DELAY;
+    if (e->now < at) {
+        return at;
+    }
+    link->dial.owes_dial_back = false;
+    if (is_unproved__reachability(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
+        probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
+    }
+    return GB_NO_TIME;
+}
+
 static gb_time_us dial_back_time__reachability(const gb_engine *e)
 {
     return e->settings.dial_timeout_us + ENGINE_S / 2;
@@ -42564,10 +42964,7 @@ static void check_dial_back__reachability(gb_engine *e, gb_link__link *link)
     }
     uint8_t step = link->nat.dial_back_step;
     link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    if (step >= 2 || is_translated__reachability(addresses, count, link_observed_host(link))) {
+    if (step >= 2 || is_caller_translated__reachability(e, link)) {
         report__reachability(e, link, true);
     }
     if (step % 2 == 1) {
@@ -42672,7 +43069,7 @@ static bool lacks_direct_link__reachability(const gb_peer__peer *peer)
 bool reachability_dial_home(gb_engine *e, gb_peer__peer *peer)
 {
     return lacks_direct_link__reachability(peer) &&
-           ring_dial(e, peer, peer->link == NULL ? PURPOSE_VISIT : PURPOSE_RING);
+           ring_dial(e, peer, peer->link == NULL ? DIAL_FOR_VISIT : DIAL_FOR_TRAVERSAL);
 }
 
 static void visit_possible_home__reachability(gb_engine *e)
@@ -42748,10 +43145,14 @@ gb_time_us reachability_due(gb_engine *e)
 #pragma pop_macro("FIRST_CHECK")
 #pragma pop_macro("FIRST_HOME_PAUSE")
 #pragma pop_macro("HOMELESS_MAX")
+#pragma pop_macro("NEIGHBOUR_DELAY")
 #pragma pop_macro("PUBLISH_PAUSE")
 #pragma pop_macro("RETRY_PAUSE_MAX")
 #pragma pop_macro("SECOND_HOME_PAUSE")
+#pragma pop_macro("STRANGER_DELAY")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("ATTEMPTS_MAX")
 #pragma push_macro("HANDSHAKE_TIME")
@@ -42891,7 +43292,7 @@ static gb_peer__peer *pick_home__traversal(const gb_engine *e, const attempt__tr
 static void begin_punch__traversal(gb_engine *e, attempt__traversal *a, gb_peer__peer *peer)
 {
     if (a->step == STEP_BEGIN__traversal && a->is_relayed && peer->dialling == NULL) {
-        (void)ring_dial(e, peer, PURPOSE_RING);
+        (void)ring_dial(e, peer, DIAL_FOR_TRAVERSAL);
     }
     gb_peer__peer *home = pick_home__traversal(e, a, peer);
     if (home != NULL && link_is_carrier(home->link)) {
@@ -42995,8 +43396,6 @@ void traversal_work(gb_engine *e)
 #pragma pop_macro("UPGRADE_PAUSE_MAX")
 #pragma pop_macro("UPGRADE_PAUSE_MIN")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("DATA_SIZE_MAX")
 #pragma push_macro("TUNNELS_MAX")
@@ -43909,9 +44308,11 @@ static const char *outcome_name__check(uint8_t outcome)
 
 static void write_dials__check(const gb_inspection *check, gb_json_writer *w)
 {
+    size_t skipped = 0;
     gb_json_open(w, "dials", '[');
     for (size_t i = 0; i < check->dial_count; i++) {
         const gb_test_dial__check *dial = &check->dials[i];
+        skipped += !dial->has_outcome && !dial->is_absent ? 1 : 0;
         if (!dial->has_outcome || (dial->is_absent && !dial->is_tls_refusal)) {
             continue;
         }
@@ -43927,6 +44328,9 @@ static void write_dials__check(const gb_inspection *check, gb_json_writer *w)
         gb_json_close(w, '}');
     }
     gb_json_close(w, ']');
+    if (skipped > 0) {
+        gb_json_put_uint(w, "skipped", skipped);
+    }
 }
 
 static bool is_revoked__check(const gb_inspector *inspector, gb_slice name, gb_time_us now)
@@ -45404,6 +45808,31 @@ static void expose_flow_control__families(gb_exposition *text, const gb_engine_s
                     "Bytes that wait to be sent, on all links.");
 }
 
+const char *gb_bridge_dial_reason(size_t reason)
+{
+    static const char *const names[DIAL_REASON_COUNT] = {
+        [DIAL_FOR_SEED] = "seed",
+        [DIAL_FOR_RING] = "ring",
+        [DIAL_FOR_LEAVE] = "leave",
+        [DIAL_FOR_VISIT] = "visit",
+        [DIAL_FOR_REVIVE] = "revive",
+        [DIAL_FOR_PROBE] = "probe",
+        [DIAL_FOR_HELPER_LINK] = "helper_link",
+        [DIAL_FOR_HELPER_PROBE] = "helper_probe",
+        [DIAL_FOR_PROOF] = "dial_back",
+        [DIAL_FOR_DIAGNOSIS] = "diagnosis",
+        [DIAL_FOR_CALL] = "call",
+        [DIAL_FOR_BULK] = "bulk",
+        [DIAL_FOR_TRAVERSAL] = "traversal",
+    };
+    return reason < DIAL_REASON_COUNT ? names[reason] : NULL;
+}
+
+uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason)
+{
+    return gb_engine_dial_count(engine, reason);
+}
+
 static void expose_links__families(gb_exposition *text, const gb_readings *r)
 {
     const gb_engine_stats *s = &r->stats;
@@ -45411,6 +45840,11 @@ static void expose_links__families(gb_exposition *text, const gb_readings *r)
     gb_expose_gauge(text, "clients", s->clients,
                     "Connections to the client socket and the client port.");
     gb_expose_counter(text, "dials_total", s->dials, "Outgoing connection attempts.");
+    gb_expose_family(text, "dials_by_reason_total", "counter",
+                     "Outgoing connection attempts, by their reason.");
+    for (size_t i = 0; i < DIAL_REASON_COUNT; i++) {
+        gb_expose_labelled(text, "reason", gb_bridge_dial_reason(i), r->loop.dials[i]);
+    }
     gb_expose_counter(text, "dials_failed_total", s->dials_failed,
                       "Outgoing connection attempts that failed.");
     gb_expose_counter(text, "peers_rejected_total", s->rejects_sent,
@@ -52936,6 +53370,8 @@ bool gb_node_run_detector(gb_node *node, gb_time_us now)
     return has_acted;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/diagnostics.c"
 
@@ -53135,8 +53571,6 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change)
 #pragma pop_macro("HOOK_REQUEST_SIZE_MAX")
 #pragma pop_macro("HOOK_VALUE_SIZE_MAX")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("READ_SIZE")
 #undef READ_SIZE
@@ -53667,6 +54101,9 @@ static gb_err run_refresh__metrics(gb_node *node, void *argument, gb_time_us now
     scraper->readings.detector = gb_health_of_detector(&node->health);
     scraper->readings.shared.size = sizeof scraper->readings.shared;
     (void)gb_engine_read_shared(node->engine, &scraper->readings.shared);
+    for (size_t i = 0; i < DIAL_REASON_COUNT; i++) {
+        scraper->readings.dials[i] = gb_bridge_dial_count(node->engine, i);
+    }
     read_peers__metrics(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;
@@ -63729,6 +64166,8 @@ void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_rec
     extra->cursor_next = (uint8_t)((extra->cursor_next + 1) % GB_LANE_CURSOR_COUNT);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map.c"
 
@@ -63919,8 +64358,6 @@ gb_record *gb_map_first(const gb_participant *participant, gb_lane lane)
     return gb_map_lane(participant, lane)->oldest;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map_open.c"
 
