@@ -11,9 +11,6 @@ swift_scratch="$root/.build"
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
 # Debug information takes time to build, and no test reads it. Stack traces still have function names.
 swift_options+=(-debug-info-format none)
-# CI builds each module once, so it does not pay for incremental builds or for an editor's index.
-[ -z "${CI:-}" ] || swift_options+=(--disable-index-store -Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode
-    -Xswiftc -num-threads -Xswiftc 2)
 tested_swift=6.3
 c_scratch="$root/.build-c"
 lint_scratch="$root/.build-lint"
