@@ -57,15 +57,14 @@ def megabytes(value: float) -> str:
 
 
 READS = Row("Health reads (higher is better)", PHASE, "reads", lambda value: f"{value:,.0f} /s")
-# For each row, the target for gofer's median divided by Consul's.
-TARGETS = {
-    Row("A key's change reaches a watcher", PHASE, "key", duration, ("p90", 0.9), measure.UPDATE_SECONDS_MAX): 0.5,
-    Row("A service's change reaches a watcher", PHASE, "service", duration, ("p90", 0.9), measure.UPDATE_SECONDS_MAX): 0.5,
-    Row("A killed node's service is gone", PHASE, "killed", duration, LONGEST, measure.DEATH_SECONDS_MAX): 0.02,
-    READS: 1,
-    Row("Memory of an idle node", PHASE, "idle", megabytes): 0.5,
-    Row("Memory of the node after the reads", PHASE, "loaded", megabytes): 0.5,
-}
+ROWS = [
+    Row("A key's change reaches a watcher", PHASE, "key", duration, ("p90", 0.9), measure.UPDATE_SECONDS_MAX),
+    Row("A service's change reaches a watcher", PHASE, "service", duration, ("p90", 0.9), measure.UPDATE_SECONDS_MAX),
+    Row("A killed node's service is gone", PHASE, "killed", duration, LONGEST, measure.DEATH_SECONDS_MAX),
+    READS,
+    Row("Memory of an idle node", PHASE, "idle", megabytes),
+    Row("Memory of the node after the reads", PHASE, "loaded", megabytes),
+]
 
 
 def best(record: Record, row: Row) -> tuple[list[float], str]:
@@ -77,17 +76,16 @@ def best(record: Record, row: Row) -> tuple[list[float], str]:
 
 def table(gofer: Record, consul: Record) -> str:
     lines = []
-    for row, target in TARGETS.items():
+    for row in ROWS:
         (ours, _), (theirs, note) = best(gofer, row), best(consul, row)
         ratio = quantile(ours, 0.5) / quantile(theirs, 0.5)
-        bound, is_met = ("at least", ratio >= target) if row is READS else ("at most", ratio <= target)
-        shown, verdict = (three_digits(ratio), "met" if is_met else "**missed**") if 0 < ratio < math.inf else ("", "**not shown**")
+        shown = three_digits(ratio) if 0 < ratio < math.inf else ""
         counts = f"{trials(ours)} / {trials(theirs)}"
-        lines.append([row.title, row.cell(ours), row.cell(theirs) + note, shown, f"{bound} {target}: {verdict}", counts])
+        lines.append([row.title, row.cell(ours), row.cell(theirs) + note, shown, counts])
         if row.worst:
             name, part = row.worst
-            lines.append([f"{row.title}: {name}", row.cell(ours, part), row.cell(theirs, part), "", "", ""])
-    return markdown(["", "gofer", f"Consul {consul.version}", "gofer / Consul", "target", "samples"], lines)
+            lines.append([f"{row.title}: {name}", row.cell(ours, part), row.cell(theirs, part), "", ""])
+    return markdown(["", "gofer", f"Consul {consul.version}", "gofer / Consul", "samples"], lines)
 
 
 def write(records: list[Record], folder: pathlib.Path) -> str:

@@ -18,6 +18,13 @@ class QueryTests(Case):
         self.node = self.place.found("a", *OPEN_API, "--client-token-file", str(self.tokens), *arguments)
         return api_of(self.node)
 
+    def test_doubled_slashes_are_read_as_one_and_never_written(self):
+        api = self.start()
+        api.put("kv/app/a", "1")
+        for method, path in (("PUT", "kv/app//a"), ("PUT", "kv//app"), ("DELETE", "kv//?recurse")):
+            self.assertEqual(api.call(path, method).status, 400, path)
+        self.assertEqual(api.call("kv//app//a?raw").text, "1")
+
     def test_watchers_of_one_prefix_share_a_listing(self):
         api = self.start("--log-level", "trace")
         api.put("kv/app/a", "1")
