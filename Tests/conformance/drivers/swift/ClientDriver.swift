@@ -71,8 +71,8 @@ actor ClientDriver {
         case ("convert", "string"): return [[hex(group.value(of: word[1], default: text(fromHex: word[2])).utf8)]]
         case ("spin", let count?):
             let reads = try 0..<parse(count, as: Int.self)
-            // Swift's Mutex asks the kernel for the id of each thread once, and this thread may be new.
-            _ = flag.value
+            // The lock in `say` calls gettid the first time that a thread releases it, which is after the write.
+            say(["* warmed", "\(reads.count { _ in flag.value })"])
             say(["* spinning"])
             say(["* spun", "\(reads.count { _ in flag.value })"])
             return []
