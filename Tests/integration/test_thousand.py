@@ -83,7 +83,7 @@ def print_idle_cost(nodes):
     before = {thread: spent for node in sample for thread, spent in node.nanoseconds_by_thread().items()}
     time.sleep(IDLE_SECONDS)
     total = sum(spent - before.get(thread, 0) for node in sample for thread, spent in node.nanoseconds_by_thread().items())
-    rss, own = (sum(kilobytes(f"/proc/{n.process.pid}/smaps_rollup", field) for n in sample) / len(sample) for field in ("Rss", "Anonymous"))
+    rss, own = (sum(kilobytes(f"/proc/{n.process.pid}/smaps_rollup", kind) for n in sample) / len(sample) for kind in ("Rss", "Anonymous"))
     cost = f"{total / 1000 / IDLE_SECONDS / len(sample):.0f} µs of CPU a second, {rss / 1000:.1f} MB resident, {own / 1000:.1f} MB private"
     print(f"large-cluster: each of {len(nodes) + 1} idle nodes: {cost}", flush=True)
 
