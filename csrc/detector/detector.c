@@ -12,6 +12,12 @@
 #define HOUR_US (3600 * GB_FD_S)
 /* No event for this many tick intervals means that the process was paused. */
 #define PAUSE_TICKS 5
+/* Timers are up to this late on an idle host too. */
+#define USUAL_LATENESS_US (50 * GB_FD_MS)
+/* A probe takes several turns of two processes, and a busier process on the same host has much
+ * longer turns. */
+#define OVERLOAD_FACTOR 40
+#define OVERLOAD_MAX_US (30 * GB_FD_S)
 /* A late heartbeat counts as a sign of packet loss or overload for this many intervals. */
 #define LENIENT_INTERVALS 15
 /* A slow round trip is remembered for this many intervals. */
@@ -150,6 +156,20 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
 }
 
 /* ---- Events ---------------------------------------------------------------------------------- */
+
+/* One late tick excuses at most one more heartbeat interval of silence, so only lasting overload
+ * delays a report. */
+static void note_lateness(gb_detector *d)
+{
+    gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
+    if (d->ticked_at != 0 && d->host_time > due) {
+        uint64_t left = gb_fd_excused_silence(d);
+        uint64_t most = smaller(left + d->heartbeat_us, OVERLOAD_MAX_US);
+        uint64_t excused = OVERLOAD_FACTOR * smaller(d->host_time - due, most / OVERLOAD_FACTOR);
+        d->overloaded_until = d->now + larger(left, excused);
+    }
+    d->ticked_at = d->host_time;
+}
 
 /* The pause guard. Nobody could be heard while this process did not run, so that time does not
  * count, and a probe that it interrupted is repeated. */
@@ -416,6 +436,7 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         on_fact(d, event);
         break;
     case GB_EVENT_TICK:
+        note_lateness(d);
         if (d->self != NULL) {
             gb_fd_on_tick(d);
         }

@@ -15,16 +15,6 @@
 /* A process that pauses all the time must still come to a result. */
 #define REPEATS_MAX 3
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static bool is_heard(const gb_fd_member *m)
 {
     return m->is_linked && !m->is_silent;
@@ -111,8 +101,11 @@ void gb_fd_review(gb_detector *d, gb_fd_member *m)
 
 static uint64_t timeout_of(const gb_detector *d, const gb_fd_member *m, gb_fd_check check)
 {
-    /* Later checks leave time for a retransmission. */
-    uint64_t least = d->probe_us * (check >= GB_FD_CHECK_AGAIN ? 4 : 1);
+    /* Later checks leave time for a retransmission. A neighbour without a link cannot be pinged, so
+     * it gets that time for its handshake. */
+    bool is_unwatched =
+        check == GB_FD_CHECK_OPINION && m->status == GB_STATUS_ALIVE && m->is_in_component;
+    uint64_t least = d->probe_us * (check >= GB_FD_CHECK_AGAIN || is_unwatched ? 4 : 1);
     return larger(least, 2 * smaller(m->answer_us, GB_FD_S));
 }
 
@@ -160,6 +153,13 @@ static void end_check(gb_detector *d, gb_fd_member *m)
     m->check_after = d->now + m->backoff_us;
 }
 
+/* An overloaded node leaves the first report on a member to other observers. */
+static bool is_too_busy_to_blame(const gb_detector *d, const gb_fd_member *m)
+{
+    gb_time_us since = larger(m->heard_at, m->is_watched ? m->watched_since : 0);
+    return m->status == GB_STATUS_ALIVE && d->now - since < gb_fd_excused_silence(d);
+}
+
 static void fail_check(gb_detector *d, gb_fd_member *m)
 {
     gb_fd_check check = m->check;
@@ -170,7 +170,9 @@ static void fail_check(gb_detector *d, gb_fd_member *m)
         return;
     }
     end_check(d, m);
-    if (check == GB_FD_CHECK_FINAL) {
+    if (is_too_busy_to_blame(d, m)) {
+        m->check_after = d->now;
+    } else if (check == GB_FD_CHECK_FINAL) {
         m->final_failed_at = d->now;
     } else if (check == GB_FD_CHECK_SILENT) {
         accuse(d, m, GB_ACCUSE_SILENT);
@@ -366,7 +368,8 @@ static void watch_link(gb_detector *d, gb_fd_member *m)
                                   d->options.acceptable_pause_us, d->options.deviation_min_us);
     m->was_late = m->was_late || m->is_silent;
     /* A refusal proves a crash only at an address that has answered before. */
-    if (!m->is_diallable && m->is_watched && d->now >= m->verify_at && m->dials_out == 0) {
+    if (!m->is_diallable && m->is_watched && d->now >= m->verify_at && m->dials_out == 0 &&
+        d->now >= d->overloaded_until) {
         m->verify_backoff_us = smaller(4 * m->verify_backoff_us, VERIFY_BACKOFF_MAX_US);
         m->verify_at = d->now + m->verify_backoff_us;
         dial(d, m, 1);
@@ -421,7 +424,7 @@ static void tick_member(gb_detector *d, gb_fd_member *m)
         judge_dead(d, m);
     }
     gb_fd_check check = m->check == GB_FD_CHECK_NONE ? check_needed(d, m) : GB_FD_CHECK_NONE;
-    if (check != GB_FD_CHECK_NONE) {
+    if (check != GB_FD_CHECK_NONE && !is_too_busy_to_blame(d, m)) {
         start_check(d, m, check);
     }
 }

@@ -132,9 +132,11 @@ struct gb_detector {
 
     gb_time_us now; /* stands still while the process is paused */
     gb_time_us host_time;
-    gb_time_us lenient_until;   /* a heartbeat came late, so all traffic earns a whole interval */
-    gb_time_us unsettled_until; /* a member came back, or this process paused */
-    uint64_t slow_trip_us;      /* the slowest recent round trip on any link */
+    gb_time_us ticked_at;        /* by the host's clock */
+    gb_time_us overloaded_until; /* the time left is the silence that late ticks can explain */
+    gb_time_us lenient_until;    /* a heartbeat came late, so all traffic earns a whole interval */
+    gb_time_us unsettled_until;  /* a member came back, or this process paused */
+    uint64_t slow_trip_us;       /* the slowest recent round trip on any link */
     gb_time_us slow_trip_until;
     bool needs_members;
     gb_detector_counts counts;
@@ -161,6 +163,21 @@ struct gb_detector {
 };
 
 #define GB_FD_MEMBER(node) GB_CONTAINER_OF(node, gb_fd_member, in_table)
+
+static inline uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static inline uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t gb_fd_excused_silence(const gb_detector *d)
+{
+    return larger(d->overloaded_until, d->now) - d->now;
+}
 
 static inline bool gb_fd_is_live(const gb_fd_member *m)
 {

@@ -11,6 +11,7 @@
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/core/settings.h"
@@ -66,9 +67,6 @@
 #define ENGINE_EFFECTS_KEPT 4096u
 /* One flush looks again where closing a link gave cause, this often at most. */
 #define ENGINE_FLUSH_PASSES 8u
-/* A tick that is this late shows overload, which is then assumed to last for a while. */
-#define ENGINE_TICK_LATE (100 * ENGINE_MS)
-#define ENGINE_OVERLOAD_MEMORY (2 * ENGINE_S)
 
 static bool is_unsettled(const gb_engine *e)
 {
@@ -479,9 +477,7 @@ void gb_engine_tick(gb_engine *e, gb_time_us now)
     if (e->has_detector && e->now >= e->tick_at) {
         gb_event event = event_make(e, GB_EVENT_TICK);
         effect_notify(e, &event);
-        if (e->now > e->tick_at + ENGINE_TICK_LATE) {
-            e->overloaded_until = e->now + ENGINE_OVERLOAD_MEMORY;
-        }
+        overload_note_timer(e, e->tick_at + e->tick_us / 8); /* the slack that a driver may take */
         /* In step, however late this one is; but not one after the other. */
         e->tick_at += e->tick_us;
         if (e->tick_at <= e->now) {

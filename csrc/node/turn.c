@@ -2,6 +2,7 @@
 /* turn.c: a node on its loop: commands in, effects out. */
 #include "node/turn.h"
 
+#include "engine/driver.h"
 #include "net/address.h"
 #include "net/conn.h"
 #include "net/dialer.h"
@@ -81,10 +82,12 @@ static void report_own_seeds(gb_node *node, const gb_command *command, gb_time_u
 static gb_err replace_members(gb_node *node)
 {
     gb_members *members;
-    gb_err err = gb_members_open(node->allocator, node->engine, &members);
+    gb_err err =
+        gb_members_open(node->allocator, node->engine, atomic_load(&node->members), &members);
     if (err != GB_OK) {
         return err;
     }
+    gb_engine_mark_listed(node->engine);
     gb_members *before = atomic_exchange(&node->members, members);
     if (before != NULL) {
         gb_epoch_retire(&node->epoch, gb_members_release, before);
@@ -521,11 +524,6 @@ void gb_node_publish_members(gb_node *node, gb_time_us now)
     }
     node->members_at = now;
     node->is_members_dirty = false;
-}
-
-static gb_time_us earlier(gb_time_us a, gb_time_us b)
-{
-    return a < b ? a : b;
 }
 
 static void node_set_timer(gb_node *node, gb_time_us now)

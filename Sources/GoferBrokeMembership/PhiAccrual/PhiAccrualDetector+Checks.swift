@@ -80,9 +80,10 @@ extension PhiAccrualDetector {
     }
 
     /// How long a dial of that member may take: the setting, or twice what its last answer took if that is more. A look whether it
-    /// is back has time, and finds out how far away it is; so has a last look, for which packets may be lost.
+    /// is back has time, and finds out how far away it is; so has a last look, for which packets may be lost. A neighbour without a link
+    /// cannot be pinged, so it gets that time for its handshake.
     func probeTimeout(_ slot: Int32, _ cause: CheckCause?) -> Int64 {
-        let isPatient = cause == .recheck || cause == .lastLook
+        let isPatient = cause == .recheck || cause == .lastLook || cause == .unwatched
         let least = self.timing.probeTimeout * (isPatient ? Self.patience : 1)
         guard let detail = self.detail(slot) else { return least }
         return max(least, min(2 * self.details[detail].answerTime, Self.longestProbeTimeout))
@@ -284,7 +285,7 @@ extension PhiAccrualDetector {
             }
             return
         }
-        if self.isHolding {
+        if self.isHolding || self.isTooBusyToBlame(slot) {
             self.tell(slot, .judgementHeld, now: now)
             self.details[detail].queuedCause = nil
             self.held.insert(slot)
@@ -315,10 +316,10 @@ extension PhiAccrualDetector {
 
     // MARK: - Each tick
 
-    /// Checks that failed during the hold after our own pause are made again.
+    /// Checks that failed during the hold after our own pause, or during overload, are made again.
     mutating func resumeHeld(now: DetectorTime) {
         guard !self.held.isEmpty, !self.isHolding else { return }
-        for slot in self.held.items {
+        for slot in self.held.items where !self.isTooBusyToBlame(slot) {
             self.held.remove(slot)
             if self.records[Int(slot)].isLive, !self.accusedByUs.contains(slot) {
                 self.requestCheck(slot, self.linked.contains(slot) ? .silence : .linkLost)

@@ -10,21 +10,21 @@ extension PhiAccrualDetector {
                 self.judge(slot, now: now)
             }
         }
-        var hasBuriedOutsider = false
+        var hasDeclaredDeath = false
         for slot in self.suspects.items {
             let detail = self.ensureDetail(slot)
             let waited = now.micros(since: self.details[detail].suspectSince)
             // Before its time may have come, since a last look takes some of it.
             guard isChanged || waited >= self.timing.suspicionMinimum / 2 else { continue }
-            let isOutsider = !self.isComponentStale && !self.isInComponent(slot)
+            let wasCurrent = !self.isComponentStale
             self.judge(slot, now: now)
-            // An outsider was nobody's judge: the rest of the other side of a split need not wait for a tick each.
-            if isOutsider, self.records[Int(slot)].status == .dead {
-                hasBuriedOutsider = true
+            // One component serves the whole tick, or members that failed together would wait for a tick each.
+            if wasCurrent, self.records[Int(slot)].status == .dead {
+                hasDeclaredDeath = true
                 self.isComponentStale = false
             }
         }
-        self.isComponentStale = self.isComponentStale || hasBuriedOutsider
+        self.isComponentStale = self.isComponentStale || hasDeclaredDeath
     }
 
     /// Brings the status of a live member in line with the accusations that count.

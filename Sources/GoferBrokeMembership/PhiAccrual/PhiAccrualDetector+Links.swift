@@ -226,7 +226,7 @@ extension PhiAccrualDetector {
     /// Members that are ours to watch and have no link, for longer than a silence that is allowed.
     mutating func watchUnlinked(now: DetectorTime) {
         for slot in self.watched where self.records[Int(slot)].isLive {
-            guard self.isOverdue(slot, now: now), !self.linked.contains(slot) else { continue }
+            guard self.isOverdue(slot, now: now), !self.linked.contains(slot), !self.isTooBusyToBlame(slot) else { continue }
             if let detail = self.detail(slot), self.details[detail].check != nil { continue }
             guard !self.held.contains(slot), !self.accusedByUs.contains(slot) else { continue }
             self.requestCheck(slot, .unwatched)
@@ -263,7 +263,7 @@ extension PhiAccrualDetector {
     static var longestVerification: Int64 { 300_000_000 }
 
     private mutating func verifyDiallable(_ slot: Int32, now: DetectorTime) {
-        guard !self.records[Int(slot)].isDiallable, let detail = self.detail(slot) else { return }
+        guard !self.records[Int(slot)].isDiallable, !self.isOverloaded, let detail = self.detail(slot) else { return }
         guard now >= self.details[detail].nextVerificationAt, self.watched.contains(slot), self.takeBulkToken() else { return }
         let backoff = min(self.details[detail].verificationBackoff * 4, Self.longestVerification)
         self.details[detail].verificationBackoff = backoff

@@ -5,22 +5,24 @@ extension PhiAccrualDetector {
     /// Who is ours to judge: outsiders before they are judged, suspects that others accuse, dead whose accusers may go away.
     mutating func collectOpinions() {
         self.opinionRound += 1
+        let near = (self.isEverybodyInComponent ? self.liveRings : self.componentRings).vicinity(of: self.selfSlot, names: self.names)
         if !self.isEverybodyInComponent {
             for slot in self.records.indices where self.records[slot].status == .alive && self.records[slot].isUsed {
                 if !self.inComponent[slot] {
-                    self.addOpinion(Int32(slot))
+                    self.addOpinion(Int32(slot), near)
                 }
             }
         }
         for slot in self.suspects.items {
-            self.addOpinion(slot)
+            self.addOpinion(slot, near)
         }
         for slot in self.deceased.items {
-            self.addOpinion(slot)
+            self.addOpinion(slot, near)
         }
     }
 
-    private mutating func addOpinion(_ slot: Int32) {
+    private mutating func addOpinion(_ slot: Int32, _ near: RingSet.Vicinity) {
+        guard near.contains(self.names[Int(slot)]) || self.detail(slot).map({ self.details[$0].isBuriedElsewhere }) == true else { return }
         guard !self.accusedByUs.contains(slot), self.judges(of: slot).contains(self.selfSlot) else { return }
         self.opinions.append(slot)
         let detail = self.ensureDetail(slot)

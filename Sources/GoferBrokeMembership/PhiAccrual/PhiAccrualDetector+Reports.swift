@@ -90,6 +90,8 @@ extension PhiAccrualDetector {
     private func report(_ slot: Int32, at now: DetectorTime) -> MemberReport {
         let record = self.records[Int(slot)]
         let accusations = self.countingAccusations(of: slot)
+        let monitors = self.liveRings.neighbors(of: slot, names: self.names)
+        let (judges, monitorNames) = (self.computeJudges(of: slot), self.sortedNames(monitors))
         return MemberReport(
             name: self.names[Int(slot)],
             generation: record.generation,
@@ -102,8 +104,8 @@ extension PhiAccrualDetector {
             isDiallable: record.isDiallable,
             accusers: self.sortedNames(accusations.map(\.accuser)),
             reasons: AccusationReason.allCases.filter { reason in accusations.contains { $0.reason == reason } },
-            monitors: self.sortedNames(self.liveRings.neighbors(of: slot, names: self.names)),
-            judges: self.sortedNames(self.computeJudges(of: slot))
+            monitors: monitorNames,
+            judges: judges == monitors ? monitorNames : self.sortedNames(judges)
         )
     }
 

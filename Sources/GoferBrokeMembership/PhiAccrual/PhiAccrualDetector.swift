@@ -54,6 +54,8 @@ public struct PhiAccrualDetector: FailureDetector {
     var holdUntil = DetectorTime.zero
     /// When the first of pauses began that followed each other without a heartbeat's interval between them.
     var holdingSince = DetectorTime.zero
+    /// Ticks came late. The time that is left until then is the silence that overload can explain.
+    var overloadedUntil = DetectorTime.zero
     var health = LocalHealth()
     var trips = SlowTrips()
     /// When a member last came back from suspicion or death.
@@ -208,6 +210,7 @@ public struct PhiAccrualDetector: FailureDetector {
     // MARK: - Time
 
     private mutating func tick(now: DetectorTime) {
+        self.noteLateness(now: now)
         self.lastTick = now
         self.tickExcusedUntil = .zero
         self.weighingsLeft = Self.weighingsPerTick
@@ -239,6 +242,7 @@ public struct PhiAccrualDetector: FailureDetector {
         let gap = now.micros(since: last)
         guard gap > self.tickPeriod + self.timing.latenessAllowed, now > self.tickExcusedUntil else { return }
         let pause = gap - self.tickPeriod
+        self.noteLateness(now: now)
         let lastEnd = self.lastPauseEnd
         self.statistics.ownPauses += 1
         self.statistics.ownPauseTime += .microseconds(pause)

@@ -63,7 +63,8 @@ public enum RingPlacement {
 extension String {
     /// Order by UTF-8 bytes: Swift's own order folds canonically equivalent names together.
     func precedesByBytes(_ other: String) -> Bool {
-        self.utf8.lexicographicallyPrecedes(other.utf8)
+        var (left, right) = (self, other)
+        return left.withUTF8 { left in right.withUTF8 { left.lexicographicallyPrecedes($0) } }
     }
 }
 
@@ -181,6 +182,29 @@ struct RingSet: Sendable {
             }
         }
         return result
+    }
+
+    /// The arc from a member's predecessor to its successor on each ring. It rules most names out as neighbours without a search.
+    struct Vicinity {
+        var starts = SIMD4<UInt32>()
+        var lengths = SIMD4<UInt32>(repeating: .max)
+
+        func contains(_ name: String) -> Bool {
+            any(SIMD4<UInt32>(truncatingIfNeeded: RingPlacement.hashes(of: name) &>> 32) &- self.starts .<= self.lengths)
+        }
+    }
+
+    /// The slot must be in the set.
+    func vicinity(of slot: Int32, names: [String]) -> Vicinity {
+        var vicinity = Vicinity()
+        guard self.count > RingPlacement.meshLimit else { return vicinity }
+        let hashes = RingPlacement.hashes(of: names[Int(slot)])
+        for (ring, points) in self.rings.enumerated() {
+            let place = self.lowerBound(of: hashes[ring], slot: slot, ring: ring, names: names)
+            vicinity.starts[ring] = points[(place + points.count - 1) % points.count].hash
+            vicinity.lengths[ring] = points[(place + 1) % points.count].hash &- vicinity.starts[ring]
+        }
+        return vicinity
     }
 
     /// The first place on `ring` that is not before (hash, name of slot).

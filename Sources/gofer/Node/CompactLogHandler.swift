@@ -148,8 +148,8 @@ enum LogLine {
     static func text(time: String, level: Logger.Level, message: String, metadata: Logger.Metadata) -> String {
         var line = "\(time) \(level.rawValue.padded(to: 8)) \(message.shown())"
         for (key, value) in metadata.sorted(by: { $0.key < $1.key }) {
-            let text = "\(value)"
-            let needsQuotes = text.isEmpty || text.contains { $0 == " " || $0 == "\"" || $0 == "=" }
+            let text = value.description
+            let needsQuotes = text.isEmpty || text.unicodeScalars.contains { $0 == " " || $0 == "\"" || $0 == "=" }
             line += " \(key.shown())=" + (needsQuotes ? self.inQuotes(text) : text.shown())
         }
         return line

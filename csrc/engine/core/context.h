@@ -162,7 +162,7 @@ struct gb_engine {
     gb_time_us links_look_at;
     uint32_t request_no;
     gb_time_us tick_at;
-    gb_time_us overloaded_until; /* a tick came late, so handshakes are slow */
+    gb_time_us overloaded_until; /* see overload.h */
     uint64_t tick_us;            /* between ticks, as the detector asked */
     gb_time_us expire_at;
     gb_time_us copies_expire_at; /* no value of another member expires before this */
@@ -209,6 +209,7 @@ struct gb_engine {
         uint64_t conflict_generation; /* a later life of our name that somebody told of; 0: none */
         uint64_t conflict_link;
         gb_time_us conflict_retry_at;
+        gb_time_us verdicts_at;    /* the first round from then on publishes them; 0: none wait */
         uint64_t renew_generation; /* our own must become this; 0: no */
         bool is_publish_due;       /* our node record changed, and there was no memory to say so */
         bool is_introduced;        /* self_introduce has succeeded in this generation */

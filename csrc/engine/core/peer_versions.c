@@ -11,6 +11,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "platform/alloc.h"
 #include "platform/list.h"
@@ -354,7 +355,21 @@ bool know_define(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_t co
            link_encoded(e, link, gb_index_encode(&link->out, entries, entry_count));
 }
 
-static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what)
+static uint64_t tell_delay(gb_engine *e, const gb_link *link, uint8_t what)
+{
+    if (what == TOLD_BATCH) {
+        /* Links take turns, so that a batch omits what has come over its link meanwhile. */
+        return 1 + gb_rng_below(&e->rng, 1 + (e->overloaded_until - e->now) / 3);
+    }
+    /* Both ends hear the same news: of two, the lesser name tells, and the other has nothing to
+     * say then. A backup has no reason to wait, because as a rule its peer stays quiet. */
+    bool is_data = what == GB_LANE_BIT(GB_LANE_USER) || what == GB_LANE_BIT(GB_LANE_SYSTEM);
+    bool is_second = !(e->tree.is_calm && is_data) && link->peer != NULL &&
+                     gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
+    return (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
+}
+
+static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot)
 {
     if (link->tree.i_have_count == link->tree.i_have_capacity) {
         uint32_t capacity = link->tree.i_have_capacity == 0 ? 16 : link->tree.i_have_capacity * 2;
@@ -365,16 +380,6 @@ static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what
         }
         link->tree.i_have_slots = slots;
         link->tree.i_have_capacity = capacity;
-    }
-    if (link->tree.i_have_count == 0) {
-        /* Both ends hear the same news: of two, the lesser name tells, and the other has nothing to
-         * say then. A backup has no reason to wait, because as a rule its peer stays quiet. */
-        bool is_data = what == GB_LANE_BIT(GB_LANE_USER) || what == GB_LANE_BIT(GB_LANE_SYSTEM);
-        bool is_second = !(e->tree.is_calm && is_data) && link->peer != NULL &&
-                         gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
-        link->tree.i_have_at = e->now + (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
-        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
-        e->next_due = earlier(e->next_due, e->i_have_at); /* a flush may be what tells it */
     }
     link->tree.i_have_slots[link->tree.i_have_count] = slot;
     link->tree.i_have_count++;
@@ -387,7 +392,14 @@ void push_tell_soon(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what)
     if (know == NULL) {
         return;
     }
-    if (know->told_soon == 0 && !i_have_push(e, link, slot, what)) {
+    /* An I-HAVE does not wait for a batch. */
+    if (link->tree.i_have_count == 0 ||
+        (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY)) {
+        link->tree.i_have_at = e->now + tell_delay(e, link, what);
+        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
+        e->next_due = earlier(e->next_due, e->i_have_at); /* a flush may be what tells it */
+    }
+    if (know->told_soon == 0 && !i_have_push(e, link, slot)) {
         link_doom(link, GB_CLOSE_BY_US);
         return;
     }

@@ -16,6 +16,8 @@
 #define ENGINE_KNOW_PAGE 32u
 /* In gb_know.told_soon, beside the bits of lanes. */
 #define TOLD_PRUNE GB_LANE_BIT(GB_LANE_COUNT)
+/* The membership lane itself is sent then, instead of an I-HAVE. */
+#define TOLD_BATCH GB_LANE_BIT(GB_LANE_COUNT + 1)
 
 /* What of a participant's lanes does not fit the short form. */
 typedef struct gb_know_wide {

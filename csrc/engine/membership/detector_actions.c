@@ -13,6 +13,7 @@
 #include "engine/membership/status.h"
 #include "state/map.h"
 
+#define ENGINE_VERDICT_DELAY (3 * ENGINE_S)
 #define ENGINE_TICK_MAX (60 * ENGINE_S)
 
 gb_peer *find_peer(gb_engine *e, const gb_action *action)
@@ -25,7 +26,7 @@ gb_peer *find_peer(gb_engine *e, const gb_action *action)
     return peer;
 }
 
-void act_dead(gb_engine *e, gb_peer *peer)
+static void publish_verdict(gb_engine *e, const gb_peer *peer)
 {
     gb_accusation standing;
     gb_slice name = peer_name(e, peer);
@@ -34,6 +35,31 @@ void act_dead(gb_engine *e, gb_peer *peer)
         (standing.flags & GB_ACCUSE_VERDICT) == 0) {
         standing.flags |= GB_ACCUSE_VERDICT;
         publish_accusation(e, name, &standing);
+    }
+}
+
+void gb_publish_due_verdicts(gb_engine *e)
+{
+    if (e->now < e->own.verdicts_at && e->rings.blind_count == 0) {
+        return;
+    }
+    e->own.verdicts_at = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->status == GB_STATUS_DEAD) {
+            publish_verdict(e, peer);
+        }
+    }
+}
+
+void act_dead(gb_engine *e, gb_peer *peer)
+{
+    /* Only members without a detector act on a verdict. While there is none, it would only compete
+     * with the accusations that other members still wait for. */
+    if (e->rings.blind_count > 0) {
+        publish_verdict(e, peer);
+    } else {
+        e->own.verdicts_at = e->now + ENGINE_VERDICT_DELAY;
     }
     if (peer->status == GB_STATUS_DEAD) {
         return; /* a link that it opened since stays: it must hear of this to refute it */

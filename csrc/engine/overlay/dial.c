@@ -7,6 +7,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/upcalls.h"
 #include "platform/list.h"
@@ -31,7 +32,7 @@ void ring_dial_failed(gb_engine *e, gb_peer *peer)
         pause = ENGINE_DIAL_BACKOFF_MAX;
     }
     /* The addresses behind a name are tried in turn by this number: it must go on changing. */
-    peer->dial_failures = peer->dial_failures < UINT8_MAX ? peer->dial_failures + 1 : 8;
+    peer->dial_failures = (peer->dial_failures < 63 ? peer->dial_failures + 1u : 8u) & 63u;
     peer->is_visit_due = false;
     peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
     e->rings.dial_check_at = e->now;
@@ -210,19 +211,23 @@ static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighb
 }
 
 /* Both ends of a new link learn of it at about the same time, so one of them waits for the other's
- * dial. A time to dial that is long past shows that the member has only now become a neighbour. */
+ * dial. A time to dial that is long past shows that the member has only now become a neighbour.
+ * Under overload both wait longer: the update that caused the link spreads first, further changes
+ * may make the link needless, and the other end's handshake takes seconds. */
 static gb_time_us plan_dial(gb_engine *e, gb_peer *peer)
 {
-    if (peer->is_successor) {
-        return peer->dial_at;
-    }
-    gb_time_us at = peer->known_since + ENGINE_DIAL_PATIENCE;
+    uint64_t wait = peer->is_successor ? 0 : ENGINE_DIAL_PATIENCE;
+    gb_time_us at = peer->known_since + wait;
     at = peer->dial_at > at ? peer->dial_at : at;
-    if (at + ENGINE_DIAL_PATIENCE < e->now && e->nat.home_count == 0 &&
+    bool is_new = at + ENGINE_DIAL_PATIENCE < e->now;
+    if (overload_defers_work(e) && (!peer->is_successor || is_settled(e))) {
+        wait = peer->is_successor ? ENGINE_S + gb_rng_below(&e->rng, 2 * ENGINE_S) : 4 * ENGINE_S;
+        is_new = true;
+    }
+    if (is_new && wait > 0 && !peer->is_dial_delayed && e->nat.home_count == 0 &&
         !engine_is_cut_off(e, NULL)) {
-        /* Under overload the other end's handshake takes seconds. */
-        peer->dial_at = e->now + ENGINE_DIAL_PATIENCE * (e->now < e->overloaded_until ? 6 : 1);
-        return peer->dial_at;
+        peer->is_dial_delayed = true;
+        at = peer->dial_at = at > e->now + wait ? at : e->now + wait;
     }
     return at;
 }
@@ -233,7 +238,11 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
     gb_time_us next = GB_NO_TIME;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || !peer->is_wanted || peer->link != NULL) {
+        if (peer == NULL) {
+            continue;
+        }
+        if (!peer->is_wanted || peer->link != NULL) {
+            peer->is_dial_delayed = false;
             continue;
         }
         *has_all_neighbours = false;

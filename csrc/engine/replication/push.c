@@ -9,6 +9,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
@@ -49,6 +50,12 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
         return;
     }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0; /* whom all wait for */
+    /* When many members change at once, each has a tree of its own, and every link is in some of
+     * them. One batch for each link then takes fewer messages than the trees and their repair. */
+    if (lane == GB_LANE_MEMBERSHIP && !is_newcomer && !p->is_self && overload_defers_work(e)) {
+        push_tell_soon(e, link, p->slot, TOLD_BATCH);
+        return;
+    }
     /* The trees break when many nodes leave together, and a leaver may be gone before a GRAFT. */
     bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));

@@ -6,6 +6,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/name_index.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
@@ -51,7 +52,8 @@ void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb
 {
     e->stats.deltas_duplicate++;
     if ((deltas->flags & GB_DELTAS_PULLED) != 0 || deltas->to == deltas->from ||
-        !lane_uses_trees(e, (gb_lane)deltas->lane)) {
+        !lane_uses_trees(e, (gb_lane)deltas->lane) ||
+        (deltas->lane == GB_LANE_MEMBERSHIP && overload_defers_work(e))) {
         return;
     }
     uint32_t slot = p->slot;
@@ -301,6 +303,15 @@ static bool feeds_us(const gb_engine *e, const gb_link *link, uint32_t slot)
            (peer->parent_link == link->id || !know_is_lazy(link, slot));
 }
 
+/* Returns false if the lane must be announced instead, because the peer's version is unknown. */
+static bool send_batched(gb_engine *e, gb_link *link, const gb_participant *p)
+{
+    uint64_t known;
+    return know_version(link, p, GB_LANE_MEMBERSHIP, &known) &&
+           (known >= gb_map_version(p, GB_LANE_MEMBERSHIP) ||
+            feed_enqueue(e, link, p, GB_LANE_MEMBERSHIP, false, 0));
+}
+
 static void send_told(gb_engine *e, gb_link *link)
 {
     told all; /* clearing its lists would cost more than what is told, most of the time */
@@ -317,6 +328,9 @@ static void send_told(gb_engine *e, gb_link *link)
             continue; /* its life is over */
         }
         know->told_soon = 0;
+        if ((what & TOLD_BATCH) != 0 && !send_batched(e, link, p)) {
+            what |= GB_LANE_BIT(GB_LANE_MEMBERSHIP);
+        }
         if ((what & TOLD_PRUNE) != 0 && !feeds_us(e, link, slot)) {
             all.pruned[all.prune_count] = slot;
             all.prune_count++;
@@ -465,6 +479,7 @@ gb_time_us push_due(gb_engine *e)
     if (e->now < e->i_have_at) {
         return earlier(next, e->i_have_at);
     }
+    overload_note_timer(e, e->i_have_at);
     e->i_have_at = GB_NO_TIME;
     GB_LIST_EACH(node, &e->table.links)
     {

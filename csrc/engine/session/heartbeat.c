@@ -7,6 +7,7 @@
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/digest_out.h"
@@ -33,7 +34,9 @@ static void compare_hashes(gb_engine *e, gb_link *link)
     link->heartbeat.mismatch_count++;
     bool is_quiet = link->queued == 0 && feed_is_empty(link) && link->tree.i_have_count == 0 &&
                     e->now >= link->delta_at + 200 * ENGINE_MS;
-    if (is_quiet || link->heartbeat.mismatch_count >= 2) {
+    /* Under overload updates are on their way for longer, and an exchange would repeat them. */
+    uint32_t count = link->heartbeat.mismatch_count;
+    if (overload_defers_work(e) ? count % 4 == 0 : is_quiet || count >= 2) {
         gossip_want(e, link);
     }
 }

@@ -9,6 +9,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/core/upcalls.h"
+#include "engine/membership/detector_actions.h"
 #include "engine/overlay/dial.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/flow.h"
@@ -226,6 +227,9 @@ void gossip_round(gb_engine *e)
         engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
+    if (e->own.verdicts_at != 0) {
+        gb_publish_due_verdicts(e);
+    }
     engine_purge(e);
     effects_trim(e);
     bool is_busy = e->now < e->rounds.busy_at + ENGINE_BUSY_ROUNDS * e->settings.gossip_interval_us;

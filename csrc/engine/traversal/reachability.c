@@ -3,6 +3,7 @@
 
 #include "codec/traversal.h"
 #include "engine/core/addresses.h"
+#include "engine/core/overload.h"
 #include "engine/membership/probe.h"
 #include "engine/membership/self.h"
 #include "engine/overlay/dial.h"
@@ -16,6 +17,8 @@
 #define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
 /* Visits, and the links to seeds and to displaced neighbours, have usually closed after this. */
 #define STRANGER_DELAY (3500 * ENGINE_MS)
+/* An overloaded node postpones a dial back for at most this long. */
+#define OVERLOAD_DELAY_MAX (30 * ENGINE_S)
 #define RETRY_PAUSE_MAX (300 * ENGINE_S)
 /* A node stays "behind NAT" this long after it has lost its last home. */
 #define HOMELESS_MAX (60 * ENGINE_S)
@@ -113,6 +116,11 @@ void gb_dial_back_plan(gb_engine *e, gb_link *link)
     }
 }
 
+static bool is_postponed(const gb_engine *e, const gb_link *link)
+{
+    return overload_defers_work(e) && e->now < link->established_at + OVERLOAD_DELAY_MAX;
+}
+
 gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link)
 {
     const gb_peer *peer = link->peer;
@@ -120,6 +128,9 @@ gb_time_us gb_dial_back_due(gb_engine *e, gb_link *link)
     at = e->now < at || peer->is_wanted ? at : link->established_at + STRANGER_DELAY;
     if (e->now < at) {
         return at;
+    }
+    if (is_postponed(e, link)) {
+        return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
     }
     link->dial.owes_dial_back = false;
     if (is_unproved(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
@@ -154,6 +165,13 @@ static void check_dial_back(gb_engine *e, gb_link *link)
         return;
     }
     uint8_t step = link->nat.dial_back_step;
+    /* A dial back that was postponed, or timed out under overload, is no sign of a NAT. */
+    if (step > 0 && !link->nat.is_unreachable &&
+        (link->dial.owes_dial_back || is_postponed(e, link))) {
+        link->nat.dial_back_step = 1;
+        link->nat.dial_back_at = e->now + FIRST_CHECK;
+        return;
+    }
     link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
     if (step >= 2 || is_caller_translated(e, link)) {
         report(e, link, true);

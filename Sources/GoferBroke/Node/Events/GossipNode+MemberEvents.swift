@@ -7,17 +7,18 @@ internal import Logging
 
 extension GossipNode {
     func report(_ member: Member, _ news: MemberNews) {
-        let member = member.withSuspicion(from: self.detector.report(of: member.name))
+        let report = self.detector.report(of: member.name)
+        let member = member.withSuspicion(from: report)
         let event = GossipEvent(member, news)
         // Who had gone before this node came is no news to whoever reads its log.
         if news != .joined || member.status < .dead {
-            self.log(event)
+            self.log(event, report: report)
         }
         self.hub.tell(member)
         self.hub.tell(event)
     }
 
-    private func log(_ event: GossipEvent) {
+    private func log(_ event: GossipEvent, report: MemberReport?) {
         func line(
             _ level: Logger.Level,
             _ message: Logger.Message,
@@ -25,7 +26,7 @@ extension GossipNode {
             isAccused: Bool = false
         ) {
             var metadata: Logger.Metadata = ["member": "\(member.name)", "generation": "\(member.generation)"]
-            if isAccused, let report = self.detector.report(of: member.name), !report.accusers.isEmpty {
+            if isAccused, let report, !report.accusers.isEmpty {
                 metadata["accused-by"] = "\(report.accusers.joined(separator: ","))"
                 metadata["reason"] = "\(report.reasons.map(\.description).joined(separator: ", "))"
             }

@@ -2422,6 +2422,7 @@ struct gb_engine {
         uint64_t conflict_generation;
         uint64_t conflict_link;
         gb_time_us conflict_retry_at;
+        gb_time_us verdicts_at;
         uint64_t renew_generation;
         bool is_publish_due;
         bool is_introduced;
@@ -3073,7 +3074,9 @@ typedef struct gb_peer {
     uint16_t verdict_count : 15;
     bool holds_shared : 1;
     uint16_t news_ms;
-    uint8_t dial_failures;
+    uint8_t dial_failures : 6;
+    bool is_dial_delayed : 1;
+    bool is_address_listed : 1;
     uint8_t record_flags : 3;
     bool is_behind_nat : 1;
     uint8_t answered_at : 4;
@@ -3125,7 +3128,9 @@ static inline bool incarnation_is_credible(uint64_t known, uint64_t incarnation)
 void peer_notify(gb_engine *e, gb_peer__peer *peer, uint8_t change);
 
 void peer_proved_diallable(gb_engine *e, gb_peer__peer *peer, const gb_link *link);
-void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, gb_member *out);
+
+void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_member *listed,
+                      gb_member *out);
 
 
 uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer);
@@ -3316,6 +3321,14 @@ typedef struct gb_traversal_status {
     uint32_t relayed_links;
 } gb_traversal_status;
 void gb_engine_read_traversal(const gb_engine *engine, gb_traversal_status *out);
+
+
+
+
+bool gb_engine_relist_member(const gb_engine *engine, uint32_t slot, const gb_member *listed,
+                             gb_member *out);
+
+void gb_engine_mark_listed(gb_engine *engine);
 
 #endif
 #line 1 "csrc/engine/shared/completeness.h"
@@ -5100,11 +5113,14 @@ void gb_listener_stop(gb_listener *listener);
 typedef struct gb_members {
     _Atomic uint32_t refs;
     uint32_t count;
+    uint16_t *slots;
     gb_member members[];
 } gb_members;
 
 
-gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine, gb_members **out);
+
+gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine,
+                       const gb_members *former, gb_members **out);
 
 gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
                               gb_members **out);
@@ -7611,6 +7627,8 @@ struct gb_detector {
 
     gb_time_us now;
     gb_time_us host_time;
+    gb_time_us ticked_at;
+    gb_time_us overloaded_until;
     gb_time_us lenient_until;
     gb_time_us unsettled_until;
     uint64_t slow_trip_us;
@@ -7640,6 +7658,21 @@ struct gb_detector {
 };
 
 #define GB_FD_MEMBER__state(node) GB_CONTAINER_OF(node, gb_fd_member, in_table)
+
+static inline uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static inline uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t gb_fd_excused_silence(const gb_detector *d)
+{
+    return larger(d->overloaded_until, d->now) - d->now;
+}
 
 static inline bool gb_fd_is_live(const gb_fd_member *m)
 {
@@ -8433,6 +8466,8 @@ void act_dead(gb_engine *e, gb_peer__peer *peer);
 void act_probe_through(gb_engine *e, const gb_action *action);
 void act_tick(gb_engine *e, uint64_t interval_us);
 
+void gb_publish_due_verdicts(gb_engine *e);
+
 #endif
 #line 1 "csrc/engine/membership/forget.h"
 
@@ -8881,6 +8916,8 @@ void link_leave_state(gb_engine *e, gb_link__link *link);
 
 #define TOLD_PRUNE GB_LANE_BIT(GB_LANE_COUNT)
 
+#define TOLD_BATCH GB_LANE_BIT(GB_LANE_COUNT + 1)
+
 
 typedef struct gb_know_wide {
     uint64_t version[GB_LANE_COUNT];
@@ -9047,6 +9084,39 @@ void rx_clear(gb_link__link *link, uint32_t index);
 void rx_set(gb_link__link *link, uint32_t index, uint32_t slot);
 
 void rx_set_loose(gb_engine *e, gb_link__link *link, gb_loose_index loose);
+
+#endif
+#line 1 "csrc/engine/core/overload.h"
+
+
+
+#ifndef GB_ENGINE_CORE_OVERLOAD_H
+#define GB_ENGINE_CORE_OVERLOAD_H
+
+
+
+
+#define ENGINE_USUAL_LATENESS (20 * ENGINE_MS)
+
+#define ENGINE_OVERLOAD_FACTOR 32u
+#define ENGINE_OVERLOAD_MAX (2 * ENGINE_S)
+
+
+static inline void overload_note_timer(gb_engine *e, gb_time_us due)
+{
+    if (e->now > due + ENGINE_USUAL_LATENESS) {
+        uint64_t excess = earlier(e->now - due - ENGINE_USUAL_LATENESS,
+                                  ENGINE_OVERLOAD_MAX / ENGINE_OVERLOAD_FACTOR);
+        gb_time_us until = e->now + ENGINE_OVERLOAD_FACTOR * excess;
+        e->overloaded_until = until > e->overloaded_until ? until : e->overloaded_until;
+    }
+}
+
+
+static inline bool overload_defers_work(const gb_engine *e)
+{
+    return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+}
 
 #endif
 #line 1 "csrc/engine/core/watch.h"
@@ -17481,16 +17551,22 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
 #pragma push_macro("FLAGS_KNOWN")
 #pragma push_macro("HOUR_US")
 #pragma push_macro("LENIENT_INTERVALS")
+#pragma push_macro("OVERLOAD_FACTOR")
+#pragma push_macro("OVERLOAD_MAX_US")
 #pragma push_macro("PAUSE_TICKS")
 #pragma push_macro("SLOW_TRIP_INTERVALS")
+#pragma push_macro("USUAL_LATENESS_US")
 #pragma push_macro("VERIFY_FIRST_ON_RINGS_US")
 #pragma push_macro("VERIFY_FIRST_US")
 #pragma push_macro("on_accusation")
 #undef FLAGS_KNOWN
 #undef HOUR_US
 #undef LENIENT_INTERVALS
+#undef OVERLOAD_FACTOR
+#undef OVERLOAD_MAX_US
 #undef PAUSE_TICKS
 #undef SLOW_TRIP_INTERVALS
+#undef USUAL_LATENESS_US
 #undef VERIFY_FIRST_ON_RINGS_US
 #undef VERIFY_FIRST_US
 #undef on_accusation
@@ -17509,6 +17585,12 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
 #define HOUR_US (3600 * GB_FD_S)
 
 #define PAUSE_TICKS 5
+
+#define USUAL_LATENESS_US (50 * GB_FD_MS)
+
+
+#define OVERLOAD_FACTOR 40
+#define OVERLOAD_MAX_US (30 * GB_FD_S)
 
 #define LENIENT_INTERVALS 15
 
@@ -17647,6 +17729,20 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
 }
 
 
+
+
+
+static void note_lateness__detector(gb_detector *d)
+{
+    gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
+    if (d->ticked_at != 0 && d->host_time > due) {
+        uint64_t left = gb_fd_excused_silence(d);
+        uint64_t most = smaller(left + d->heartbeat_us, OVERLOAD_MAX_US);
+        uint64_t excused = OVERLOAD_FACTOR * smaller(d->host_time - due, most / OVERLOAD_FACTOR);
+        d->overloaded_until = d->now + larger(left, excused);
+    }
+    d->ticked_at = d->host_time;
+}
 
 
 
@@ -17913,6 +18009,7 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         on_fact__detector(d, event);
         break;
     case GB_EVENT_TICK:
+        note_lateness__detector(d);
         if (d->self != NULL) {
             gb_fd_on_tick(d);
         }
@@ -17988,8 +18085,11 @@ bool gb_detector_action_next(gb_detector *d, gb_action *out)
 #pragma pop_macro("FLAGS_KNOWN")
 #pragma pop_macro("HOUR_US")
 #pragma pop_macro("LENIENT_INTERVALS")
+#pragma pop_macro("OVERLOAD_FACTOR")
+#pragma pop_macro("OVERLOAD_MAX_US")
 #pragma pop_macro("PAUSE_TICKS")
 #pragma pop_macro("SLOW_TRIP_INTERVALS")
+#pragma pop_macro("USUAL_LATENESS_US")
 #pragma pop_macro("VERIFY_FIRST_ON_RINGS_US")
 #pragma pop_macro("VERIFY_FIRST_US")
 #pragma pop_macro("on_accusation")
@@ -18394,16 +18494,6 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
 
 #define REPEATS_MAX 3
 
-static uint64_t larger__rules(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t smaller__rules(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static bool is_heard__rules(const gb_fd_member *m)
 {
     return m->is_linked && !m->is_silent;
@@ -18491,8 +18581,11 @@ void gb_fd_review(gb_detector *d, gb_fd_member *m)
 static uint64_t timeout_of__rules(const gb_detector *d, const gb_fd_member *m, gb_fd_check check)
 {
 
-    uint64_t least = d->probe_us * (check >= GB_FD_CHECK_AGAIN ? 4 : 1);
-    return larger__rules(least, 2 * smaller__rules(m->answer_us, GB_FD_S));
+
+    bool is_unwatched =
+        check == GB_FD_CHECK_OPINION && m->status == GB_STATUS_ALIVE && m->is_in_component;
+    uint64_t least = d->probe_us * (check >= GB_FD_CHECK_AGAIN || is_unwatched ? 4 : 1);
+    return larger(least, 2 * smaller(m->answer_us, GB_FD_S));
 }
 
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m)
@@ -18503,7 +18596,7 @@ uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m)
 static void dial__rules(gb_detector *d, gb_fd_member *m, uint8_t count)
 {
     m->dials_out += count > m->dials_owed ? (uint32_t)(count - m->dials_owed) : 0;
-    m->dials_owed = (uint8_t)larger__rules(m->dials_owed, count);
+    m->dials_owed = (uint8_t)larger(m->dials_owed, count);
     gb_fd_owe(d, m, GB_FD_OWES_DIALS);
 }
 
@@ -18535,8 +18628,15 @@ static void start_check__rules(gb_detector *d, gb_fd_member *m, gb_fd_check chec
 static void end_check__rules(gb_detector *d, gb_fd_member *m)
 {
     gb_fd_cancel_check(d, m);
-    m->backoff_us = smaller__rules(larger__rules(2 * m->backoff_us, BACKOFF_MIN_US), BACKOFF_MAX_US);
+    m->backoff_us = smaller(larger(2 * m->backoff_us, BACKOFF_MIN_US), BACKOFF_MAX_US);
     m->check_after = d->now + m->backoff_us;
+}
+
+
+static bool is_too_busy_to_blame__rules(const gb_detector *d, const gb_fd_member *m)
+{
+    gb_time_us since = larger(m->heard_at, m->is_watched ? m->watched_since : 0);
+    return m->status == GB_STATUS_ALIVE && d->now - since < gb_fd_excused_silence(d);
 }
 
 static void fail_check__rules(gb_detector *d, gb_fd_member *m)
@@ -18549,7 +18649,9 @@ static void fail_check__rules(gb_detector *d, gb_fd_member *m)
         return;
     }
     end_check__rules(d, m);
-    if (check == GB_FD_CHECK_FINAL) {
+    if (is_too_busy_to_blame__rules(d, m)) {
+        m->check_after = d->now;
+    } else if (check == GB_FD_CHECK_FINAL) {
         m->final_failed_at = d->now;
     } else if (check == GB_FD_CHECK_SILENT) {
         accuse__rules(d, m, GB_ACCUSE_SILENT);
@@ -18565,7 +18667,7 @@ static void fail_check__rules(gb_detector *d, gb_fd_member *m)
 
 static void grow_patience__rules(gb_fd_member *m)
 {
-    m->patience = (uint8_t)smaller__rules(m->patience + 1u, PATIENCE_MAX);
+    m->patience = (uint8_t)smaller(m->patience + 1u, PATIENCE_MAX);
 }
 
 void gb_fd_on_life(gb_detector *d, gb_fd_member *m)
@@ -18666,19 +18768,19 @@ static uint64_t suspicion_time__rules(const gb_detector *d, uint32_t reports, ui
 {
     static const uint64_t logarithms[] = {0, 0, 693, 1099, 1386};
     uint64_t most = d->options.suspicion_max_us;
-    uint64_t expected = smaller__rules(observers, 4);
+    uint64_t expected = smaller(observers, 4);
     if (expected < 2) {
         return most;
     }
     uint64_t span = most - d->options.suspicion_min_us;
-    return most - span * logarithms[smaller__rules(reports, expected)] / logarithms[expected];
+    return most - span * logarithms[smaller(reports, expected)] / logarithms[expected];
 }
 
 
 static uint64_t refutation_time__rules(const gb_detector *d)
 {
-    return larger__rules(d->options.suspicion_min_us * 3 / 4,
-                  8 * smaller__rules(d->slow_trip_us, d->options.suspicion_max_us / 8));
+    return larger(d->options.suspicion_min_us * 3 / 4,
+                  8 * smaller(d->slow_trip_us, d->options.suspicion_max_us / 8));
 }
 
 
@@ -18709,7 +18811,7 @@ static void judge_suspect__rules(gb_detector *d, gb_fd_member *m)
         return;
     }
     m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
-    gb_time_us due = larger__rules(m->suspect_at + suspicion_time__rules(d, reports, observers.count),
+    gb_time_us due = larger(m->suspect_at + suspicion_time__rules(d, reports, observers.count),
                             m->majority_at + refutation_time__rules(d));
     if ((is_heard__rules(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;
@@ -18745,8 +18847,9 @@ static void watch_link__rules(gb_detector *d, gb_fd_member *m)
                                   d->options.acceptable_pause_us, d->options.deviation_min_us);
     m->was_late = m->was_late || m->is_silent;
 
-    if (!m->is_diallable && m->is_watched && d->now >= m->verify_at && m->dials_out == 0) {
-        m->verify_backoff_us = smaller__rules(4 * m->verify_backoff_us, VERIFY_BACKOFF_MAX_US);
+    if (!m->is_diallable && m->is_watched && d->now >= m->verify_at && m->dials_out == 0 &&
+        d->now >= d->overloaded_until) {
+        m->verify_backoff_us = smaller(4 * m->verify_backoff_us, VERIFY_BACKOFF_MAX_US);
         m->verify_at = d->now + m->verify_backoff_us;
         dial__rules(d, m, 1);
     }
@@ -18800,7 +18903,7 @@ static void tick_member__rules(gb_detector *d, gb_fd_member *m)
         judge_dead__rules(d, m);
     }
     gb_fd_check check = m->check == GB_FD_CHECK_NONE ? check_needed__rules(d, m) : GB_FD_CHECK_NONE;
-    if (check != GB_FD_CHECK_NONE) {
+    if (check != GB_FD_CHECK_NONE && !is_too_busy_to_blame__rules(d, m)) {
         start_check__rules(d, m, check);
     }
 }
@@ -21973,6 +22076,7 @@ static void follow_answered__addresses(gb_peer__peer *peer, const gb_address *be
         peer->is_diallable = peer->is_diallable && place != 0;
     }
     peer->answered_at = place & 15u;
+    peer->is_address_listed = false;
 }
 
 void peer_take_addresses(gb_engine *e, gb_peer__peer *peer, const gb_address *addresses, uint8_t count)
@@ -21999,6 +22103,7 @@ void peer_keep_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *rec
         return;
     }
     peer->address_count = 0;
+    peer->is_address_listed = false;
     if (record == NULL) {
         record = node_record_of__addresses(e, peer);
     }
@@ -22915,10 +23020,11 @@ static uint32_t nat_flags__peer(const gb_peer__peer *peer)
            (route == LINK_RELAYED ? GB_MEMBER_IS_RELAYED : 0);
 }
 
-void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, gb_member *out)
+void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_member *listed,
+                      gb_member *out)
 {
     memset(out, 0, sizeof *out);
-    out->name = peer_name(e, peer);
+    out->name = listed != NULL ? listed->name : peer_name(e, peer);
     out->generation = peer->generation;
     out->incarnation = peer->incarnation;
     out->status = peer->status;
@@ -22934,6 +23040,12 @@ void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, gb_member *
     out->flags |= keeps_no_config ? GB_MEMBER_KEEPS_NO_CONFIG : 0;
     out->flags |= peer->may_have_tags ? GB_MEMBER_MAY_HAVE_TAGS : 0;
     out->flags |= is_self || peer->has_record ? 0 : GB_MEMBER_AWAITS_RECORD;
+    if (listed != NULL && !is_self) {
+        out->flags |= listed->flags & GB_MEMBER_IS_PUBLIC;
+        out->host = listed->host;
+        out->port = listed->port;
+        return;
+    }
     gb_node_record memory;
     const gb_address *addresses = e->addresses;
     uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
@@ -22950,7 +23062,7 @@ void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, gb_member *
 void peer_notify(gb_engine *e, gb_peer__peer *peer, uint8_t change)
 {
     gb_member member;
-    peer_fill_member(e, peer, &member);
+    peer_fill_member(e, peer, NULL, &member);
     engine_look_at_calls(e);
     gb_catalog_mark(e, peer->slot, change == GB_CHANGE_FORGOTTEN);
     if (change == GB_CHANGE_FORGOTTEN) {
@@ -22982,6 +23094,7 @@ void peer_proved_diallable(gb_engine *e, gb_peer__peer *peer, const gb_link__lin
     if (peer->answered_at == 0 || link->purpose != PURPOSE_PROBE) {
         uint8_t place = peer_dialled_address(e, peer, link);
         peer->answered_at = (place != 0 ? place : peer->answered_at) & 15u;
+        peer->is_address_listed = false;
     }
     bool is_changed =
         !peer->is_diallable || shown != peer_preferred_address(peer, peer->address_count);
@@ -23046,6 +23159,7 @@ const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane)
 #pragma push_macro("ENGINE_I_HAVE_DELAY")
 #undef ENGINE_I_HAVE_DELAY
 #line 1 "csrc/engine/core/peer_versions.c"
+
 
 
 
@@ -23402,7 +23516,21 @@ bool know_define(gb_engine *e, gb_link__link *link, const uint32_t *slots, uint3
            link_encoded(e, link, gb_index_encode(&link->out, entries, entry_count));
 }
 
-static bool i_have_push__peer_versions(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what)
+static uint64_t tell_delay__peer_versions(gb_engine *e, const gb_link__link *link, uint8_t what)
+{
+    if (what == TOLD_BATCH) {
+
+        return 1 + gb_rng_below(&e->rng, 1 + (e->overloaded_until - e->now) / 3);
+    }
+
+
+    bool is_data = what == GB_LANE_BIT(GB_LANE_USER) || what == GB_LANE_BIT(GB_LANE_SYSTEM);
+    bool is_second = !(e->tree.is_calm && is_data) && link->peer != NULL &&
+                     gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
+    return (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
+}
+
+static bool i_have_push__peer_versions(gb_engine *e, gb_link__link *link, uint32_t slot)
 {
     if (link->tree.i_have_count == link->tree.i_have_capacity) {
         uint32_t capacity = link->tree.i_have_capacity == 0 ? 16 : link->tree.i_have_capacity * 2;
@@ -23413,16 +23541,6 @@ static bool i_have_push__peer_versions(gb_engine *e, gb_link__link *link, uint32
         }
         link->tree.i_have_slots = slots;
         link->tree.i_have_capacity = capacity;
-    }
-    if (link->tree.i_have_count == 0) {
-
-
-        bool is_data = what == GB_LANE_BIT(GB_LANE_USER) || what == GB_LANE_BIT(GB_LANE_SYSTEM);
-        bool is_second = !(e->tree.is_calm && is_data) && link->peer != NULL &&
-                         gb_slice_compare(engine_name(e), peer_name(e, link->peer)) > 0;
-        link->tree.i_have_at = e->now + (is_second ? 3 : 2) * ENGINE_I_HAVE_DELAY / 2;
-        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
-        e->next_due = earlier(e->next_due, e->i_have_at);
     }
     link->tree.i_have_slots[link->tree.i_have_count] = slot;
     link->tree.i_have_count++;
@@ -23435,7 +23553,14 @@ void push_tell_soon(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t wh
     if (know == NULL) {
         return;
     }
-    if (know->told_soon == 0 && !i_have_push__peer_versions(e, link, slot, what)) {
+
+    if (link->tree.i_have_count == 0 ||
+        (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY)) {
+        link->tree.i_have_at = e->now + tell_delay__peer_versions(e, link, what);
+        e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
+        e->next_due = earlier(e->next_due, e->i_have_at);
+    }
+    if (know->told_soon == 0 && !i_have_push__peer_versions(e, link, slot)) {
         link_doom(link, GB_CLOSE_BY_US);
         return;
     }
@@ -23583,13 +23708,10 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_EFFECTS_KEPT")
 #pragma push_macro("ENGINE_FLUSH_PASSES")
-#pragma push_macro("ENGINE_OVERLOAD_MEMORY")
-#pragma push_macro("ENGINE_TICK_LATE")
 #undef ENGINE_EFFECTS_KEPT
 #undef ENGINE_FLUSH_PASSES
-#undef ENGINE_OVERLOAD_MEMORY
-#undef ENGINE_TICK_LATE
 #line 1 "csrc/engine/engine.c"
+
 
 
 
@@ -23658,9 +23780,6 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 #define ENGINE_EFFECTS_KEPT 4096u
 
 #define ENGINE_FLUSH_PASSES 8u
-
-#define ENGINE_TICK_LATE (100 * ENGINE_MS)
-#define ENGINE_OVERLOAD_MEMORY (2 * ENGINE_S)
 
 static bool is_unsettled__engine(const gb_engine *e)
 {
@@ -24071,9 +24190,7 @@ void gb_engine_tick(gb_engine *e, gb_time_us now)
     if (e->has_detector && e->now >= e->tick_at) {
         gb_event event = event_make(e, GB_EVENT_TICK);
         effect_notify(e, &event);
-        if (e->now > e->tick_at + ENGINE_TICK_LATE) {
-            e->overloaded_until = e->now + ENGINE_OVERLOAD_MEMORY;
-        }
+        overload_note_timer(e, e->tick_at + e->tick_us / 8);
 
         e->tick_at += e->tick_us;
         if (e->tick_at <= e->now) {
@@ -24294,12 +24411,9 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 }
 #pragma pop_macro("ENGINE_EFFECTS_KEPT")
 #pragma pop_macro("ENGINE_FLUSH_PASSES")
-#pragma pop_macro("ENGINE_OVERLOAD_MEMORY")
-#pragma pop_macro("ENGINE_TICK_LATE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/inspect.c"
-
 
 
 
@@ -24363,14 +24477,29 @@ void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
     out->members_left = e->members.member_counts[GB_STATUS_LEFT];
 }
 
-bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
+bool gb_engine_relist_member(const gb_engine *e, uint32_t slot, const gb_member *listed,
+                             gb_member *out)
 {
     const gb_peer__peer *peer = peer_at(e, slot);
     if (peer == NULL || !peer->is_announced) {
         return false;
     }
-    peer_fill_member(e, peer, out);
+    peer_fill_member(e, peer, peer->is_address_listed ? listed : NULL, out);
     return true;
+}
+
+void gb_engine_mark_listed(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (e->members.peers[slot] != NULL) {
+            e->members.peers[slot]->is_address_listed = true;
+        }
+    }
+}
+
+bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
+{
+    return gb_engine_relist_member(e, slot, NULL, out);
 }
 
 bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
@@ -24381,7 +24510,7 @@ bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
             continue;
         }
         if (position == 0) {
-            peer_fill_member(e, peer, out);
+            peer_fill_member(e, peer, NULL, out);
             return true;
         }
         position--;
@@ -24992,7 +25121,9 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_MAX")
+#pragma push_macro("ENGINE_VERDICT_DELAY")
 #undef ENGINE_TICK_MAX
+#undef ENGINE_VERDICT_DELAY
 #line 1 "csrc/engine/membership/detector_actions.c"
 
 
@@ -25009,6 +25140,7 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 
 
 
+#define ENGINE_VERDICT_DELAY (3 * ENGINE_S)
 #define ENGINE_TICK_MAX (60 * ENGINE_S)
 
 gb_peer__peer *find_peer(gb_engine *e, const gb_action *action)
@@ -25021,7 +25153,7 @@ gb_peer__peer *find_peer(gb_engine *e, const gb_action *action)
     return peer;
 }
 
-void act_dead(gb_engine *e, gb_peer__peer *peer)
+static void publish_verdict__detector_actions(gb_engine *e, const gb_peer__peer *peer)
 {
     gb_accusation standing;
     gb_slice name = peer_name(e, peer);
@@ -25030,6 +25162,31 @@ void act_dead(gb_engine *e, gb_peer__peer *peer)
         (standing.flags & GB_ACCUSE_VERDICT) == 0) {
         standing.flags |= GB_ACCUSE_VERDICT;
         publish_accusation(e, name, &standing);
+    }
+}
+
+void gb_publish_due_verdicts(gb_engine *e)
+{
+    if (e->now < e->own.verdicts_at && e->rings.blind_count == 0) {
+        return;
+    }
+    e->own.verdicts_at = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->status == GB_STATUS_DEAD) {
+            publish_verdict__detector_actions(e, peer);
+        }
+    }
+}
+
+void act_dead(gb_engine *e, gb_peer__peer *peer)
+{
+
+
+    if (e->rings.blind_count > 0) {
+        publish_verdict__detector_actions(e, peer);
+    } else {
+        e->own.verdicts_at = e->now + ENGINE_VERDICT_DELAY;
     }
     if (peer->status == GB_STATUS_DEAD) {
         return;
@@ -25068,6 +25225,7 @@ void act_tick(gb_engine *e, uint64_t interval_us)
     e->tick_at = engine_next_tick(e, e->now);
 }
 #pragma pop_macro("ENGINE_TICK_MAX")
+#pragma pop_macro("ENGINE_VERDICT_DELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/membership/forget.c"
@@ -25281,6 +25439,7 @@ static void peer_begin_life__members(gb_engine *e, gb_peer__peer *peer, uint64_t
     peer->is_passed_over = false;
     peer->is_diallable = false;
     peer->answered_at = 0;
+    peer->is_address_listed = false;
     peer->is_link_lost = false;
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;
@@ -30256,6 +30415,7 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 
 
 
+
 #define ENGINE_UNWANTED_GRACE (30 * ENGINE_S)
 
 
@@ -30274,7 +30434,7 @@ void ring_dial_failed(gb_engine *e, gb_peer__peer *peer)
         pause = ENGINE_DIAL_BACKOFF_MAX;
     }
 
-    peer->dial_failures = peer->dial_failures < UINT8_MAX ? peer->dial_failures + 1 : 8;
+    peer->dial_failures = (peer->dial_failures < 63 ? peer->dial_failures + 1u : 8u) & 63u;
     peer->is_visit_due = false;
     peer->dial_at = e->now + pause / 2 + gb_rng_below(&e->rng, pause / 2 + 1);
     e->rings.dial_check_at = e->now;
@@ -30454,18 +30614,22 @@ static gb_time_us drop_unwanted__dial(gb_engine *e, gb_link__link *link, bool ha
 
 
 
+
+
 static gb_time_us plan_dial__dial(gb_engine *e, gb_peer__peer *peer)
 {
-    if (peer->is_successor) {
-        return peer->dial_at;
-    }
-    gb_time_us at = peer->known_since + ENGINE_DIAL_PATIENCE;
+    uint64_t wait = peer->is_successor ? 0 : ENGINE_DIAL_PATIENCE;
+    gb_time_us at = peer->known_since + wait;
     at = peer->dial_at > at ? peer->dial_at : at;
-    if (at + ENGINE_DIAL_PATIENCE < e->now && e->nat.home_count == 0 &&
+    bool is_new = at + ENGINE_DIAL_PATIENCE < e->now;
+    if (overload_defers_work(e) && (!peer->is_successor || is_settled__dial(e))) {
+        wait = peer->is_successor ? ENGINE_S + gb_rng_below(&e->rng, 2 * ENGINE_S) : 4 * ENGINE_S;
+        is_new = true;
+    }
+    if (is_new && wait > 0 && !peer->is_dial_delayed && e->nat.home_count == 0 &&
         !engine_is_cut_off(e, NULL)) {
-
-        peer->dial_at = e->now + ENGINE_DIAL_PATIENCE * (e->now < e->overloaded_until ? 6 : 1);
-        return peer->dial_at;
+        peer->is_dial_delayed = true;
+        at = peer->dial_at = at > e->now + wait ? at : e->now + wait;
     }
     return at;
 }
@@ -30476,7 +30640,11 @@ static gb_time_us dial_wanted__dial(gb_engine *e, bool *has_all_neighbours)
     gb_time_us next = GB_NO_TIME;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || !peer->is_wanted || peer->link != NULL) {
+        if (peer == NULL) {
+            continue;
+        }
+        if (!peer->is_wanted || peer->link != NULL) {
+            peer->is_dial_delayed = false;
             continue;
         }
         *has_all_neighbours = false;
@@ -33914,6 +34082,7 @@ gb_time_us pull_due(gb_engine *e)
 
 
 
+
 #define WEIGHED_LAG_MAX 256
 
 
@@ -33945,6 +34114,12 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
         return;
     }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0;
+
+
+    if (lane == GB_LANE_MEMBERSHIP && !is_newcomer && !p->is_self && overload_defers_work(e)) {
+        push_tell_soon(e, link, p->slot, TOLD_BATCH);
+        return;
+    }
 
     bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
@@ -34977,6 +35152,7 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 
 
 
+
 #include <string.h>
 
 
@@ -35010,7 +35186,8 @@ void on_duplicate(gb_engine *e, gb_link__link *link, const gb_participant *p, co
 {
     e->stats.deltas_duplicate++;
     if ((deltas->flags & GB_DELTAS_PULLED) != 0 || deltas->to == deltas->from ||
-        !lane_uses_trees(e, (gb_lane)deltas->lane)) {
+        !lane_uses_trees(e, (gb_lane)deltas->lane) ||
+        (deltas->lane == GB_LANE_MEMBERSHIP && overload_defers_work(e))) {
         return;
     }
     uint32_t slot = p->slot;
@@ -35260,6 +35437,15 @@ static bool feeds_us__tree(const gb_engine *e, const gb_link__link *link, uint32
            (peer->parent_link == link->id || !know_is_lazy(link, slot));
 }
 
+
+static bool send_batched__tree(gb_engine *e, gb_link__link *link, const gb_participant *p)
+{
+    uint64_t known;
+    return know_version(link, p, GB_LANE_MEMBERSHIP, &known) &&
+           (known >= gb_map_version(p, GB_LANE_MEMBERSHIP) ||
+            feed_enqueue(e, link, p, GB_LANE_MEMBERSHIP, false, 0));
+}
+
 static void send_told__tree(gb_engine *e, gb_link__link *link)
 {
     told__tree all;
@@ -35276,6 +35462,9 @@ static void send_told__tree(gb_engine *e, gb_link__link *link)
             continue;
         }
         know->told_soon = 0;
+        if ((what & TOLD_BATCH) != 0 && !send_batched__tree(e, link, p)) {
+            what |= GB_LANE_BIT(GB_LANE_MEMBERSHIP);
+        }
         if ((what & TOLD_PRUNE) != 0 && !feeds_us__tree(e, link, slot)) {
             all.pruned[all.prune_count] = slot;
             all.prune_count++;
@@ -35424,6 +35613,7 @@ gb_time_us push_due(gb_engine *e)
     if (e->now < e->i_have_at) {
         return earlier(next, e->i_have_at);
     }
+    overload_note_timer(e, e->i_have_at);
     e->i_have_at = GB_NO_TIME;
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -36975,6 +37165,7 @@ void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 
 
 
+
 #define ENGINE_ASKED_IN_TIME 3u
 
 #define ENGINE_HEARTBEAT_STEPS 40u
@@ -36992,7 +37183,9 @@ static void compare_hashes__heartbeat(gb_engine *e, gb_link__link *link)
     link->heartbeat.mismatch_count++;
     bool is_quiet = link->queued == 0 && feed_is_empty(link) && link->tree.i_have_count == 0 &&
                     e->now >= link->delta_at + 200 * ENGINE_MS;
-    if (is_quiet || link->heartbeat.mismatch_count >= 2) {
+
+    uint32_t count = link->heartbeat.mismatch_count;
+    if (overload_defers_work(e) ? count % 4 == 0 : is_quiet || count >= 2) {
         gossip_want(e, link);
     }
 }
@@ -38403,6 +38596,7 @@ uint8_t pace_offer(const gb_engine *e, const gb_link__link *link)
 
 
 
+
 #define ENGINE_VISIT_MAX (5 * ENGINE_S)
 
 
@@ -38603,6 +38797,9 @@ void gossip_round(gb_engine *e)
         engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
+    if (e->own.verdicts_at != 0) {
+        gb_publish_due_verdicts(e);
+    }
     engine_purge(e);
     effects_trim(e);
     bool is_busy = e->now < e->rounds.busy_at + ENGINE_BUSY_ROUNDS * e->settings.gossip_interval_us;
@@ -42794,6 +42991,7 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 #pragma push_macro("FIRST_HOME_PAUSE")
 #pragma push_macro("HOMELESS_MAX")
 #pragma push_macro("NEIGHBOUR_DELAY")
+#pragma push_macro("OVERLOAD_DELAY_MAX")
 #pragma push_macro("PUBLISH_PAUSE")
 #pragma push_macro("RETRY_PAUSE_MAX")
 #pragma push_macro("SECOND_HOME_PAUSE")
@@ -42802,11 +43000,13 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 #undef FIRST_HOME_PAUSE
 #undef HOMELESS_MAX
 #undef NEIGHBOUR_DELAY
+#undef OVERLOAD_DELAY_MAX
 #undef PUBLISH_PAUSE
 #undef RETRY_PAUSE_MAX
 #undef SECOND_HOME_PAUSE
 #undef STRANGER_DELAY
 #line 1 "csrc/engine/traversal/reachability.c"
+
 
 
 
@@ -42825,6 +43025,8 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 #define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
 
 #define STRANGER_DELAY (3500 * ENGINE_MS)
+
+#define OVERLOAD_DELAY_MAX (30 * ENGINE_S)
 #define RETRY_PAUSE_MAX (300 * ENGINE_S)
 
 #define HOMELESS_MAX (60 * ENGINE_S)
@@ -42922,6 +43124,11 @@ void gb_dial_back_plan(gb_engine *e, gb_link__link *link)
     }
 }
 
+static bool is_postponed__reachability(const gb_engine *e, const gb_link__link *link)
+{
+    return overload_defers_work(e) && e->now < link->established_at + OVERLOAD_DELAY_MAX;
+}
+
 gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link)
 {
     const gb_peer__peer *peer = link->peer;
@@ -42929,6 +43136,9 @@ gb_time_us gb_dial_back_due(gb_engine *e, gb_link__link *link)
     at = e->now < at || peer->is_wanted ? at : link->established_at + STRANGER_DELAY;
     if (e->now < at) {
         return at;
+    }
+    if (is_postponed__reachability(e, link)) {
+        return e->overloaded_until + gb_rng_below(&e->rng, NEIGHBOUR_DELAY);
     }
     link->dial.owes_dial_back = false;
     if (is_unproved__reachability(peer) && peer->status != GB_STATUS_LEFT && !e->is_leaving) {
@@ -42963,6 +43173,13 @@ static void check_dial_back__reachability(gb_engine *e, gb_link__link *link)
         return;
     }
     uint8_t step = link->nat.dial_back_step;
+
+    if (step > 0 && !link->nat.is_unreachable &&
+        (link->dial.owes_dial_back || is_postponed__reachability(e, link))) {
+        link->nat.dial_back_step = 1;
+        link->nat.dial_back_at = e->now + FIRST_CHECK;
+        return;
+    }
     link->nat.dial_back_step = step < 21 ? step + 1 : step - 1;
     if (step >= 2 || is_caller_translated__reachability(e, link)) {
         report__reachability(e, link, true);
@@ -43146,6 +43363,7 @@ gb_time_us reachability_due(gb_engine *e)
 #pragma pop_macro("FIRST_HOME_PAUSE")
 #pragma pop_macro("HOMELESS_MAX")
 #pragma pop_macro("NEIGHBOUR_DELAY")
+#pragma pop_macro("OVERLOAD_DELAY_MAX")
 #pragma pop_macro("PUBLISH_PAUSE")
 #pragma pop_macro("RETRY_PAUSE_MAX")
 #pragma pop_macro("SECOND_HOME_PAUSE")
@@ -57332,6 +57550,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 
 
 
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -57385,10 +57604,12 @@ static void report_own_seeds__turn(gb_node *node, const gb_command *command, gb_
 static gb_err replace_members__turn(gb_node *node)
 {
     gb_members *members;
-    gb_err err = gb_members_open(node->allocator, node->engine, &members);
+    gb_err err =
+        gb_members_open(node->allocator, node->engine, atomic_load(&node->members), &members);
     if (err != GB_OK) {
         return err;
     }
+    gb_engine_mark_listed(node->engine);
     gb_members *before = atomic_exchange(&node->members, members);
     if (before != NULL) {
         gb_epoch_retire(&node->epoch, gb_members_release, before);
@@ -57827,30 +58048,25 @@ void gb_node_publish_members(gb_node *node, gb_time_us now)
     node->is_members_dirty = false;
 }
 
-static gb_time_us earlier__turn(gb_time_us a, gb_time_us b)
-{
-    return a < b ? a : b;
-}
-
 static void node_set_timer__turn(gb_node *node, gb_time_us now)
 {
     gb_time_us at = gb_engine_deadline(node->engine);
-    at = earlier__turn(at, node->retry_at);
-    at = earlier__turn(at, node->reclaim_at);
-    at = earlier__turn(at, node->own_at);
-    at = earlier__turn(at, gb_node_joins_deadline(node));
-    at = earlier__turn(at, node->config_at);
-    at = earlier__turn(at, gb_node_checks_deadline(node));
-    at = earlier__turn(at, node->socket_at);
-    at = earlier__turn(at, gb_inspector_deadline(&node->inspection.inspector));
+    at = earlier(at, node->retry_at);
+    at = earlier(at, node->reclaim_at);
+    at = earlier(at, node->own_at);
+    at = earlier(at, gb_node_joins_deadline(node));
+    at = earlier(at, node->config_at);
+    at = earlier(at, gb_node_checks_deadline(node));
+    at = earlier(at, node->socket_at);
+    at = earlier(at, gb_inspector_deadline(&node->inspection.inspector));
     if (node->is_stats_dirty) {
-        at = earlier__turn(at, node->stats_at + STATS_AGE_MAX_US);
+        at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
     }
     if (node->is_members_dirty) {
-        at = earlier__turn(at, now + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000);
+        at = earlier(at, now + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000);
     }
     if (node->store != NULL) {
-        at = earlier__turn(at, node->addresses_at);
+        at = earlier(at, node->addresses_at);
     }
     gb_timer_set(&node->timer, at);
 }
@@ -60733,6 +60949,7 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
 
 
 
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -60747,13 +60964,16 @@ static void copy_slice__member_snapshot(gb_slice *slice, uint8_t **at)
 
 
 
-static uint32_t look_at_all__member_snapshot(const gb_engine *engine, uint32_t slot_end, gb_member *out,
-                            size_t *bytes)
+static uint32_t look_at_all__member_snapshot(const gb_engine *engine, const gb_members *former, uint32_t slot_end,
+                            gb_member *out, uint16_t *slots, size_t *bytes)
 {
     uint32_t count = 0;
     *bytes = 0;
-    for (uint32_t slot = 0; slot < slot_end; slot++) {
-        if (gb_engine_member_in(engine, slot, &out[count])) {
+    for (uint32_t slot = 0, next = 0; slot < slot_end; slot++) {
+        bool was_listed = former != NULL && next < former->count && former->slots[next] == slot;
+        const gb_member *listed = was_listed ? &former->members[next++] : NULL;
+        if (gb_engine_relist_member(engine, slot, listed, &out[count])) {
+            slots[count] = (uint16_t)slot;
             gb_engine_show_member(engine, &out[count]);
             *bytes += out[count].name.len + out[count].host.len;
             count++;
@@ -60762,21 +60982,24 @@ static uint32_t look_at_all__member_snapshot(const gb_engine *engine, uint32_t s
     return count;
 }
 
-gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine, gb_members **out)
+gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine,
+                       const gb_members *former, gb_members **out)
 {
     uint32_t slot_end = gb_map_slot_end(gb_engine_map(engine));
-    gb_member *found = gb_alloc_array(allocator, slot_end + 1, sizeof *found);
+    gb_member *found = gb_alloc_array(allocator, slot_end + 1, sizeof *found + sizeof(uint16_t));
     if (found == NULL) {
         return GB_ENOMEM;
     }
     size_t bytes;
-    uint32_t count = look_at_all__member_snapshot(engine, slot_end, found, &bytes);
+    uint16_t *slots = (uint16_t *)&found[slot_end];
+    uint32_t count = look_at_all__member_snapshot(engine, former, slot_end, found, slots, &bytes);
     gb_members *members =
-        gb_alloc(allocator, sizeof *members + count * sizeof members->members[0] + bytes);
+        gb_alloc(allocator, sizeof *members + count * (sizeof *found + sizeof *slots) + bytes);
     if (members != NULL) {
         atomic_init(&members->refs, 1);
         members->count = count;
-        uint8_t *at = (uint8_t *)&members->members[count];
+        members->slots = memcpy(&members->members[count], slots, count * sizeof *slots);
+        uint8_t *at = (uint8_t *)&members->slots[count];
         for (uint32_t i = 0; i < count; i++) {
             copy_slice__member_snapshot(&found[i].name, &at);
             copy_slice__member_snapshot(&found[i].host, &at);
@@ -60796,7 +61019,7 @@ static int compare_names__member_snapshot(const void *a, const void *b)
 gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
                               gb_members **out)
 {
-    gb_err err = gb_members_open(allocator, engine, out);
+    gb_err err = gb_members_open(allocator, engine, NULL, out);
     if (err == GB_OK) {
         qsort((*out)->members, (*out)->count, sizeof(gb_member), compare_names__member_snapshot);
     }

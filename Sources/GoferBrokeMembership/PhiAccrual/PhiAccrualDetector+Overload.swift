@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps a node that is short of CPU time from blaming other members. csrc/detector has the same rule.
+
+extension PhiAccrualDetector {
+    /// In microseconds. Timers are up to this late on an idle host too.
+    private static var usualLateness: Int64 { 50_000 }
+    /// A probe takes several turns of two processes, and a busier process on the same host has much longer turns.
+    private static var overloadFactor: Int64 { 40 }
+
+    var isOverloaded: Bool { self.clock < self.overloadedUntil }
+
+    /// One late tick excuses at most one more heartbeat interval of silence, so only lasting overload delays an accusation.
+    mutating func noteLateness(now: DetectorTime) {
+        guard let last = self.lastTick, now > self.tickExcusedUntil else { return }
+        let excess = now.micros(since: last) - self.tickPeriod - Self.usualLateness
+        guard excess > 0 else { return }
+        let most = min(max(self.overloadedUntil.micros(since: last), 0) + self.timing.heartbeatInterval, Self.longestHold)
+        let excused = Self.overloadFactor * min(excess, most / Self.overloadFactor)
+        self.overloadedUntil = max(self.overloadedUntil, now.advanced(by: excused))
+    }
+
+    /// Whether this node leaves the first accusation of a member to other observers.
+    func isTooBusyToBlame(_ slot: Int32) -> Bool {
+        guard self.isOverloaded, self.records[Int(slot)].status == .alive else { return false }
+        let watchedSince = self.detail(slot).map { self.details[$0].watchedSince } ?? .zero
+        let silence = self.clock.micros(since: max(self.records[Int(slot)].lastLife, watchedSince))
+        return silence < self.overloadedUntil.micros(since: self.clock)
+    }
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* overload.h: whether this node is short of CPU time, judged by how late its timers fire. An
+ * overloaded node batches membership updates, and postpones the handshakes that can wait. */
+#ifndef GB_ENGINE_CORE_OVERLOAD_H
+#define GB_ENGINE_CORE_OVERLOAD_H
+
+#include "engine/core/base.h"
+#include "engine/core/context.h"
+
+#define ENGINE_USUAL_LATENESS (20 * ENGINE_MS)
+/* Overload is assumed to last this many times the excess lateness, up to the maximum. */
+#define ENGINE_OVERLOAD_FACTOR 32u
+#define ENGINE_OVERLOAD_MAX (2 * ENGINE_S)
+
+/* A timer that was due at `due` is handled now. */
+static inline void overload_note_timer(gb_engine *e, gb_time_us due)
+{
+    if (e->now > due + ENGINE_USUAL_LATENESS) {
+        uint64_t excess = earlier(e->now - due - ENGINE_USUAL_LATENESS,
+                                  ENGINE_OVERLOAD_MAX / ENGINE_OVERLOAD_FACTOR);
+        gb_time_us until = e->now + ENGINE_OVERLOAD_FACTOR * excess;
+        e->overloaded_until = until > e->overloaded_until ? until : e->overloaded_until;
+    }
+}
+
+/* A mesh relays nothing, and needs no new link when a member fails. A leave must not wait. */
+static inline bool overload_defers_work(const gb_engine *e)
+{
+    return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+}
+
+#endif
