@@ -222,6 +222,7 @@ static void begin_generation(gb_detector *d, gb_fd_member *m, const gb_event *ev
     m->patience = m->dials_owed = 0;
     m->dials_out = 0;
     m->heard_at = m->suspect_at = d->now;
+    m->awaited_since = d->host_time;
     m->reached_at = m->check_after = m->majority_at = 0;
     d->are_rings_stale = true;
 }

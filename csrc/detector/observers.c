@@ -153,7 +153,9 @@ void gb_fd_observers_update(gb_detector *d)
         gb_fd_member *m = GB_FD_MEMBER(at);
         gb_fd_group group = neighbours_on(&d->live, m);
         m->watched_since = m->is_watched ? m->watched_since : d->now;
-        m->is_watched = contains(group.members, group.count, d->self);
+        bool is_watched = contains(group.members, group.count, d->self);
+        m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
+        m->is_watched = is_watched;
         /* A member without a detector is on no ring, so the search has not visited it. */
         for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
             const gb_fd_member *by = group.members[i];

@@ -156,8 +156,8 @@ static void end_check(gb_detector *d, gb_fd_member *m)
 /* An overloaded node leaves the first report on a member to other observers. */
 static bool is_too_busy_to_blame(const gb_detector *d, const gb_fd_member *m)
 {
-    gb_time_us since = larger(m->heard_at, m->is_watched ? m->watched_since : 0);
-    return m->status == GB_STATUS_ALIVE && d->now - since < gb_fd_excused_silence(d);
+    return m->status == GB_STATUS_ALIVE &&
+           d->host_time - m->awaited_since < gb_fd_excused_silence(d);
 }
 
 static void fail_check(gb_detector *d, gb_fd_member *m)
@@ -171,7 +171,7 @@ static void fail_check(gb_detector *d, gb_fd_member *m)
     }
     end_check(d, m);
     if (is_too_busy_to_blame(d, m)) {
-        m->check_after = d->now;
+        m->check_after = m->is_linked ? m->check_after : d->now;
     } else if (check == GB_FD_CHECK_FINAL) {
         m->final_failed_at = d->now;
     } else if (check == GB_FD_CHECK_SILENT) {
@@ -194,6 +194,7 @@ static void grow_patience(gb_fd_member *m)
 void gb_fd_on_life(gb_detector *d, gb_fd_member *m)
 {
     m->heard_at = m->silent_from = d->now;
+    m->awaited_since = d->host_time;
     m->has_hung_up = false;
     m->is_silent = false;
     m->is_assumed = false;
@@ -424,7 +425,9 @@ static void tick_member(gb_detector *d, gb_fd_member *m)
         judge_dead(d, m);
     }
     gb_fd_check check = m->check == GB_FD_CHECK_NONE ? check_needed(d, m) : GB_FD_CHECK_NONE;
-    if (check != GB_FD_CHECK_NONE && !is_too_busy_to_blame(d, m)) {
+    /* A busy node still probes a silent link now and then, because an answer repairs that link. */
+    if (check != GB_FD_CHECK_NONE &&
+        (!is_too_busy_to_blame(d, m) || (m->is_linked && d->now >= m->check_after))) {
         start_check(d, m, check);
     }
 }

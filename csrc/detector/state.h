@@ -100,6 +100,7 @@ struct gb_fd_member {
     bool is_watched;       /* this node is its neighbour among the live members */
     bool is_ours;          /* this node is its neighbour within the component */
     gb_time_us watched_since;
+    gb_time_us awaited_since; /* the later of that and heard_at, by the host's clock */
     gb_time_us suspect_at;
     gb_time_us majority_at;
     gb_time_us final_failed_at;

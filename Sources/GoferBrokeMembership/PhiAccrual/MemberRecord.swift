@@ -38,6 +38,8 @@ struct MemberDetail: Sendable {
     var patience: Int64 = 1
     /// When this node became its observer without having a link to it.
     var watchedSince = DetectorTime.zero
+    /// Its last sign of life. Unlike `lastLife`, a pause of this process does not move it.
+    var heardAt = DetectorTime.zero
     var isInPhiAlarm = false
 
     var check: Check?

@@ -322,7 +322,8 @@ extension PhiAccrualDetector {
         for slot in self.held.items where !self.isTooBusyToBlame(slot) {
             self.held.remove(slot)
             if self.records[Int(slot)].isLive, !self.accusedByUs.contains(slot) {
-                self.requestCheck(slot, self.linked.contains(slot) ? .silence : .linkLost)
+                let hasHungUp = self.details[self.ensureDetail(slot)].hasHungUp
+                self.requestCheck(slot, self.linked.contains(slot) ? .silence : hasHungUp ? .linkLost : .unwatched)
             }
         }
     }

@@ -101,7 +101,9 @@ extension PhiAccrualDetector {
     /// The member's allowed silence begins again in full.
     mutating func restartSilence(_ slot: Int32, now: DetectorTime) {
         self.records[Int(slot)].lastLife = now
-        if let detail = self.detail(slot) { self.details[detail].silenceLead = 0 }
+        guard let detail = self.detail(slot) else { return }
+        self.details[detail].silenceLead = 0
+        self.details[detail].heardAt = now
     }
 
     /// Bytes came over a link: there is one, whatever we were told before. A newcomer's first link opens before we know the newcomer.

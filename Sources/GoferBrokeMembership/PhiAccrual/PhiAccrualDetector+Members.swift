@@ -104,6 +104,7 @@ extension PhiAccrualDetector {
         self.forgetReachability(slot)
         if let detail = self.detail(slot) {
             self.details[detail].hasHungUp = false
+            self.details[detail].heardAt = now
             self.details[detail].patience = MemberDetail().patience
             self.details[detail].backoff = 0
             self.details[detail].nextCheckAt = now

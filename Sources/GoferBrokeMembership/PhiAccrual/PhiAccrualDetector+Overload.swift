@@ -21,9 +21,8 @@ extension PhiAccrualDetector {
 
     /// Whether this node leaves the first accusation of a member to other observers.
     func isTooBusyToBlame(_ slot: Int32) -> Bool {
-        guard self.isOverloaded, self.records[Int(slot)].status == .alive else { return false }
-        let watchedSince = self.detail(slot).map { self.details[$0].watchedSince } ?? .zero
-        let silence = self.clock.micros(since: max(self.records[Int(slot)].lastLife, watchedSince))
+        guard self.isOverloaded, self.records[Int(slot)].status == .alive, let detail = self.detail(slot) else { return false }
+        let silence = self.clock.micros(since: max(self.details[detail].heardAt, self.details[detail].watchedSince))
         return silence < self.overloadedUntil.micros(since: self.clock)
     }
 }

@@ -57,7 +57,7 @@ typedef struct gb_peer {
     bool holds_shared : 1;       /* as holds_config */
     uint16_t news_ms;            /* when its parent link brought the last; tree.h's short clock */
     uint8_t dial_failures : 6;
-    bool is_dial_delayed : 1;   /* once since it became a neighbour or lost its link */
+    bool is_dial_delayed : 1;   /* plan_dial must not delay the next dial (again) */
     bool is_address_listed : 1; /* unchanged since gb_engine_mark_listed */
     uint8_t record_flags : 3;   /* GB_NODE_RECORD_… */
     bool is_behind_nat : 1;     /* it publishes the fact ENGINE_NAT_GROUP */

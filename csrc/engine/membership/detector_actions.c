@@ -6,6 +6,7 @@
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/own_accusations.h"
@@ -13,7 +14,8 @@
 #include "engine/membership/status.h"
 #include "state/map.h"
 
-#define ENGINE_VERDICT_DELAY (3 * ENGINE_S)
+#define VERDICT_MESH_DELAY (50 * ENGINE_MS)
+#define VERDICT_OVERLOAD_DELAY (3 * ENGINE_S)
 #define ENGINE_TICK_MAX (60 * ENGINE_S)
 
 gb_peer *find_peer(gb_engine *e, const gb_action *action)
@@ -54,12 +56,14 @@ void gb_publish_due_verdicts(gb_engine *e)
 
 void act_dead(gb_engine *e, gb_peer *peer)
 {
-    /* Only members without a detector act on a verdict. While there is none, it would only compete
-     * with the accusations that other members still wait for. */
-    if (e->rings.blind_count > 0) {
+    /* A verdict would compete with the accusations that other members still wait for. But members
+     * without a detector wait for the verdict itself, and so do detectors without suspicion. */
+    if (e->rings.blind_count > 0 || peer->status == GB_STATUS_ALIVE ||
+        !(e->rings.is_mesh || overload_defers_work(e))) {
         publish_verdict(e, peer);
-    } else {
-        e->own.verdicts_at = e->now + ENGINE_VERDICT_DELAY;
+    } else if (e->own.verdicts_at == 0) {
+        e->own.verdicts_at =
+            e->now + (e->rings.is_mesh ? VERDICT_MESH_DELAY : VERDICT_OVERLOAD_DELAY);
     }
     if (peer->status == GB_STATUS_DEAD) {
         return; /* a link that it opened since stays: it must hear of this to refute it */

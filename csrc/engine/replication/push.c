@@ -10,6 +10,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/overload.h"
+#include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
@@ -51,8 +52,10 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0; /* whom all wait for */
     /* When many members change at once, each has a tree of its own, and every link is in some of
-     * them. One batch for each link then takes fewer messages than the trees and their repair. */
-    if (lane == GB_LANE_MEMBERSHIP && !is_newcomer && !p->is_self && overload_defers_work(e)) {
+     * them. One batch for each link then takes fewer messages than the trees and their repair.
+     * A refutation or a leave does not wait. */
+    if (lane == GB_LANE_MEMBERSHIP && !is_newcomer && !p->is_self && overload_defers_work(e) &&
+        peer_at(e, p->slot)->status == GB_STATUS_ALIVE) {
         push_tell_soon(e, link, p->slot, TOLD_BATCH);
         return;
     }

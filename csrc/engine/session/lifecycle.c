@@ -138,6 +138,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     if (e->now - link->established_at >= ENGINE_STABLE_AGE) {
         /* Dial a neighbour again at once: a link may break without its node. */
         peer->dial_at = e->now;
+        peer->is_dial_delayed = true;
         peer->dial_failures = 0;
     } else {
         ring_dial_failed(e, peer);

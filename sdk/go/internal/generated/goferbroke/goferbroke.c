@@ -7595,6 +7595,7 @@ struct gb_fd_member {
     bool is_watched;
     bool is_ours;
     gb_time_us watched_since;
+    gb_time_us awaited_since;
     gb_time_us suspect_at;
     gb_time_us majority_at;
     gb_time_us final_failed_at;
@@ -17795,6 +17796,7 @@ static void begin_generation__detector(gb_detector *d, gb_fd_member *m, const gb
     m->patience = m->dials_owed = 0;
     m->dials_out = 0;
     m->heard_at = m->suspect_at = d->now;
+    m->awaited_since = d->host_time;
     m->reached_at = m->check_after = m->majority_at = 0;
     d->are_rings_stale = true;
 }
@@ -18291,7 +18293,9 @@ void gb_fd_observers_update(gb_detector *d)
         gb_fd_member *m = GB_FD_MEMBER__state(at);
         gb_fd_group group = neighbours_on__observers(&d->live, m);
         m->watched_since = m->is_watched ? m->watched_since : d->now;
-        m->is_watched = contains__observers(group.members, group.count, d->self);
+        bool is_watched = contains__observers(group.members, group.count, d->self);
+        m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
+        m->is_watched = is_watched;
 
         for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
             const gb_fd_member *by = group.members[i];
@@ -18635,8 +18639,8 @@ static void end_check__rules(gb_detector *d, gb_fd_member *m)
 
 static bool is_too_busy_to_blame__rules(const gb_detector *d, const gb_fd_member *m)
 {
-    gb_time_us since = larger(m->heard_at, m->is_watched ? m->watched_since : 0);
-    return m->status == GB_STATUS_ALIVE && d->now - since < gb_fd_excused_silence(d);
+    return m->status == GB_STATUS_ALIVE &&
+           d->host_time - m->awaited_since < gb_fd_excused_silence(d);
 }
 
 static void fail_check__rules(gb_detector *d, gb_fd_member *m)
@@ -18650,7 +18654,7 @@ static void fail_check__rules(gb_detector *d, gb_fd_member *m)
     }
     end_check__rules(d, m);
     if (is_too_busy_to_blame__rules(d, m)) {
-        m->check_after = d->now;
+        m->check_after = m->is_linked ? m->check_after : d->now;
     } else if (check == GB_FD_CHECK_FINAL) {
         m->final_failed_at = d->now;
     } else if (check == GB_FD_CHECK_SILENT) {
@@ -18673,6 +18677,7 @@ static void grow_patience__rules(gb_fd_member *m)
 void gb_fd_on_life(gb_detector *d, gb_fd_member *m)
 {
     m->heard_at = m->silent_from = d->now;
+    m->awaited_since = d->host_time;
     m->has_hung_up = false;
     m->is_silent = false;
     m->is_assumed = false;
@@ -18903,7 +18908,9 @@ static void tick_member__rules(gb_detector *d, gb_fd_member *m)
         judge_dead__rules(d, m);
     }
     gb_fd_check check = m->check == GB_FD_CHECK_NONE ? check_needed__rules(d, m) : GB_FD_CHECK_NONE;
-    if (check != GB_FD_CHECK_NONE && !is_too_busy_to_blame__rules(d, m)) {
+
+    if (check != GB_FD_CHECK_NONE &&
+        (!is_too_busy_to_blame__rules(d, m) || (m->is_linked && d->now >= m->check_after))) {
         start_check__rules(d, m, check);
     }
 }
@@ -25121,9 +25128,11 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_MAX")
-#pragma push_macro("ENGINE_VERDICT_DELAY")
+#pragma push_macro("VERDICT_MESH_DELAY")
+#pragma push_macro("VERDICT_OVERLOAD_DELAY")
 #undef ENGINE_TICK_MAX
-#undef ENGINE_VERDICT_DELAY
+#undef VERDICT_MESH_DELAY
+#undef VERDICT_OVERLOAD_DELAY
 #line 1 "csrc/engine/membership/detector_actions.c"
 
 
@@ -25140,7 +25149,9 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 
 
 
-#define ENGINE_VERDICT_DELAY (3 * ENGINE_S)
+
+#define VERDICT_MESH_DELAY (50 * ENGINE_MS)
+#define VERDICT_OVERLOAD_DELAY (3 * ENGINE_S)
 #define ENGINE_TICK_MAX (60 * ENGINE_S)
 
 gb_peer__peer *find_peer(gb_engine *e, const gb_action *action)
@@ -25183,10 +25194,12 @@ void act_dead(gb_engine *e, gb_peer__peer *peer)
 {
 
 
-    if (e->rings.blind_count > 0) {
+    if (e->rings.blind_count > 0 || peer->status == GB_STATUS_ALIVE ||
+        !(e->rings.is_mesh || overload_defers_work(e))) {
         publish_verdict__detector_actions(e, peer);
-    } else {
-        e->own.verdicts_at = e->now + ENGINE_VERDICT_DELAY;
+    } else if (e->own.verdicts_at == 0) {
+        e->own.verdicts_at =
+            e->now + (e->rings.is_mesh ? VERDICT_MESH_DELAY : VERDICT_OVERLOAD_DELAY);
     }
     if (peer->status == GB_STATUS_DEAD) {
         return;
@@ -25225,7 +25238,8 @@ void act_tick(gb_engine *e, uint64_t interval_us)
     e->tick_at = engine_next_tick(e, e->now);
 }
 #pragma pop_macro("ENGINE_TICK_MAX")
-#pragma pop_macro("ENGINE_VERDICT_DELAY")
+#pragma pop_macro("VERDICT_MESH_DELAY")
+#pragma pop_macro("VERDICT_OVERLOAD_DELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/membership/forget.c"
@@ -34083,6 +34097,7 @@ gb_time_us pull_due(gb_engine *e)
 
 
 
+
 #define WEIGHED_LAG_MAX 256
 
 
@@ -34116,7 +34131,9 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0;
 
 
-    if (lane == GB_LANE_MEMBERSHIP && !is_newcomer && !p->is_self && overload_defers_work(e)) {
+
+    if (lane == GB_LANE_MEMBERSHIP && !is_newcomer && !p->is_self && overload_defers_work(e) &&
+        peer_at(e, p->slot)->status == GB_STATUS_ALIVE) {
         push_tell_soon(e, link, p->slot, TOLD_BATCH);
         return;
     }
@@ -38246,6 +38263,7 @@ static void link_detach_peer__lifecycle(gb_engine *e, gb_link__link *link, uint8
     if (e->now - link->established_at >= ENGINE_STABLE_AGE) {
 
         peer->dial_at = e->now;
+        peer->is_dial_delayed = true;
         peer->dial_failures = 0;
     } else {
         ring_dial_failed(e, peer);
@@ -53526,6 +53544,8 @@ void gb_node_init_conns(gb_node *node)
     gb_conn_set_init(&node->net, node->loop, &owner, node);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/detection.c"
 
@@ -53588,8 +53608,6 @@ bool gb_node_run_detector(gb_node *node, gb_time_us now)
     return has_acted;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/diagnostics.c"
 
