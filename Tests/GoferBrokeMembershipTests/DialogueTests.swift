@@ -120,7 +120,7 @@ struct DialogueTests {
         }
         let next = try #require(d.detector.members(at: d.now).first { $0.status == .alive && $0.monitors.contains("a") })
         #expect(d.pass(.seconds(3)).isEmpty)
-        #expect(d.pass(.milliseconds(200)).contains(.probe(target: next.name, generation: 1)))
+        #expect(d.pass(.milliseconds(200)).contains(.probe(target: next.name, generation: 1, timeout: .milliseconds(1_200))))
     }
 
     @Test("Of two nodes the other's crash is proved by the only judge at once", arguments: [ProbeOutcome.refused, .otherIdentity])
@@ -163,7 +163,7 @@ struct DialogueTests {
         #expect(fact?.target == "b" && fact?.observer == helper && d.detector.reachability.count == 1)
         // Others reach it and we do not: a reason to doubt ourselves.
         #expect(d.detector.story(of: "b").contains { $0.event == .probed(helper: helper, outcome: .answered) })
-        #expect(d.pass(.seconds(15)).contains { $0 == .probe(target: "b", generation: 1) })
+        #expect(d.pass(.seconds(15)).contains { $0 == .probe(target: "b", generation: 1, timeout: .milliseconds(1_200)) })
     }
 
     @Test("Who accuses looks for it again through those who do not, and takes their word")
@@ -937,7 +937,7 @@ struct DialogueTests {
     func unlinkedNeighbors() {
         var d = Dialogue(others: ["b"], isLinked: false)
         #expect(d.pass(.seconds(3)).isEmpty)
-        #expect(d.pass(.milliseconds(200)) == probes("b"))
+        #expect(d.pass(.milliseconds(200)) == Array(repeating: .probe(target: "b", generation: 1, timeout: .milliseconds(1_200)), count: 3))
     }
 
     @Test("A peer that dialled us is dialled once, so that a later refusal proves its end")

@@ -202,7 +202,7 @@ stage_mixed-releases() {
     export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
     integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests test_rolling_upgrade \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
-        test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests || status=1
+        test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection || status=1
     build_asan && run_unit asan "test_node key_updates." || status=1
     return $status
 }

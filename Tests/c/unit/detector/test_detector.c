@@ -30,6 +30,7 @@ typedef struct rig {
     gb_test *t;
     gb_detector *d;
     gb_time_us now;
+    bool is_overloaded; /* gets only every fourth tick, which is too often to count as a pause */
     uint32_t count;
     peer peers[MEMBERS_MAX];
 } rig;
@@ -125,7 +126,9 @@ static void run(rig *r, uint64_t duration)
                      (gb_event){.kind = GB_EVENT_PROBE_RESULT, .outcome = GB_PROBE_UNREACHABLE});
             }
         }
-        tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
+        if (!r->is_overloaded || r->now % (400 * MS) == 0) {
+            tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
+        }
     }
 }
 
@@ -430,6 +433,9 @@ GB_TEST(detector, a_new_neighbour_has_time_to_link)
     run(&r, 3 * S);
     expect_uint(p->dials, 0);
     run(&r, S);
+    expect_true(p->dials > 0);
+    expect_uint(p->reason, 0); /* its handshake gets four probe timeouts */
+    run(&r, 400 * MS);
     expect_uint(p->reason, GB_ACCUSE_UNREACHABLE);
     gb_detector_close(r.d);
 }
@@ -573,6 +579,78 @@ GB_TEST(detector, an_own_pause_is_not_held_against_others)
     expect_uint(p->dials, 1);
     run(&r, 4 * S);
     expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+static void rig_open_overloaded(rig *r, gb_test *t)
+{
+    rig_open(r, t, 5);
+    r->is_overloaded = true;
+    run(r, 60 * S);
+}
+
+GB_TEST(detector, lasting_late_ticks_withhold_the_first_report_for_a_bounded_time)
+{
+    rig r;
+    rig_open_overloaded(&r, t);
+    peer *p = silence(&r, 1);
+    run(&r, 9 * S); /* 40 times the excess lateness of 250 ms is 10 s */
+    expect_uint(p->reports, 0);
+    run(&r, 3 * S);
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_pause_before_every_tick_delays_the_first_report_by_less_than_a_minute)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    for (int second = 0; second < 120; second++) {
+        if (second == 60) {
+            expect_uint(silence(&r, 1)->reports, 0);
+        }
+        r.now += 900 * MS;
+        run(&r, 100 * MS);
+    }
+    expect_uint(r.peers[1].reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, one_late_tick_hardly_delays_the_first_report)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    run(&r, 60 * S);
+    peer *p = silence(&r, 1);
+    run(&r, 2800 * MS);
+    r.is_overloaded = true;
+    run(&r, 400 * MS);
+    r.is_overloaded = false;
+    run(&r, 800 * MS);
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, late_ticks_do_not_withhold_a_crash_report)
+{
+    rig r;
+    rig_open_overloaded(&r, t);
+    silence(&r, 1)->outcome = GB_PROBE_REFUSED;
+    tell(&r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_RESET});
+    expect_uint(r.peers[1].reason, GB_ACCUSE_CRASHED);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, late_ticks_do_not_withhold_the_confirmation_of_a_report)
+{
+    rig r;
+    rig_open_overloaded(&r, t);
+    peer *p = silence(&r, 1);
+    run(&r, 4800 * MS);
+    expect_uint(p->reports, 0);
+    report(&r, 2, 1, GB_ACCUSE_SILENT);
+    run(&r, 1200 * MS);
+    expect_uint(p->reports, 1);
     gb_detector_close(r.d);
 }
 

@@ -533,7 +533,7 @@ static gb_time_us next_deadline(world *w, world_node **who)
             *who = &w->nodes[i];
         }
     }
-    return next;
+    return next > UINT64_MAX - w->lateness_us ? UINT64_MAX : next + w->lateness_us;
 }
 
 void world_run(world *w, uint64_t us)

@@ -95,6 +95,7 @@ struct world {
     struct world_packet *packets; /* binary heap by (at, no) */
     uint32_t packet_count, packet_capacity;
     uint64_t packet_no;
+    uint64_t lateness_us; /* every timer fires this late; a test may change it between runs */
 };
 
 world *world_open(gb_test *t, const world_options *options);
