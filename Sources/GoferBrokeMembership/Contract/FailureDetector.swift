@@ -270,6 +270,7 @@ public enum DetectorAction: Hashable, Sendable {
     /// Delete this node's accusation of the target.
     case retract(target: String)
     /// That life is over: no ring, link or digest needs it. An accusation of ours that stands is published again with its verdict.
+    /// If the member was declared suspect first, that can take one gossip interval, and 3 s more under overload.
     case declareDead(target: String, generation: UInt64, incarnation: UInt64, reason: DeathReason)
     /// The member is alive again: heard, refuting, or no longer accused.
     case declareAlive(target: String, generation: UInt64, incarnation: UInt64)

@@ -34,7 +34,7 @@ public enum StoryEvent: Hashable, Sendable, CustomStringConvertible {
     case checkStarted(why: String, dials: Int, helpers: [String])
     /// A probe ended; carried by a helper, or by ourselves where it is nil.
     case probed(helper: String?, outcome: ProbeOutcome)
-    /// All probes failed while our own loop had just paused: no judgement, another check later.
+    /// All probes failed while our own loop had just paused or was overloaded: no judgement, another check later.
     case judgementHeld
     /// This node accused it.
     case accusedByUs(AccusationReason)
@@ -88,7 +88,7 @@ public enum StoryEvent: Hashable, Sendable, CustomStringConvertible {
             return "probing (\(why)): \(dials) direct probe\(dials == 1 ? "" : "s")\(indirect)"
         case .probed(let helper, let outcome):
             return "\(helper.map { "probe through \($0)" } ?? "direct probe"): \(outcome.words)"
-        case .judgementHeld: return "no probe was answered, but this node was paused; it will probe again before it decides"
+        case .judgementHeld: return "no probe was answered, but this node was paused or busy; it will probe again before it decides"
         case .accusedByUs(let reason): return "this node reported it as suspect: \(reason)"
         case .retractedByUs: return "this node withdrew its suspicion report"
         case .accused(let accuser, let reason): return "\(accuser) reported it as suspect: \(reason)"
