@@ -25,8 +25,18 @@ package final class ClientTLS: @unchecked Sendable {
         if let known = self.system.withLock({ $0 }) { return known }
         let tls = try ClientTLS(verifies: true)
         guard SSL_CTX_set_default_verify_paths(tls.context) == 1 else { throw self.error("cannot read the system's CA certificates") }
+        if let bundle = self.fallbackBundle(), SSL_CTX_load_verify_file(tls.context, bundle) != 1 {
+            throw self.error("cannot read the system's CA certificates in \(bundle)")
+        }
         self.system.withLock { $0 = tls }
         return tls
+    }
+
+    /// The system's CA file, if OpenSSL's own paths do not exist here and the environment names no others.
+    private static func fallbackBundle() -> String? {
+        guard getenv("SSL_CERT_FILE") == nil, getenv("SSL_CERT_DIR") == nil else { return nil }
+        guard access(X509_get_default_cert_file(), F_OK) != 0, access(X509_get_default_cert_dir(), F_OK) != 0 else { return nil }
+        return ["/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt"].first { access($0, F_OK) == 0 }
     }
 
     /// Trusts only the certificates in a PEM file, which is read now. They may be roots, intermediates or the servers' own.
@@ -64,7 +74,10 @@ package final class ClientTLS: @unchecked Sendable {
         ERR_clear_error()
         guard let context = SSL_CTX_new(TLS_client_method()) else { throw Self.error("cannot set up TLS") }
         self.context = context
-        SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, Int(TLS1_2_VERSION), nil)
+        // The system's policy may ask for more.
+        if SSL_CTX_ctrl(context, SSL_CTRL_GET_MIN_PROTO_VERSION, 0, nil) < Int(TLS1_2_VERSION) {
+            SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, Int(TLS1_2_VERSION), nil)
+        }
         SSL_CTX_set_verify(context, verifies ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nil)
     }
 
