@@ -88,7 +88,7 @@ enum OpenSSL {
         (0..<max(0, OPENSSL_sk_num(stack))).compactMap { OPENSSL_sk_value(stack, $0) }
     }
 
-    static func bytes(of string: UnsafePointer<ASN1_STRING>?) -> [UInt8] {
+    static func bytes(of string: gb_asn1_const_pointer?) -> [UInt8] {
         guard let string else { return [] }
         return Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(string), count: Int(ASN1_STRING_length(string))))
     }
@@ -128,7 +128,7 @@ struct CertificateTime: Comparable, CustomStringConvertible {
     var description: String { ClientTime(milliseconds: self.seconds * 1_000).description.dropLast(".000Z".count) + "Z" }
 
     /// Passes the time to an OpenSSL setter that copies it.
-    func store(with set: (UnsafeMutablePointer<ASN1_TIME>) -> Int32) throws(CommandFailure) {
+    func store(with set: (gb_asn1_pointer) -> Int32) throws(CommandFailure) {
         let time = try OpenSSL.require(ASN1_TIME_set(nil, Int(self.seconds)))
         defer { ASN1_TIME_free(time) }
         try OpenSSL.check(set(time))
@@ -137,7 +137,7 @@ struct CertificateTime: Comparable, CustomStringConvertible {
 
 extension CertificateTime {
     /// Returns nil if the time is missing or malformed.
-    init?(_ time: UnsafePointer<ASN1_TIME>?) {
+    init?(_ time: gb_asn1_const_pointer?) {
         guard let time, let epoch = ASN1_TIME_set(nil, 0) else { return nil }
         defer { ASN1_TIME_free(epoch) }
         var (days, seconds): (Int32, Int32) = (0, 0)

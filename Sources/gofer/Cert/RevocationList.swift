@@ -70,7 +70,7 @@ final class RevocationList {
     /// The list's sequence number, or 0.
     private var number: UInt64 {
         guard let found = X509_CRL_get_ext_d2i(self.pointer, NID_crl_number, nil, nil) else { return 0 }
-        let integer = found.assumingMemoryBound(to: ASN1_INTEGER.self)
+        let integer = gb_asn1_from_raw(found)
         defer { ASN1_INTEGER_free(integer) }
         var number: UInt64 = 0
         return ASN1_INTEGER_get_uint64(&number, integer) == 1 ? number : 0
