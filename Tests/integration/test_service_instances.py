@@ -225,12 +225,13 @@ class InputTests(ServiceCase):
         shown = self.place.gofer("node", "--show-config", "--json", "--config", path).output
         for text in ("s69=80", "web=10.0.3.7:8000 id=web-2 tag=canary meta.version=2.1 weight=3", "web-2=interval=5s grace=1m http"):
             self.assertIn(text, shown)
-        for text, words in (
-            ("Checks { wbe = 'ttl:5s' }", "no such service"),
-            ("Checks { s1 = 'https://h' }\nCheckCAFile = no.pem", "no.pem"),
-        ):
-            self.place.file("conf.d/wrong.conf", text)
-            self.assert_exit(self.place.gofer("config", "check", path), 78, words)
+        self.place.file("conf.d/wrong.conf", "Checks { wbe = 'ttl:5s' }")
+        self.assert_exit(self.place.gofer("config", "check", path), 78, "no such service")
+        # The file may be meant for another machine.
+        self.place.file("conf.d/wrong.conf", "Checks { s1 = 'https://h' }\nCheckCAFile = no.pem")
+        checked = self.place.gofer("config", "check", path, "--json")
+        self.assert_exit(checked, 0)
+        self.assertRegex(checked.output, "would not start.*no.pem")
 
 
 class HandOverTests(ServiceCase):

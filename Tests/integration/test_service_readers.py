@@ -86,5 +86,5 @@ class ReleasedNodeTests(Case):
         self.assert_exit(old.ask("wait", "--service", "web", "--own"), 0)
         listed = {"service": "web", "node": "old", "address": "127.0.0.1", "port": 8000, "health": "healthy"}
         self.assertEqual(old.ask("services", "--json").json, {"services": [listed]})
-        self.assert_exit(old.ask("services", "watch"), 1, "older release")
+        self.assert_exit(old.ask("services", "watch", "--all"), 1, "older release")
         self.assertEqual([finding["code"] for finding in old.ask("doctor", "--json").json["findings"]], ["service_tag_invalid"])

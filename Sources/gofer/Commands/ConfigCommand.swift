@@ -147,7 +147,6 @@ struct ConfigurationCheck: Codable {
     private static func checkStart(with configuration: NodeConfiguration, file: String) throws(CommandFailure) -> [String] {
         let table = ServiceTable(configuration)
         var warnings: [String]
-        do { try table.validateFiles() } catch { throw CommandFailure(.configuration, .configuration, "\(file.shown()): \(error)") }
         do {
             warnings = try table.validate()
         } catch {
@@ -156,6 +155,7 @@ struct ConfigurationCheck: Codable {
             }
             warnings = [error.message]
         }
+        do { try table.validateFiles() } catch { warnings.append("a node would not start on this machine: \(error)") }
         do { _ = try SecurityOptions(configuration).check() } catch {
             warnings.append("a node would not start with this file alone: \(error)")
         }

@@ -43,6 +43,18 @@ extension ServicesCommand {
             if shown.isEmpty, !self.client.json { Console.complain("(no member has a service; add one with gofer services add NAME=PORT)") }
         }
 
+        /// `gofer services NAME` must keep working for a service that has the name of a subcommand from after release 0.3.
+        static func list(_ name: String, through client: ClientOptions, hint: String) throws {
+            var command = Self()
+            command.name = name
+            command.client = client
+            do {
+                try command.run()
+            } catch let error as CommandFailure where error.status == .notFound {
+                throw CommandFailure(.notFound, .notFound, "no member has the service \(name.quoted); \(hint)")
+            }
+        }
+
         /// The catalog has only the start of the first output. That must do for a read-only client, which cannot ask for more.
         private func addLatestOutputs(to instances: inout [ServiceInstance], of name: String?) {
             let failing = instances.indices.filter { instances[$0].health == .failing }
@@ -65,15 +77,20 @@ extension ServicesCommand {
 
                 Examples:
 
-                  gofer services watch
+                  gofer services watch --all
                   gofer services watch web --json
                 """
         )
 
         @Argument(help: "Only this service.") var name: String?
+        @Flag(help: "Watch all services. Needed without a name.") var all = false
         @OptionGroup var client: ClientOptions
 
         func run() throws {
+            guard self.name != nil || self.all else {
+                return try List.list("watch", through: self.client, hint: "to watch services, add a name or --all")
+            }
+            guard self.name == nil || !self.all else { throw CommandFailure.usage("give a name or --all, not both") }
             var message = ClientRequestMessage(.servicesWatch)
             message.name = try self.name.map(ValueInput.serviceName)
             try self.client.follow(message, line: Self.line)

@@ -142,17 +142,20 @@ extension ServicesCommand {
         )
         private static let states = ["healthy", "warning", "starting", "failing"]
 
-        @Argument(help: "The instance's id, which by default is the name of its service.") var id: String
+        @Argument(help: "The instance's id, which by default is the name of its service.") var id: String?
         @Argument(help: "healthy, warning, starting or failing.", completion: .list(Self.states)) var health = "healthy"
         @Option(help: ArgumentHelp("The cause, which all members can read.", valueName: "text")) var output: String?
         @Option(help: ArgumentHelp("One of several TTL checks: ttl, ttl-2 and so on (default: all).", valueName: "id")) var check: String?
         @OptionGroup var client: ClientOptions
 
         func run() throws {
+            guard let id = self.id else {
+                return try List.list("report", through: self.client, hint: "to report an instance's health, add its id")
+            }
             guard Self.states.contains(self.health.lowercased()) else {
                 throw CommandFailure.usage("expected healthy, warning, starting or failing, found \(self.health.quoted)")
             }
-            var request = ServiceRequest(op: .report, names: [self.id])
+            var request = ServiceRequest(op: .report, names: [id])
             request.report = ServiceRequest.Report(health: self.health.lowercased(), check: self.check, output: self.output ?? "")
             try ServicesCommand.change(request, through: self.client)
         }
