@@ -44,6 +44,8 @@ struct MemberDetail: Sendable {
 
     var check: Check?
     var queuedCause: CheckCause?
+    /// How a held check is made again if the member has no link then.
+    var heldCause = CheckCause.linkLost
     /// Checks that no lost link or silence asks for start no earlier.
     var nextCheckAt = DetectorTime.zero
     /// Microseconds to the check after the next one.

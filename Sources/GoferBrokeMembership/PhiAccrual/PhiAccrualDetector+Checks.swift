@@ -288,6 +288,7 @@ extension PhiAccrualDetector {
         if self.isHolding || self.isTooBusyToBlame(slot) {
             self.tell(slot, .judgementHeld, now: now)
             self.details[detail].queuedCause = nil
+            self.details[detail].heldCause = check.cause == .unwatched ? .unwatched : .linkLost
             self.held.insert(slot)
             return
         }
@@ -322,8 +323,8 @@ extension PhiAccrualDetector {
         for slot in self.held.items where !self.isTooBusyToBlame(slot) {
             self.held.remove(slot)
             if self.records[Int(slot)].isLive, !self.accusedByUs.contains(slot) {
-                let hasHungUp = self.details[self.ensureDetail(slot)].hasHungUp
-                self.requestCheck(slot, self.linked.contains(slot) ? .silence : hasHungUp ? .linkLost : .unwatched)
+                let cause = self.details[self.ensureDetail(slot)].heldCause
+                self.requestCheck(slot, self.linked.contains(slot) ? .silence : cause)
             }
         }
     }
