@@ -80,8 +80,9 @@ static gb_time_us remove_obsolete_due(gb_engine *e, gb_completeness *c, bool has
     }
     if (e->now >= c->look_at) {
         c->look_at = e->now + LOOK_PAUSE + gb_values_of(e)->table.count * LOOK_PAUSE_US_PER_ENTRY;
+        /* While members publish their directories, a mark can arrive before the later write. */
         bool has_all = has_heard_links_since(e, c->unsettled_at + gb_purge_settle_time(e)) ||
-                       accounts_for_all(e);
+                       (!is_member_restoring(e) && accounts_for_all(e));
         gb_values_remove_obsolete(e, has_all);
     }
     return c->look_at;

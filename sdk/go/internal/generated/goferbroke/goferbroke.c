@@ -39125,8 +39125,9 @@ static gb_time_us remove_obsolete_due__completeness(gb_engine *e, gb_completenes
     }
     if (e->now >= c->look_at) {
         c->look_at = e->now + LOOK_PAUSE + gb_values_of(e)->table.count * LOOK_PAUSE_US_PER_ENTRY;
+
         bool has_all = has_heard_links_since__completeness(e, c->unsettled_at + gb_purge_settle_time(e)) ||
-                       accounts_for_all__completeness(e);
+                       (!is_member_restoring__completeness(e) && accounts_for_all__completeness(e));
         gb_values_remove_obsolete(e, has_all);
     }
     return c->look_at;
@@ -53544,8 +53545,6 @@ void gb_node_init_conns(gb_node *node)
     gb_conn_set_init(&node->net, node->loop, &owner, node);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/detection.c"
 
@@ -53696,6 +53695,8 @@ bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
     return access == GB_ACCESS_READ_ONLY || access == GB_ACCESS_READ_WRITE;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("HOOK_DELTAS_PER_FLUSH_MAX")
 #pragma push_macro("HOOK_REQUEST_SIZE_MAX")
@@ -64407,8 +64408,6 @@ void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_rec
     extra->cursor_next = (uint8_t)((extra->cursor_next + 1) % GB_LANE_CURSOR_COUNT);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map.c"
 
@@ -64599,6 +64598,8 @@ gb_record *gb_map_first(const gb_participant *participant, gb_lane lane)
     return gb_map_lane(participant, lane)->oldest;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map_open.c"
 
@@ -69904,7 +69905,7 @@ typedef struct gb_handshake {
 } gb_handshake;
 
 
-SSL_CTX *gb_handshake_make_context(void);
+bool gb_handshake_prepare_context(SSL_CTX *context);
 
 
 bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *security,
@@ -70066,6 +70067,113 @@ void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capa
 #line 24 "csrc/tls/revocation.h"
 
 #line 19 "csrc/tls/credentials.c"
+#line 1 "csrc/tls/system_policy.h"
+
+
+
+
+
+#ifndef GB_TLS_SYSTEM_POLICY_H
+#define GB_TLS_SYSTEM_POLICY_H
+
+#line 1 "csrc/tls/credentials.h"
+
+
+#ifndef GB_TRANSPORT_TLS_CREDENTIALS_H
+#define GB_TRANSPORT_TLS_CREDENTIALS_H
+
+#include <openssl/ssl.h>
+
+#line 1 "csrc/tls/crypto_policy.h"
+
+
+
+#ifndef GB_TRANSPORT_TLS_CRYPTO_POLICY_H
+#define GB_TRANSPORT_TLS_CRYPTO_POLICY_H
+
+
+#include <openssl/ssl.h>
+#include <stdbool.h>
+
+
+#define GB_OPENSSL_SECURITY_LEVEL 2
+
+
+
+gb_err gb_crypto_policy_apply(SSL_CTX *context, bool has_shared_key, gb_err_info *info);
+
+#endif
+
+#line 9 "csrc/tls/credentials.h"
+#line 1 "csrc/tls/describe.h"
+
+
+
+#ifndef GB_TRANSPORT_TLS_DESCRIBE_H
+#define GB_TRANSPORT_TLS_DESCRIBE_H
+
+#include <openssl/x509v3.h>
+
+
+
+
+
+#define GB_SHORT_ID_SIZE 9
+#define GB_TIME_TEXT_SIZE 32
+
+
+int64_t gb_x509_seconds(const ASN1_TIME *time);
+void gb_x509_describe_time(const ASN1_TIME *time, char out[GB_TIME_TEXT_SIZE]);
+
+
+void gb_x509_describe_name(const X509_NAME *name, char *out, size_t capacity);
+
+void gb_x509_describe_subject(const X509 *certificate, char *out, size_t capacity);
+
+void gb_x509_describe_alternative_names(const X509 *certificate, char *out, size_t capacity);
+
+
+bool gb_x509_read_alternative_name(const GENERAL_NAME *name, gb_name_kind *kind, gb_slice *text);
+
+
+
+void gb_short_id_format(const uint8_t *digest, char out[GB_SHORT_ID_SIZE]);
+bool gb_x509_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE]);
+bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE]);
+
+bool gb_ids_append(char *list, size_t capacity, const char *id);
+
+#endif
+
+#line 10 "csrc/tls/credentials.h"
+
+
+typedef struct gb_crl_origin gb_crl_origin;
+
+struct gb_credentials {
+    SSL_CTX *context;
+    BIO_METHOD *bio_method;
+    STACK_OF(X509) * cas;
+    STACK_OF(X509) * intermediates;
+    STACK_OF(X509_CRL) * crls;
+    gb_crl_origin *crl_origins;
+    gb_shared_keys shared;
+    char key_ids[GB_SHARED_KEYS_MAX][GB_SHORT_ID_SIZE];
+};
+
+#endif
+#line 26 "csrc/tls/credentials.h"
+
+#line 10 "csrc/tls/system_policy.h"
+
+
+
+gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
+
+#endif
+#line 16 "csrc/tls/system_policy.h"
+
+#line 20 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/verify.h"
 
 
@@ -70245,7 +70353,7 @@ bool gb_verify_dates(const X509 *leaf, gb_fault *fault);
 #endif
 #line 33 "csrc/tls/verify.h"
 
-#line 20 "csrc/tls/credentials.c"
+#line 21 "csrc/tls/credentials.c"
 
 #define KEY_ID_LABEL "goferbroke key id"
 #define TRUSTED_IDS_MAX 16
@@ -70509,14 +70617,21 @@ static gb_err load_certificate__credentials(gb_security *security, const gb_sour
 static gb_err load_all__credentials(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
     gb_credentials *credentials = security->credentials;
-    credentials->context = gb_handshake_make_context();
+    credentials->context = SSL_CTX_new(TLS_method());
     credentials->bio_method = gb_bio_make_method();
     if (credentials->context == NULL || credentials->bio_method == NULL) {
         return fail_openssl__credentials(info);
     }
+    gb_err err = gb_system_policy_load(credentials->context, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (!gb_handshake_prepare_context(credentials->context)) {
+        return fail_openssl__credentials(info);
+    }
     security->records_per_key = RECORDS_PER_KEY;
     bool has_shared_key = sources->items[GB_SOURCE_CLUSTER_KEYS].is_given;
-    gb_err err = gb_crypto_policy_apply(credentials->context, has_shared_key, info);
+    err = gb_crypto_policy_apply(credentials->context, has_shared_key, info);
     if (err == GB_OK && has_shared_key) {
         err = load_shared_keys__credentials(security, sources, info);
     }
@@ -70565,7 +70680,7 @@ void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credent
 }
 
 #endif
-#line 339 "csrc/tls/credentials.c"
+#line 347 "csrc/tls/credentials.c"
 #pragma pop_macro("KEY_ID_LABEL")
 #pragma pop_macro("RECORDS_PER_KEY")
 #pragma pop_macro("TRUSTED_IDS_MAX")
@@ -71087,7 +71202,7 @@ typedef struct gb_handshake {
 } gb_handshake;
 
 
-SSL_CTX *gb_handshake_make_context(void);
+bool gb_handshake_prepare_context(SSL_CTX *context);
 
 
 bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *security,
@@ -71525,16 +71640,14 @@ static int on_alpn__handshake(SSL *ssl, const unsigned char **out, unsigned char
     return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-SSL_CTX *gb_handshake_make_context(void)
+bool gb_handshake_prepare_context(SSL_CTX *context)
 {
-    SSL_CTX *context = SSL_CTX_new(TLS_method());
-    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+    if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1 || SSL_CTX_set_max_early_data(context, 0) != 1 ||
         SSL_CTX_set_session_id_context(context, session_context__handshake, sizeof session_context__handshake) != 1 ||
         SSL_CTX_set_alpn_protos(context, alpn_list__handshake, sizeof alpn_list__handshake - 1) != 0) {
-        SSL_CTX_free(context);
-        return NULL;
+        return false;
     }
     (void)SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
     (void)SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX);
@@ -71542,7 +71655,7 @@ SSL_CTX *gb_handshake_make_context(void)
     (void)SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_cert_verify_callback(context, on_certificate__handshake, NULL);
     SSL_CTX_set_alpn_select_cb(context, on_alpn__handshake, NULL);
-    return context;
+    return true;
 }
 
 bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *security,
@@ -71767,7 +71880,7 @@ bool gb_handshake_check_name(const gb_handshake *handshake, const gb_security *s
 }
 
 #endif
-#line 444 "csrc/tls/handshake.c"
+#line 442 "csrc/tls/handshake.c"
 #pragma pop_macro("PSK_IDENTITY_PREFIX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -74656,7 +74769,7 @@ typedef struct gb_handshake {
 } gb_handshake;
 
 
-SSL_CTX *gb_handshake_make_context(void);
+bool gb_handshake_prepare_context(SSL_CTX *context);
 
 
 bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *security,
@@ -75397,6 +75510,222 @@ gb_err gb_sources_fail(const gb_sources *sources, gb_source_id id, gb_err_info *
 }
 #pragma pop_macro("PATH_SHOWN_MIN")
 #pragma pop_macro("STREAM_CAPACITY_FIRST")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/tls/system_policy.c"
+
+
+#ifndef GB_WITHOUT_TLS
+
+#line 1 "csrc/tls/system_policy.h"
+
+
+
+
+
+#ifndef GB_TLS_SYSTEM_POLICY_H
+#define GB_TLS_SYSTEM_POLICY_H
+
+#line 1 "csrc/tls/credentials.h"
+
+
+#ifndef GB_TRANSPORT_TLS_CREDENTIALS_H
+#define GB_TRANSPORT_TLS_CREDENTIALS_H
+
+#include <openssl/ssl.h>
+
+#line 1 "csrc/tls/crypto_policy.h"
+
+
+
+#ifndef GB_TRANSPORT_TLS_CRYPTO_POLICY_H
+#define GB_TRANSPORT_TLS_CRYPTO_POLICY_H
+
+
+#include <openssl/ssl.h>
+#include <stdbool.h>
+
+
+#define GB_OPENSSL_SECURITY_LEVEL 2
+
+
+
+gb_err gb_crypto_policy_apply(SSL_CTX *context, bool has_shared_key, gb_err_info *info);
+
+#endif
+
+#line 9 "csrc/tls/credentials.h"
+#line 1 "csrc/tls/describe.h"
+
+
+
+#ifndef GB_TRANSPORT_TLS_DESCRIBE_H
+#define GB_TRANSPORT_TLS_DESCRIBE_H
+
+#include <openssl/x509v3.h>
+
+
+
+
+
+#define GB_SHORT_ID_SIZE 9
+#define GB_TIME_TEXT_SIZE 32
+
+
+int64_t gb_x509_seconds(const ASN1_TIME *time);
+void gb_x509_describe_time(const ASN1_TIME *time, char out[GB_TIME_TEXT_SIZE]);
+
+
+void gb_x509_describe_name(const X509_NAME *name, char *out, size_t capacity);
+
+void gb_x509_describe_subject(const X509 *certificate, char *out, size_t capacity);
+
+void gb_x509_describe_alternative_names(const X509 *certificate, char *out, size_t capacity);
+
+
+bool gb_x509_read_alternative_name(const GENERAL_NAME *name, gb_name_kind *kind, gb_slice *text);
+
+
+
+void gb_short_id_format(const uint8_t *digest, char out[GB_SHORT_ID_SIZE]);
+bool gb_x509_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE]);
+bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE]);
+
+bool gb_ids_append(char *list, size_t capacity, const char *id);
+
+#endif
+
+#line 10 "csrc/tls/credentials.h"
+
+
+typedef struct gb_crl_origin gb_crl_origin;
+
+struct gb_credentials {
+    SSL_CTX *context;
+    BIO_METHOD *bio_method;
+    STACK_OF(X509) * cas;
+    STACK_OF(X509) * intermediates;
+    STACK_OF(X509_CRL) * crls;
+    gb_crl_origin *crl_origins;
+    gb_shared_keys shared;
+    char key_ids[GB_SHARED_KEYS_MAX][GB_SHORT_ID_SIZE];
+};
+
+#endif
+#line 26 "csrc/tls/credentials.h"
+
+#line 10 "csrc/tls/system_policy.h"
+
+
+
+gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
+
+#endif
+#line 16 "csrc/tls/system_policy.h"
+
+#line 6 "csrc/tls/system_policy.c"
+
+#include <openssl/conf.h>
+#include <openssl/err.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+
+
+static const char *find_policy_file__system_policy(void)
+{
+    static const char *const paths[] = {"/etc/pki/tls/openssl.cnf", "/etc/ssl/openssl.cnf"};
+    char *own = CONF_get1_default_config_file();
+    bool has_own = getenv("OPENSSL_CONF") != NULL || (own != NULL && access(own, F_OK) == 0);
+    OPENSSL_free(own);
+    for (size_t i = 0; !has_own && i < sizeof paths / sizeof *paths; i++) {
+        if (access(paths[i], R_OK) == 0) {
+            return paths[i];
+        }
+    }
+    return NULL;
+}
+
+
+
+static bool allow_known_algorithms__system_policy(SSL_CONF_CTX *target, const char *setting, const char *list)
+{
+    static const char separators[] = ":/*? \t";
+    char known[2048] = "";
+    for (list += strspn(list, separators); *list != '\0'; list += strspn(list, separators)) {
+        size_t used = strlen(known);
+        size_t len = strcspn(list, separators);
+        if (*list == '-' || used + len + 2 > sizeof known) {
+            return false;
+        }
+        (void)snprintf(known + used, sizeof known - used, ":%.*s", (int)len, list);
+        if (SSL_CONF_cmd(target, setting, known + 1) <= 0) {
+            known[used] = '\0';
+        }
+        list += len;
+    }
+    return known[0] != '\0' && SSL_CONF_cmd(target, setting, known + 1) > 0;
+}
+
+
+static const char *apply_policy_file__system_policy(SSL_CONF_CTX *target, const CONF *file)
+{
+    static const char *const route[] = {"openssl_conf", "ssl_conf", "system_default"};
+    const char *section = NULL;
+    for (size_t i = 0; i < sizeof route / sizeof *route; i++) {
+        section = NCONF_get_string(file, section, route[i]);
+        if (section == NULL) {
+            return NULL;
+        }
+    }
+    STACK_OF(CONF_VALUE) *settings = NCONF_get_section(file, section);
+    for (int i = 0; i < sk_CONF_VALUE_num(settings); i++) {
+        const CONF_VALUE *setting = sk_CONF_VALUE_value(settings, i);
+        const char *dot = strchr(setting->name, '.');
+        const char *name = dot != NULL ? dot + 1 : setting->name;
+        bool is_list =
+            strcasecmp(name, "Groups") == 0 || strcasecmp(name, "SignatureAlgorithms") == 0;
+        if (SSL_CONF_cmd(target, name, setting->value) <= 0 &&
+            !(is_list && allow_known_algorithms__system_policy(target, name, setting->value))) {
+            return setting->name;
+        }
+    }
+    return SSL_CONF_CTX_finish(target) == 1 ? NULL : section;
+}
+
+gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info)
+{
+    const char *path = find_policy_file__system_policy();
+    if (path == NULL) {
+        return GB_OK;
+    }
+    CONF *file = NCONF_new(NULL);
+    SSL_CONF_CTX *target = SSL_CONF_CTX_new();
+    const char *refused = "the text";
+    if (file != NULL && target != NULL && NCONF_load(file, path, NULL) > 0) {
+        (void)SSL_CONF_CTX_set_flags(target, SSL_CONF_FLAG_FILE | SSL_CONF_FLAG_CLIENT |
+                                                 SSL_CONF_FLAG_SERVER);
+        SSL_CONF_CTX_set_ssl_ctx(target, context);
+        refused = apply_policy_file__system_policy(target, file);
+    }
+    gb_err err = GB_OK;
+    if (refused != NULL) {
+        err = gb_err_info_set(info, GB_ETLS, 0,
+                              "cannot apply %s of the system's OpenSSL policy in %s; build with "
+                              "the system's OpenSSL, or set OPENSSL_CONF to another file",
+                              refused, path);
+    }
+    SSL_CONF_CTX_free(target);
+    NCONF_free(file);
+    ERR_clear_error();
+    return err;
+}
+
+#endif
+#line 107 "csrc/tls/system_policy.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/tls/text.c"
