@@ -119,6 +119,8 @@ extension CallWorkload {
 
     /// In a converged cluster every call succeeds, every node becomes synced, and nothing stays open.
     func checkCalm() {
+        // A member that drains before it leaves is still alive, but refuses new calls.
+        _ = self.simulation.run(within: .seconds(60), step: .milliseconds(100)) { !self.simulation.running.contains { $0.isLeaving } }
         let callers = self.simulation.running.filter { !self.profile.isTooOld($0) }
         for kind in [Call.Kind.query, .event] {
             if let place = self.random.pick(callers) { self.checkReachesAll(kind, from: place) }
