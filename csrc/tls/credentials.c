@@ -16,6 +16,7 @@
 #include "tls/handshake.h"
 #include "tls/pem.h"
 #include "tls/revocation.h"
+#include "tls/system_policy.h"
 #include "tls/verify.h"
 
 #define KEY_ID_LABEL "goferbroke key id"
@@ -280,14 +281,21 @@ static gb_err load_certificate(gb_security *security, const gb_sources *sources,
 static gb_err load_all(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
     gb_credentials *credentials = security->credentials;
-    credentials->context = gb_handshake_make_context();
+    credentials->context = SSL_CTX_new(TLS_method());
     credentials->bio_method = gb_bio_make_method();
     if (credentials->context == NULL || credentials->bio_method == NULL) {
         return fail_openssl(info);
     }
+    gb_err err = gb_system_policy_load(credentials->context, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (!gb_handshake_prepare_context(credentials->context)) {
+        return fail_openssl(info);
+    }
     security->records_per_key = RECORDS_PER_KEY;
     bool has_shared_key = sources->items[GB_SOURCE_CLUSTER_KEYS].is_given;
-    gb_err err = gb_crypto_policy_apply(credentials->context, has_shared_key, info);
+    err = gb_crypto_policy_apply(credentials->context, has_shared_key, info);
     if (err == GB_OK && has_shared_key) {
         err = load_shared_keys(security, sources, info);
     }

@@ -199,16 +199,14 @@ static int on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
     return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-SSL_CTX *gb_handshake_make_context(void)
+bool gb_handshake_prepare_context(SSL_CTX *context)
 {
-    SSL_CTX *context = SSL_CTX_new(TLS_method());
-    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+    if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1 || SSL_CTX_set_max_early_data(context, 0) != 1 ||
         SSL_CTX_set_session_id_context(context, session_context, sizeof session_context) != 1 ||
         SSL_CTX_set_alpn_protos(context, alpn_list, sizeof alpn_list - 1) != 0) {
-        SSL_CTX_free(context);
-        return NULL;
+        return false;
     }
     (void)SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
     (void)SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX);
@@ -216,7 +214,7 @@ SSL_CTX *gb_handshake_make_context(void)
     (void)SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_cert_verify_callback(context, on_certificate, NULL);
     SSL_CTX_set_alpn_select_cb(context, on_alpn, NULL);
-    return context;
+    return true;
 }
 
 bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *security,

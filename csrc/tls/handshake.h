@@ -22,8 +22,8 @@ typedef struct gb_handshake {
     gb_tls_failure failure; /* its text is empty until the connection has failed */
 } gb_handshake;
 
-/* A context without credentials, and with the system's algorithms; NULL on failure. */
-SSL_CTX *gb_handshake_make_context(void);
+/* Sets up a new context. It keeps its algorithms, and gets no credentials. */
+bool gb_handshake_prepare_context(SSL_CTX *context);
 
 /* Configures `ssl` for `side`. Borrows `ssl` and `security`. False without memory. */
 bool gb_handshake_init(gb_handshake *handshake, SSL *ssl, const gb_security *security,

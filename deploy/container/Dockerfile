@@ -14,7 +14,7 @@ RUN built=$(scripts/package --build-only) && strip -o /gofer "$built" && cp "${b
 
 FROM debian:12-slim
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libc-ares2 libldns3 libmimalloc2.0 libssl3 libuv1 \
+    && apt-get install -y --no-install-recommends ca-certificates libc-ares2 libldns3 libmimalloc2.0 libssl3 libuv1 \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 65532 gofer \
     && useradd --no-log-init --uid 65532 --gid 65532 --home-dir /var/lib/gofer --shell /usr/sbin/nologin gofer \
