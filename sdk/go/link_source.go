@@ -5,6 +5,8 @@
 package goferbroke
 
 // #cgo CFLAGS: -I${SRCDIR}/internal/generated
+// #cgo darwin,arm64 LDFLAGS: -L/opt/homebrew/opt/openssl@3/lib -L/opt/homebrew/lib
+// #cgo darwin,amd64 LDFLAGS: -L/usr/local/opt/openssl@3/lib -L/usr/local/lib
 // #cgo LDFLAGS: -luv -lcares -lssl -lcrypto -lpthread
 import "C"
 
