@@ -30,7 +30,7 @@ jobs:
       - run: scripts/demo
       - run: .ci/run
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: logs
           path: .build-logs
@@ -49,6 +49,13 @@ jobs:
         env:
           MANUAL_ON_HOST: 1
       - run: swift build --package-path Examples/swift --product TenLines
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - name: The Go module finds Homebrew's libraries
+        run: go test -run '^$' .
+        working-directory: sdk/go
       - name: The C library
         run: |
           cmake -S cmake -B build && cmake --build build

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# For a tag such as v0.3.0, builds the Debian packages, the tarball and the wheel, and attaches them to a draft release.
+# For the tags of scripts/release, runs scripts/package on x86-64 and arm64, and attaches its files to a draft release.
 name: Release
 
 on:
@@ -15,7 +15,11 @@ defaults:
 
 jobs:
   package:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     container:
       image: swift:6.3-bookworm
@@ -23,13 +27,16 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: scripts/test packages package package-install
-      - name: The tag is the version of the packages
-        run: compgen -G "dist/gofer_${GITHUB_REF_NAME#v}[-_]*.deb"
-      - uses: actions/upload-artifact@v4
         with:
-          name: dist
+          fetch-depth: 0 # with all tags
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: scripts/test packages
+      - name: Both tags were pushed, and they are the version of the sources
+        run: git show-ref --verify "refs/tags/sdk/go/$GITHUB_REF_NAME" && scripts/release --check "${GITHUB_REF_NAME#v}"
+      - run: scripts/test package package-install
+      - uses: actions/upload-artifact@v6
+        with:
+          name: ${{ runner.arch }}
           path: dist
 
   release:
@@ -38,11 +45,21 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
-          name: dist
-          path: dist
-      - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "GoferBroke ${GITHUB_REF_NAME#v}" --notes "See CHANGELOG.md."
+          path: built
+      # Both builds have the Python source distribution and the amalgamation. The last copy stays.
+      - name: Join the files under one list of checksums
+        run: |
+          mkdir dist
+          for folder in built/ARM64 built/X64; do
+            (cd "$folder" && sha256sum --check SHA256SUMS)
+            cp "$folder"/* dist
+          done
+          cd dist && sha256sum -- *.deb *.tar.gz *.whl >SHA256SUMS
+      - run: >
+          gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag
+          --title "GoferBroke ${GITHUB_REF_NAME#v}" --notes "See CHANGELOG.md."
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}

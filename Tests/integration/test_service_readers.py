@@ -30,6 +30,17 @@ class ReaderTests(Case):
         interrupt(a)
         self.assertNotEqual(watch.end(), 0)
 
+    def test_a_service_may_have_the_name_of_a_newer_subcommand(self):
+        a = self.place.found("a")
+        for name, hint in (("watch", "--all"), ("report", "add its id")):
+            self.assert_exit(a.ask("services", name), 2, hint)
+            self.assert_exit(a.ask("services", "add", f"{name}=80"), 0)
+            self.assertEqual(a.ask("services", name, "--json").json, a.ask("services", "list", name, "--json").json)
+        self.assert_exit(a.ask("services", "watch", "web", "--all"), 64)
+        watch = self.place.stream(a, "services", "watch", "--all")
+        watch.expect('"watch"')
+        watch.expect('"report"')
+
     def test_wait_needs_any_instance_or_all_own_ones(self):
         a = self.place.found("a", "--service", "web=8000", "--check", "web=grace=1h exec:false")
         wait = ("wait", "--timeout", "500ms", "--service", "Web")

@@ -95,3 +95,9 @@ stage_sdks-install() {
     check "Python client under gunicorn" check_python_client || status=1
     return $status
 }
+
+# SwiftPM, Go and pip install by version from a temporary clone with the tags of scripts/release.
+stage_release-install() {
+    need_packages "${log:?}" debootstrap
+    GOFER=${GOFER:-$(release_path gofer)} PYTHONDONTWRITEBYTECODE=1 timeout -k 15 3600 python3 Tests/integration/run.py test_release_install
+}
