@@ -165,6 +165,10 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
 
 void gb_catalog_hand_over(gb_engine *e)
 {
+    if (is_restart_announced(e)) {
+        /* Otherwise a false death behind a partition would count as the start of the grace. */
+        gb_self_set_incarnation(e, e->own.incarnation + 1);
+    }
     gb_catalog *c = gb_catalog_of(e);
     if (c == NULL || !c->is_leaving) {
         return;

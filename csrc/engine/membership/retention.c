@@ -274,6 +274,11 @@ static gb_time_us doubt_unrecorded(gb_engine *e, gb_peer *peer)
 void peer_note_departed(gb_engine *e, gb_peer *peer, const gb_link *link,
                         const gb_index_entry *entry)
 {
+    /* A departure belongs to one incarnation: a member that has a later one was not dead then. */
+    bool is_later = entry->incarnation > peer->incarnation;
+    if (is_later && link->peer == peer && peer->departed_at != GB_NO_TIME) {
+        peer->departed_at = e->now;
+    }
     if (entry->departed == 0 || peer_is_self(e, peer)) {
         return;
     }
@@ -305,7 +310,9 @@ void peer_note_departed(gb_engine *e, gb_peer *peer, const gb_link *link,
             peer_notify(e, peer, GB_CHANGE_UPDATED); /* what is judged of an older one is void */
         }
     }
-    if (peer->departed_at == GB_NO_TIME || age > e->now - peer->departed_at) {
+    bool is_refuted = entry->incarnation < peer->incarnation && !is_over;
+    if (peer->departed_at == GB_NO_TIME || is_later ||
+        (!is_refuted && age > e->now - peer->departed_at)) {
         peer->departed_at = e->now - age;
         plan_forgetting(e, peer);
     }

@@ -62,6 +62,15 @@ gb_err engine_publish_self(gb_engine *e)
     return err;
 }
 
+void gb_self_set_incarnation(gb_engine *e, uint64_t incarnation)
+{
+    e->own.incarnation = incarnation;
+    gb_peer *peer = peer_at(e, e->self->slot);
+    GB_ASSERT(peer != NULL);
+    peer->incarnation = incarnation;
+    know_redefine(e, peer->slot);
+}
+
 void gb_engine_keep_no_config(gb_engine *e)
 {
     e->keeps_no_config = true;
@@ -259,11 +268,7 @@ void self_settle(gb_engine *e)
     if (e->now >= self_refutation_due(e)) {
         e->own.refute_at =
             e->now + earlier(e->settings.heartbeat_interval_us / 4, ENGINE_REFUTE_PAUSE);
-        e->own.incarnation = e->own.refute_incarnation;
-        gb_peer *peer = peer_at(e, e->self->slot);
-        GB_ASSERT(peer != NULL);
-        peer->incarnation = e->own.incarnation;
-        know_redefine(e, peer->slot);
+        gb_self_set_incarnation(e, e->own.refute_incarnation);
         e->own.is_publish_due = true;
     }
     if (e->own.is_publish_due) {

@@ -20,5 +20,7 @@ gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value)
  * node record behind that and the tags. A node that has the record then has those too.
  * Errors: GB_ENOMEM. */
 gb_err self_introduce(gb_engine *e);
+/* The caller publishes the node record. */
+void gb_self_set_incarnation(gb_engine *e, uint64_t incarnation);
 
 #endif

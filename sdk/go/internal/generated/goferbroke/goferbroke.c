@@ -8038,6 +8038,8 @@ gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value)
 
 gb_err self_introduce(gb_engine *e);
 
+void gb_self_set_incarnation(gb_engine *e, uint64_t incarnation);
+
 #endif
 #line 1 "csrc/engine/replication/admission.h"
 
@@ -19355,6 +19357,10 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
 
 void gb_catalog_hand_over(gb_engine *e)
 {
+    if (is_restart_announced__catalog(e)) {
+
+        gb_self_set_incarnation(e, e->own.incarnation + 1);
+    }
     gb_catalog *c = gb_catalog_of(e);
     if (c == NULL || !c->is_leaving) {
         return;
@@ -27175,6 +27181,11 @@ static gb_time_us doubt_unrecorded__retention(gb_engine *e, gb_peer__peer *peer)
 void peer_note_departed(gb_engine *e, gb_peer__peer *peer, const gb_link__link *link,
                         const gb_index_entry *entry)
 {
+
+    bool is_later = entry->incarnation > peer->incarnation;
+    if (is_later && link->peer == peer && peer->departed_at != GB_NO_TIME) {
+        peer->departed_at = e->now;
+    }
     if (entry->departed == 0 || peer_is_self(e, peer)) {
         return;
     }
@@ -27206,7 +27217,9 @@ void peer_note_departed(gb_engine *e, gb_peer__peer *peer, const gb_link__link *
             peer_notify(e, peer, GB_CHANGE_UPDATED);
         }
     }
-    if (peer->departed_at == GB_NO_TIME || age > e->now - peer->departed_at) {
+    bool is_refuted = entry->incarnation < peer->incarnation && !is_over;
+    if (peer->departed_at == GB_NO_TIME || is_later ||
+        (!is_refuted && age > e->now - peer->departed_at)) {
         peer->departed_at = e->now - age;
         plan_forgetting(e, peer);
     }
@@ -27319,6 +27332,15 @@ gb_err engine_publish_self(gb_engine *e)
         push_own(e, GB_LANE_MEMBERSHIP);
     }
     return err;
+}
+
+void gb_self_set_incarnation(gb_engine *e, uint64_t incarnation)
+{
+    e->own.incarnation = incarnation;
+    gb_peer__peer *peer = peer_at(e, e->self->slot);
+    GB_ASSERT(peer != NULL);
+    peer->incarnation = incarnation;
+    know_redefine(e, peer->slot);
 }
 
 void gb_engine_keep_no_config(gb_engine *e)
@@ -27518,11 +27540,7 @@ void self_settle(gb_engine *e)
     if (e->now >= self_refutation_due(e)) {
         e->own.refute_at =
             e->now + earlier(e->settings.heartbeat_interval_us / 4, ENGINE_REFUTE_PAUSE);
-        e->own.incarnation = e->own.refute_incarnation;
-        gb_peer__peer *peer = peer_at(e, e->self->slot);
-        GB_ASSERT(peer != NULL);
-        peer->incarnation = e->own.incarnation;
-        know_redefine(e, peer->slot);
+        gb_self_set_incarnation(e, e->own.refute_incarnation);
         e->own.is_publish_due = true;
     }
     if (e->own.is_publish_due) {
