@@ -28,3 +28,7 @@ SECTIONS {
         *libswiftCore.a:*(.rodata.*_swift_stdlib_name* .rodata.*_swift_stdlib_word*)
     }
 } INSERT AFTER .eh_frame;
+
+/* For old_glibc.c. It cannot use _DYNAMIC, because patchelf moves that section. */
+HIDDEN(packed_relocations = ADDR(.relr.dyn));
+HIDDEN(packed_relocations_end = ADDR(.relr.dyn) + SIZEOF(.relr.dyn));
