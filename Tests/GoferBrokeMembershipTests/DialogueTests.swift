@@ -119,7 +119,7 @@ struct DialogueTests {
             d.say(.memberUpdated(Member(name: name, generation: 1, hasLeft: true)))
         }
         let next = try #require(d.detector.members(at: d.now).first { $0.status == .alive && $0.monitors.contains("a") })
-        #expect(d.pass(.seconds(3)).isEmpty)
+        #expect(d.pass(.seconds(9)).isEmpty)
         #expect(d.pass(.milliseconds(200)).contains(.probe(target: next.name, generation: 1, timeout: .milliseconds(1_200))))
     }
 

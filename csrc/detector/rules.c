@@ -12,6 +12,8 @@
 /* An answered probe keeps a member in the component for this long. */
 #define REACHED_US (10 * GB_FD_S)
 #define PATIENCE_MAX 5
+/* An overloaded engine postpones a new link by up to 4 s, and its handshake is slow. */
+#define LINKING_ON_RINGS_US (6 * GB_FD_S)
 /* A process that pauses all the time must still come to a result. */
 #define REPEATS_MAX 3
 
@@ -382,7 +384,8 @@ static void watch_link(gb_detector *d, gb_fd_member *m)
 static bool is_overdue(const gb_detector *d, const gb_fd_member *m)
 {
     uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
-    return d->now - m->watched_since > allowed &&
+    uint64_t grace = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
+    return d->now - m->watched_since > grace &&
            d->now - m->heard_at > (allowed << m->patience) * (m->is_diallable ? 1 : 4);
 }
 

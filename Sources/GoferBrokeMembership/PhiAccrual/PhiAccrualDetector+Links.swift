@@ -240,7 +240,8 @@ extension PhiAccrualDetector {
     func isOverdue(_ slot: Int32, now: DetectorTime) -> Bool {
         let allowed = self.timing.heartbeatInterval + self.stretched(self.timing.acceptablePause)
         // A new neighbour had no reason to speak to this node before, and its link is still being made.
-        if let detail = self.detail(slot), now.micros(since: self.details[detail].watchedSince) <= allowed { return false }
+        let grace = allowed + (self.liveRings.count > RingPlacement.meshLimit ? Self.linkingTimeOnRings : 0)
+        if let detail = self.detail(slot), now.micros(since: self.details[detail].watchedSince) <= grace { return false }
         let record = self.records[Int(slot)]
         let patience = self.detail(slot).map { self.details[$0].patience } ?? MemberDetail().patience
         return now.micros(since: record.lastLife) > patience * (record.isDiallable ? 1 : Self.firstPatience) * allowed
@@ -252,6 +253,8 @@ extension PhiAccrualDetector {
         self.details[detail].patience = min(2 * self.details[detail].patience, Self.longestPatience)
     }
 
+    /// An overloaded engine postpones the dial by up to 4 s, and its handshake is slow.
+    private static var linkingTimeOnRings: Int64 { 6_000_000 }
     /// For a member that never answered a dial of ours.
     static var firstPatience: Int64 { 4 }
     /// One and a half minutes by default, and for a member that never answered four times that.

@@ -430,7 +430,7 @@ GB_TEST(detector, a_new_neighbour_has_time_to_link)
     peer *p = silence(&r, k);
     run(&r, 60 * S);
     become_observer_of(&r, k);
-    run(&r, 3 * S);
+    run(&r, 9 * S);
     expect_uint(p->dials, 0);
     run(&r, S);
     expect_true(p->dials > 0);

@@ -18470,6 +18470,7 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
 #pragma push_macro("BACKOFF_MIN_US")
 #pragma push_macro("CHECKS_MAX")
 #pragma push_macro("DIALS")
+#pragma push_macro("LINKING_ON_RINGS_US")
 #pragma push_macro("PATIENCE_MAX")
 #pragma push_macro("REACHED_US")
 #pragma push_macro("REPEATS_MAX")
@@ -18478,6 +18479,7 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
 #undef BACKOFF_MIN_US
 #undef CHECKS_MAX
 #undef DIALS
+#undef LINKING_ON_RINGS_US
 #undef PATIENCE_MAX
 #undef REACHED_US
 #undef REPEATS_MAX
@@ -18497,6 +18499,8 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
 
 #define REACHED_US (10 * GB_FD_S)
 #define PATIENCE_MAX 5
+
+#define LINKING_ON_RINGS_US (6 * GB_FD_S)
 
 #define REPEATS_MAX 3
 
@@ -18867,7 +18871,8 @@ static void watch_link__rules(gb_detector *d, gb_fd_member *m)
 static bool is_overdue__rules(const gb_detector *d, const gb_fd_member *m)
 {
     uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
-    return d->now - m->watched_since > allowed &&
+    uint64_t grace = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
+    return d->now - m->watched_since > grace &&
            d->now - m->heard_at > (allowed << m->patience) * (m->is_diallable ? 1 : 4);
 }
 
@@ -18948,6 +18953,7 @@ void gb_fd_on_tick(gb_detector *d)
 #pragma pop_macro("BACKOFF_MIN_US")
 #pragma pop_macro("CHECKS_MAX")
 #pragma pop_macro("DIALS")
+#pragma pop_macro("LINKING_ON_RINGS_US")
 #pragma pop_macro("PATIENCE_MAX")
 #pragma pop_macro("REACHED_US")
 #pragma pop_macro("REPEATS_MAX")
