@@ -423,21 +423,50 @@ static void become_observer_of(rig *r, uint32_t k)
     }
 }
 
+/* Lets the fewest members leave that make member `k` a ring neighbour of member 0. */
+static void empty_shortest_arc_to(rig *r, uint32_t k)
+{
+    uint64_t fewest = UINT64_MAX;
+    for (uint32_t arc = 0; arc < 2 * GB_RING_COUNT; arc++) {
+        uint64_t from = gb_ring_place(name_of(r, arc % 2 == 0 ? 0 : k), arc / 2);
+        uint64_t to = gb_ring_place(name_of(r, arc % 2 == 0 ? k : 0), arc / 2);
+        uint64_t inside = 0;
+        for (uint32_t i = 1; i < r->count; i++) {
+            if (i != k && gb_ring_place(name_of(r, i), arc / 2) - from < to - from) {
+                inside |= UINT64_C(1) << i;
+            }
+        }
+        fewest = __builtin_popcountll(inside) < __builtin_popcountll(fewest) ? inside : fewest;
+    }
+    for (uint32_t i = 1; i < r->count; i++) {
+        if ((fewest >> i & 1) != 0) {
+            tell(r, i, (gb_event){.kind = GB_EVENT_MEMBER, .status = GB_STATUS_LEFT});
+        }
+    }
+    tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
+}
+
 GB_TEST(detector, a_new_neighbour_has_time_to_link)
 {
-    rig r;
-    uint32_t k = rig_open_with_far_member(&r, t);
-    peer *p = silence(&r, k);
-    run(&r, 60 * S);
-    become_observer_of(&r, k);
-    run(&r, 9 * S);
-    expect_uint(p->dials, 0);
-    run(&r, S);
-    expect_true(p->dials > 0);
-    expect_uint(p->reason, 0); /* its handshake gets four probe timeouts */
-    run(&r, 400 * MS);
-    expect_uint(p->reason, GB_ACCUSE_UNREACHABLE);
-    gb_detector_close(r.d);
+    for (int is_mesh = 0; is_mesh <= 1; is_mesh++) {
+        rig r;
+        uint32_t k = rig_open_with_far_member(&r, t);
+        peer *p = silence(&r, k);
+        run(&r, 60 * S);
+        if (!is_mesh) {
+            empty_shortest_arc_to(&r, k);
+        }
+        become_observer_of(&r, k);
+        expect_true((r.d->live.count <= GB_FD_MESH_MAX) == is_mesh);
+        run(&r, (is_mesh ? 3 : 9) * S);
+        expect_uint(p->dials, 0);
+        run(&r, S);
+        expect_true(p->dials > 0);
+        expect_uint(p->reason, 0); /* its handshake gets four probe timeouts */
+        run(&r, 400 * MS);
+        expect_uint(p->reason, GB_ACCUSE_UNREACHABLE);
+        gb_detector_close(r.d);
+    }
 }
 
 GB_TEST(detector, a_new_observer_confirms_a_report_without_asking_all_its_peers)
