@@ -31,7 +31,7 @@ class ContentTests(Case):
     def test_every_file_has_the_version_and_a_checksum(self):
         checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=DIST, text=True)
         patterns = ("gofer-{}-*.tar.gz", "gofer_{}_*.deb", "libgoferbroke_{}_*.deb", "libgoferbroke-dev_{}_*.deb", "goferbroke-{}-*.whl")
-        patterns += ("goferbroke-{}-amalgamation.tar.gz",)
+        patterns += ("goferbroke-{}-amalgamation.tar.gz", "goferbroke-{}.tar.gz")
         self.assertCountEqual(checked.splitlines(), [f"{shipped(pattern.format(VERSION)).name}: OK" for pattern in patterns])
 
     def test_gofer_is_small_and_names_its_commit(self):
@@ -65,8 +65,19 @@ class ContentTests(Case):
         # Only a build with a section for each function has .text.unnamed.
         for section in (".relr.dyn", ".text.unnamed", ".text.libraries", ".rodata.unicode"):
             self.assertIn(f" {section} ", text)
-        glibc = re.search(r"libc6 \(>= 2\.(\d+)", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
-        self.assertGreaterEqual(int(glibc[1]), 36, "an older glibc cannot load packed relocations")
+
+    def test_the_tarball_needs_only_glibc_2_34(self) -> None:
+        folder, check = self.place.folder, ROOT / "scripts/link/check-glibc"
+        output("tar", "-xf", shipped("gofer-*.tar.gz"), "-C", folder, "--strip-components=1")
+        self.assertIn("glibc 2.34", (folder / "README").read_text())
+        output(check, folder)
+        source = self.place.file("new.c", "#include <stdlib.h>\nint main(void) { return (int)arc4random(); }\n")
+        output("gcc", "-Wl,-z,pack-relative-relocs", "-o", folder / "lib/new", source)
+        with self.assertRaisesRegex(AssertionError, r"lib/new needs .*DT_RELR.*GLIBC_2\.36"):
+            output(check, folder)
+
+    def test_gofer_brings_ca_certificates(self) -> None:
+        self.assertIn("ca-certificates", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
 
     def test_gofer_depends_on_the_library_that_it_loads_on_demand(self):
         self.assertIn("libldns3", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
@@ -91,7 +102,7 @@ class ContentTests(Case):
             self.assertIn("cluster-config", (share / name).read_text())
         titles = "\n".join(re.findall("(?m)^===== .*", (share / "doc/gofer/THIRD-PARTY-NOTICES").read_text()))
         packages = [pin["identity"] for pin in json.loads((ROOT / "Package.resolved").read_text())["pins"]]
-        for name in ("Swift runtime", *packages, *os.listdir(self.place.folder / "lib")):
+        for name in ("Swift runtime", *packages, *(path.name for path in self.place.folder.glob("lib/**/lib*"))):
             self.assertIn(name, titles)
 
     def test_lintian_reports_no_error(self):
@@ -168,9 +179,8 @@ class InstallTests(Case):
     def test_tarball_node_joins_without_any_package(self):
         self.debian.run("tar", "-xf", f"/dist/{shipped('gofer-*.tar.gz').name}", "-C", "/opt", "--strip-components=1")
         self.assertEqual(list(self.debian.path.glob("usr/lib/*/libuv*")), [])
-        # Debian always has libgcc_s, but another system may not.
         for name in re.findall(r"(\S+) => /(?!opt/)", self.debian.run("ldd", "/opt/bin/gofer")):
-            self.assertRegex(name, r"^lib(c|m|dl|rt|pthread)\.so", "only glibc may come from the system")
+            self.assertRegex(name, r"^lib(c|m|dl|rt|pthread|gcc_s)\.so", "only glibc and its libgcc_s may come from the system")
         self.debian.run("ln", "-s", "/opt/bin/gofer", "/usr/local/bin/gofer")
         gofer = "/usr/local/bin/gofer"
         self.start_seed(gofer)

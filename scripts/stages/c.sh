@@ -15,7 +15,7 @@ run_unit() {
     shift
     for program in "$@"; do
         read -ra words <<<"$program"
-        output=$(timeout 600 "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
+        output=$(timeout 600 ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
         printf '%s: %s\n' "$program" "$output"
         # "N passed, N failed" of the program itself; one that broke off has none and counts as failed.
         if [[ $output =~ ([0-9]+)\ passed,\ ([0-9]+)\ failed ]]; then

@@ -2,15 +2,15 @@
 # Stages of scripts/test for the files that scripts/package writes to dist/.
 # shellcheck shell=bash
 
-package_tests() { PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py "test_packages.$1"; }
+package_tests() { PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py "$@"; }
 
 stage_package() {
     need_packages "${log:?}" lintian man-db
-    scripts/package && package_tests ContentTests
+    scripts/package && package_tests test_packages.ContentTests test_package_layouts
 }
 
 stage_package-install() {
     need_packages "${log:?}" debootstrap
     [ -f dist/SHA256SUMS ] || scripts/package || return 1
-    package_tests InstallTests
+    package_tests test_packages.InstallTests
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Stages of scripts/test for the platforms that the tests do not run on.
+# Stages of scripts/test for the platforms other than Linux with glibc on x86-64.
 # shellcheck shell=bash
 
 # Set by scripts/lib.sh.
@@ -42,5 +42,42 @@ stage_cross() {
     swift build "${swift_options[@]:?}" || return 1
     scripts/darwin-check "${swift_scratch:?}/debug" \
         --headers "$(find "$c_scratch/zig" -type d -name any-macos-any)" "$c_scratch/cross/include" || status=1
+    return $status
+}
+
+# fetch_arm64_libraries FOLDER: unpacks Debian's packages there. apt gets lists of its own, so the system gains no architecture.
+fetch_arm64_libraries() (
+    local package options=(-q -o APT::Architecture=arm64 -o APT::Architectures=arm64 -o "Dir::State::Lists=$1/apt/lists"
+        -o Dir::State::Status=/dev/null -o "Dir::Cache=$1/apt")
+    [ ! -e "$1/complete" ] || return 0
+    mkdir -p "$1/apt/lists/partial" && cd "$1/apt" || return 1
+    apt-get "${options[@]}" update || return 1
+    apt-get "${options[@]}" download libc6 libgcc-s1 libc-ares2 libc-ares-dev libssl3 libssl-dev libuv1 libuv1-dev || return 1
+    for package in *.deb; do dpkg-deb --extract "$package" "$1" || return 1; done
+    rm -r "$1/apt" && touch "$1/complete"
+)
+
+# build_arm64 LIBRARIES: the programs name their loader and libraries by full paths, so the emulator needs no options.
+build_arm64() {
+    local folder=$c_scratch/arm64 glibc=$1/lib/aarch64-linux-gnu others=$1/usr/lib/aarch64-linux-gnu
+    local link=-Wl,--dynamic-linker=$glibc/ld-linux-aarch64.so.1,--disable-new-dtags,-rpath=$glibc:$others:$folder
+    local -x PKG_CONFIG_SYSROOT_DIR=$1 PKG_CONFIG_LIBDIR=$others/pkgconfig
+    CC=aarch64-linux-gnu-gcc configure arm64 -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_SYSTEM_PROCESSOR=aarch64 -DCMAKE_BUILD_TYPE=None \
+        "-DCMAKE_FIND_ROOT_PATH=$1" "-DCMAKE_EXE_LINKER_FLAGS=$link" \
+        "-DCMAKE_C_FLAGS=-O2 -isystem $1/usr/include/aarch64-linux-gnu" && cmake --build "$folder" || return 1
+    aarch64-linux-gnu-gcc -I include Tests/conformance/drivers/c/*.c "$link" -L "$folder" -lgoferbroke -o "$folder/driver" || return 1
+    printf '#!/usr/bin/env bash\nexec qemu-aarch64 %q "$@"\n' "$folder/driver" | install /dev/stdin "$folder/emulated-driver"
+}
+
+# The C tests, and the conformance scenarios with arm64 C members, some of which join a gofer.
+# Emulation does not test memory ordering: QEMU keeps that of the host.
+stage_arm64() {
+    local programs status=0
+    need_packages "${log:?}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
+    fetch_arm64_libraries "$c_scratch/arm64-libraries" && build_arm64 "$c_scratch/arm64-libraries" || return 1
+    mapfile -t programs < <(unit_programs arm64)
+    GB_TEST_EMULATOR=qemu-aarch64 run_unit arm64 "${programs[@]}" || status=1
+    GOFER=${GOFER:-$(release_path gofer)} C_DRIVER=$c_scratch/arm64/emulated-driver CONFORMANCE_JOBS=2 PYTHONDONTWRITEBYTECODE=1 \
+        timeout 900 python3 Tests/conformance/run.py '[c]' || status=1
     return $status
 }

@@ -39,8 +39,11 @@ static bool is_fresh_process(gb_test *t)
     /* After fork, the leak check would report the memory of threads that the child lacks. */
     char marker[] = "GB_TEST_FRESH_PROCESS=1";
     char sanitizer[] = "ASAN_OPTIONS=detect_leaks=0";
-    char program[] = "/proc/self/exe";
-    char *arguments[] = {program, name, NULL};
+    char program[4096] = "";
+    expect_true(readlink("/proc/self/exe", program, sizeof program - 1) > 0);
+    /* The kernel cannot start a program for another processor by itself. */
+    char *words[] = {getenv("GB_TEST_EMULATOR"), program, name, NULL};
+    char **arguments = words[0] != NULL ? words : words + 1;
     char *environment[] = {marker, sanitizer, NULL};
     /* Its summary line would be mistaken for that of the whole program. */
     posix_spawn_file_actions_t actions;
@@ -48,7 +51,7 @@ static bool is_fresh_process(gb_test *t)
     expect_int(posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0),
                0);
     pid_t child = 0;
-    int status = posix_spawn(&child, program, &actions, NULL, arguments, environment);
+    int status = posix_spawnp(&child, arguments[0], &actions, NULL, arguments, environment);
     (void)posix_spawn_file_actions_destroy(&actions);
     expect_int(status, 0);
     expect_success(t, child);
