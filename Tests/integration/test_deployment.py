@@ -1,0 +1,376 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Debian package in dist/ under real systemd, and the files of deploy/container under real Docker, in an emulated machine.
+
+RELEASED_DEB names the package of release 0.3.
+"""
+
+import ipaddress
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import textwrap
+import time
+import unittest
+
+from guest import Guest, last_stage
+from support import ROOT
+from test_packages import shipped
+
+COMPOSE_FILE = ROOT / "deploy/container/compose.yaml"
+IMAGE = re.search(r"image: (\S+)", COMPOSE_FILE.read_text())[1]
+# Emulation makes every program slow, so the time limits are wide.
+NODE_SETTINGS = "CheckTimeout = 30s\nCheckInterval = 5s\nRestartGrace = 2m\nLeaveTimeout = 20s\nIsSeed = true\n"
+CLUSTER_SETTINGS = "Name = shop\nCluster.SuspicionTime = 20s\nSeedServers = [ 127.0.0.1:8081, 127.0.0.1:8082 ]\n"
+WEB = 'Services = ["web=80"]\nChecks = ["web=http://127.0.0.1:80/"]\n'
+# Each request finds the web server through the peer's DNS.
+REQUESTS = """for _ in $(seq 5000); do
+    address=$(dig @127.0.0.1 -p 8601 +short web.service.gofer)
+    if [ -n "$address" ] && curl -fsS -o /dev/null "http://$address/"; then echo ok; else echo failed; fi
+done >/run/test/requests
+"""
+
+
+def documented(page: str, pattern: str) -> str:
+    [found] = re.findall(pattern, (ROOT / page).read_text(), re.M | re.S)
+    return textwrap.dedent(found)
+
+
+class GuestCase(unittest.TestCase):
+    guest: Guest
+    # Prints the logs that explain a failure.
+    diagnosis: str
+
+    @classmethod
+    def boot(cls, files: dict[str, pathlib.Path]) -> None:
+        cls.guest = Guest(cls.addClassCleanup, {"today.deb": shipped("gofer_*.deb"), **files})
+        cls.sh("dpkg-deb --extract today.deb today")
+
+    @classmethod
+    def sh(cls, script: str, pattern: str = "", status: int = 0, seconds: float = 0) -> str:
+        """Repeats the script for at most `seconds`, until it has this status and its output has the pattern."""
+        deadline = time.monotonic() + seconds
+        while True:
+            code, text = cls.guest.attempt(script)
+            if code == status and re.search(pattern, text):
+                return text
+            if time.monotonic() >= deadline:
+                logs = cls.guest.attempt(cls.diagnosis)[1]
+                raise AssertionError(f"{script}\nexpected status {status} and /{pattern}/, found {code} and:\n{text}\n\n{logs}")
+            time.sleep(1)
+
+    def soon(self, script: str, pattern: str = "", status: int = 0) -> str:
+        return self.sh(script, pattern, status, seconds=90)
+
+    @classmethod
+    def append(cls, path: str, text: str) -> None:
+        cls.sh(f"mkdir -p {os.path.dirname(path)}; printf %s {shlex.quote(text)} >>{path}")
+
+
+class SystemdTests(GuestCase):
+    diagnosis = "journalctl -n 40 -o cat -u gofer -u peer; gofer services"
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.boot({"released.deb": pathlib.Path(os.environ["RELEASED_DEB"])})
+
+    def setUp(self) -> None:
+        self.sh("""
+            systemctl stop requests peer gofer || true
+            rm -rf /etc/systemd/system/{gofer.service.d,*/gofer.service} /usr/sbin/policy-rc.d /var/lib/gofer/* /run/test
+            mkdir /run/test
+            if cmp {today,}/usr/bin/gofer; then systemctl daemon-reload; else dpkg --install today.deb; fi
+            rm -r /etc/gofer
+            cp -r today/etc/gofer /etc
+            systemctl start nginx""")
+
+    def configure(self, settings: str) -> None:
+        self.append("/etc/gofer/node.conf", NODE_SETTINGS + settings)
+        self.append("/etc/gofer/cluster.conf", CLUSTER_SETTINGS)
+
+    def start(self, settings: str = "") -> None:
+        self.configure(settings)
+        self.sh("systemctl start gofer; gofer wait --synced; gofer set g own kept --sync; gofer shared set g shared kept --sync")
+
+    def start_peer(self) -> None:
+        """A second member, which records the events that it sees."""
+        self.append("/run/test/record", 'while read -r name _; do echo "$GOFER_EVENT $name"; done >>/run/test/events')
+        self.sh("""systemd-run --collect --unit peer /job/today/usr/bin/gofer node --name peer --node-port 8082 --dns 8601 \
+            --cluster-config /etc/gofer/cluster.conf --client-socket /run/test/peer.sock \
+            --handler 'member-leave,member-failed,service=sh /run/test/record'""")
+        self.soon("cat /run/test/events", "service web")
+        self.wait_for_web()
+
+    def wait_for_web(self) -> None:
+        self.sh("/job/today/usr/bin/gofer wait --node /run/test/peer.sock --members 2 --synced --service web --timeout 90s")
+
+    def add_drop_in(self, text: str) -> None:
+        self.append("/etc/systemd/system/gofer.service.d/override.conf", text)
+        self.sh("systemctl daemon-reload; systemctl restart gofer")
+
+    def unit(self, name: str) -> str:
+        return self.sh(f"systemctl show --value -p {name} gofer")
+
+    def assert_values_are_kept(self) -> None:
+        self.soon("gofer get guest g own; gofer shared get g shared", "^kept\nkept$")
+
+    def assert_journal(self, invocation: str, pattern: str) -> None:
+        self.soon(f"journalctl -o cat INVOCATION_ID={invocation} + _SYSTEMD_INVOCATION_ID={invocation}", pattern)
+
+    def test_the_package_starts_nothing_and_the_data_outlasts_it(self) -> None:
+        self.sh("dpkg --purge gofer; dpkg --install today.deb; dpkg --install today.deb")
+        self.assertEqual((self.unit("ActiveState"), self.unit("UnitFileState")), ("inactive", "disabled"))
+        self.sh("systemctl enable --now gofer; gofer wait; gofer set g own kept --sync; gofer shared set g shared kept --sync")
+        self.sh("echo '# edited' >>/etc/gofer/cluster.conf; dpkg --remove gofer; test ! -e /usr/bin/gofer; grep edited /etc/gofer/*")
+        self.sh("pgrep -u gofer", status=1)
+        self.sh("dpkg --purge gofer; test ! -e /etc/gofer", "Keeping the node's data")
+        self.sh("find /etc/systemd -name gofer.service", "^$")
+        self.sh("dpkg --install today.deb; systemctl start gofer")
+        self.assert_values_are_kept()
+
+    def start_release(self) -> str:
+        self.sh("dpkg --purge gofer; groupdel gofer-clients; dpkg --install released.deb")
+        self.start(WEB)
+        self.start_peer()
+        return self.unit("InvocationID")
+
+    def assert_upgraded(self, old: str) -> None:
+        self.sh(f"cmp /proc/{self.unit('MainPID')}/exe today/usr/bin/gofer")
+        self.assert_journal(old, "Deactivated successfully")
+        self.assertNotIn("member-failed", self.soon("cat /run/test/events", "member-leave guest"))
+        self.assert_values_are_kept()
+        self.wait_for_web()
+        self.sh("runuser -u nobody -g gofer-clients gofer members")
+        # From now on a restart uses SIGUSR2, which alone keeps the state of a TTL check.
+        self.sh("gofer services add worker=7000 --ttl 5m; gofer services report worker; systemctl restart gofer")
+        self.sh("gofer wait --service worker --own")
+
+    def test_an_upgrade_from_the_release_lets_the_old_node_leave(self) -> None:
+        old = self.start_release()
+        self.sh("dpkg --install today.deb")
+        self.assert_upgraded(old)
+
+    def test_the_old_node_also_leaves_if_a_policy_postpones_the_restart(self) -> None:
+        old = self.start_release()
+        self.append("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")
+        self.sh("chmod +x /usr/sbin/policy-rc.d; dpkg --install today.deb")
+        self.assertEqual(self.unit("InvocationID"), old)
+        self.sh("systemctl restart gofer")
+        self.assert_upgraded(old)
+
+    def test_no_request_fails_during_an_upgrade_or_a_restart(self) -> None:
+        self.start(WEB)
+        self.sh("gofer wait --service web")
+        self.start_peer()
+        self.append("/run/test/load", REQUESTS)
+        self.sh(": >/run/test/events; systemd-run --collect --unit requests bash /run/test/load")
+        self.soon("grep -q ok /run/test/requests")
+        restart, wait = documented("docs/SERVICES.md", r"^systemctl restart gofer\n[^\n]+").splitlines()
+        for command in ("dpkg --install today.deb", restart):
+            old = self.unit("MainPID")
+            self.sh(f"{command}; {wait}")
+            self.assertNotEqual(self.unit("MainPID"), old)
+            self.wait_for_web()
+        self.sh("sort -u /run/test/requests", "^ok$")
+        # The events also show a gap that is shorter than a request.
+        self.sh("grep -v member-leave /run/test/events", status=1)
+        self.sh("systemctl stop gofer")
+        self.soon("grep failed /run/test/requests; grep service /run/test/events")
+
+    def test_the_node_returns_after_a_reboot(self) -> None:
+        self.start(WEB)
+        self.sh("systemctl enable gofer")
+        old = self.unit("InvocationID")
+        self.guest.reboot()
+        self.assert_values_are_kept()
+        self.sh("gofer wait --service web; runuser -u nobody -g gofer-clients gofer members")
+        self.assert_journal(old, "Deactivated successfully")
+        self.assertEqual(self.unit("NRestarts"), "0")
+
+    def test_the_node_is_restarted_after_a_hang_and_a_crash_but_not_after_a_leave(self) -> None:
+        self.start()
+        old = self.unit("InvocationID")
+        self.soon(f"test $(systemctl show --value -p WatchdogTimestampMonotonic gofer) -gt {self.unit('WatchdogTimestampMonotonic')}")
+        self.sh(f"kill -STOP {self.unit('MainPID')}")
+        self.assert_journal(old, "Failed with result 'watchdog'")
+        self.assert_values_are_kept()
+        self.sh(f"kill -KILL {self.unit('MainPID')}")
+        self.assert_values_are_kept()
+        self.assertEqual(self.unit("NRestarts"), "2")
+        self.sh("gofer leave")
+        self.soon("systemctl is-active gofer", "^inactive$", status=3)
+
+    def test_a_late_key_is_awaited_and_an_invalid_file_is_not(self) -> None:
+        self.configure("TLS.ClusterKeyFile = /etc/gofer/cluster.key\n")
+        self.sh("systemctl start gofer", status=1)
+        self.sh("gofer keygen --out key; chown gofer: key; mv key /etc/gofer/cluster.key; gofer wait --timeout 90s")
+        self.sh("echo 'Tags { role = reloaded }' >>/etc/gofer/node.conf; systemctl start gofer; systemctl reload gofer")
+        self.soon("gofer members", "reloaded")
+        self.sh("echo 'Nonsense = 1' >>/etc/gofer/node.conf; systemctl reload gofer")
+        self.assert_journal(self.unit("InvocationID"), "Nonsense")
+        self.sh("gofer members", "reloaded")
+        self.sh("systemctl restart gofer", status=1)
+        self.assertEqual((self.unit("ActiveState"), self.unit("ExecMainStatus")), ("failed", "78"))
+
+    def test_only_the_group_of_clients_reaches_the_node(self) -> None:
+        self.start()
+        for action in ("reload", "restart"):
+            self.sh(f"systemctl {action} gofer; runuser -u nobody -g gofer-clients gofer set g k v")
+        self.sh("runuser -u nobody -g gofer-clients gofer leave", status=1)
+        self.sh("runuser -u nobody gofer members", status=69)
+
+    def test_every_kind_of_check_follows_a_server_of_another_user(self) -> None:
+        self.sh("gofer cert init --cluster shop; gofer cert issue web --ip 127.0.0.1; install -m 644 gofer-ca/ca.crt /etc/gofer")
+        # Programs such as pg_isready use a socket in /run. The key stays unreadable for the user gofer.
+        tls = "ssl_certificate /job/gofer-ca/web.crt; ssl_certificate_key /job/gofer-ca/web.key;"
+        self.append("/etc/nginx/conf.d/checks.conf", f"server {{ listen 443 ssl; listen unix:/run/web.sock; {tls} return 204; }}")
+        self.sh("systemctl restart nginx")
+        checks = {
+            "http": "http://127.0.0.1/",
+            "https": "https://127.0.0.1/",
+            "tcp": "tcp://127.0.0.1:80",
+            "process": documented("docs/DEPLOYMENT.md", "`(exec:pgrep.*?)`"),
+            "curl": "exec:curl --fail --head http://127.0.0.1/",
+            "socket": "exec:curl --fail --unix-socket /run/web.sock http://localhost/",
+        }
+        for name, check in checks.items():
+            self.append(f"/etc/gofer/conf.d/{name}.conf", f'Services {{ {name} = 80 }}\nChecks {{ {name} = "{check}" }}\n')
+        self.start('CheckCAFile = /etc/gofer/ca.crt\ninclude "conf.d/*.conf"\n')
+        self.sh("gofer services add worker=7000 --ttl 5m; gofer services report worker")
+        self.sh("gofer wait --timeout 90s" + "".join(f" --service {name}" for name in (*checks, "worker")))
+        self.sh("systemctl stop nginx")
+        self.soon("gofer services | grep -cw failing", f"^{len(checks)}$")
+
+    def test_a_docker_check_needs_its_drop_in(self) -> None:
+        self.sh("systemctl start docker")
+        self.start('Services = ["web=80"]\nChecks = ["web=exec:docker ps"]\n')
+        self.soon("gofer services --json", "permission denied")
+        self.add_drop_in("[Service]\n" + documented("docs/DEPLOYMENT.md", "`(SupplementaryGroups=docker)`"))
+        self.sh("gofer wait --service web --own --timeout 90s")
+
+    def test_the_simple_handlers_need_no_drop_in(self) -> None:
+        handlers = [
+            documented("deploy/systemd/node.conf", r'^#Handlers = \[ "(.*?)"'),
+            documented("docs/HANDLERS.md", "--handler '(query:uptime.*?)'"),
+            "query:client=gofer shared get g shared",
+        ]
+        self.start(f"Handlers = {json.dumps(handlers)}\n")
+        self.soon("cat /var/lib/gofer/members.log", "^guest\t")
+        self.sh("gofer query uptime --timeout 60s", "load average")
+        self.sh("gofer query client --timeout 60s", "kept")
+
+    def test_the_nginx_handler_needs_its_drop_in(self) -> None:
+        self.append("/etc/gofer/update-proxy", documented("docs/HANDLERS.md", r"^ *cd /etc/nginx/web.d.*?nginx.pid[^\n]*\n"))
+        proxy = "upstream web { server 127.0.0.1:1 down; include web.d/*.conf; }\n"
+        proxy += "server { listen 81; location / { proxy_pass http://web; } }"
+        self.append("/etc/nginx/conf.d/proxy.conf", proxy)
+        self.sh(documented("docs/DEPLOYMENT.md", "`(install -d .*?)`") + "; chmod +x /etc/gofer/update-proxy; systemctl restart nginx")
+        self.start(WEB + 'Handlers = ["service:web=/etc/gofer/update-proxy"]\n')
+        self.sh("gofer wait --service web")
+        self.assert_journal(self.unit("InvocationID"), "handler failed")
+        request = "curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:81/"
+        self.sh(request, "502")
+        # A restart would not repeat the event for which the handler has failed.
+        self.sh("systemctl stop gofer")
+        self.add_drop_in(documented("docs/DEPLOYMENT.md", r"^\[Service\]\nReadWritePaths[^`]+"))
+        self.soon(request, "200")
+        self.sh("gofer services drain web")
+        self.soon(request, "502")
+
+
+class DockerTests(GuestCase):
+    diagnosis = "docker ps -a; for id in $(docker ps -aq); do docker logs --tail 15 $id; done"
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        files = {"compose.yaml": COMPOSE_FILE, "image/LICENSE": ROOT / "LICENSE"}
+        if compose := shutil.which("docker-compose"):
+            files["docker-compose"] = pathlib.Path(compose)
+        cls.boot(files)
+        # The package has the two files that the build stage would make.
+        cls.append("image/Dockerfile", "FROM scratch AS build\nCOPY gofer THIRD-PARTY-NOTICES /\n" + last_stage())
+        cls.sh("cp today/usr/{bin/gofer,share/doc/gofer/THIRD-PARTY-NOTICES.gz} image; gunzip image/*.gz")
+        cls.sh("docker import /base.tar debian:12-slim")
+        cls.sh(f"docker build -t {IMAGE} image")
+
+    def setUp(self) -> None:
+        self.sh("docker ps -aq | xargs -r docker rm --force --volumes")
+
+    def start(self, arguments: str) -> None:
+        self.sh(f"docker run -d --name web-1 --read-only --cap-drop ALL {IMAGE} {arguments}")
+        self.soon("docker logs web-1", "node started")
+
+    def test_a_node_runs_without_root_on_a_read_only_root_and_keeps_its_data(self) -> None:
+        self.start("")
+        self.soon("docker inspect -f '{{.State.Health.Status}}' web-1", "^healthy$")
+        self.sh("docker exec web-1 cat /proc/1/status", r"Uid:(\t65532){4}")
+        self.sh("docker exec web-1 touch /tmp/file", "Read-only file system", status=1)
+        self.sh("docker exec web-1 gofer set group key kept; docker kill --signal HUP web-1")
+        self.soon("docker logs web-1", "configuration reloaded")
+        self.sh("docker stop web-1; docker wait web-1", "\n0$")
+        self.sh("docker start web-1; docker exec web-1 gofer wait; docker exec web-1 gofer get node group key", "kept")
+
+    def test_the_command_of_the_manual_starts_a_node(self) -> None:
+        self.sh(documented("docs/DEPLOYMENT.md", r"^ *docker run -d .*?[^\\]$"))
+        self.soon("docker exec web-1 gofer members", "web-1 .*alive")
+
+    def test_the_image_has_cas_and_the_notices_of_what_is_linked(self) -> None:
+        script = "test -s /etc/ssl/certs/ca-certificates.crt && grep ===== /usr/share/doc/gofer/THIRD-PARTY-NOTICES"
+        titles = self.sh(f"docker run --rm --entrypoint sh {IMAGE} -c '{script}'")
+        for title in ("Swift runtime", "swift-argument-parser/LICENSE", "swift-log/NOTICE"):
+            self.assertIn(f"===== {title}", titles)
+
+    def test_the_health_check_fails_while_the_node_has_not_joined(self) -> None:
+        self.start("node --seed 127.0.0.1:8082")
+        # Docker's own run could fail only because emulation makes it exceed its timeout.
+        _, *command = json.loads(self.sh("docker inspect -f '{{json .Config.Healthcheck.Test}}' web-1"))
+        self.sh(f"docker exec web-1 {shlex.join(command)}", "join", status=1)
+
+    def test_process_one_reaps_orphans_and_exits_with_the_status_of_the_node(self) -> None:
+        self.start("node --handler 'query=sleep 0.5 >/dev/null 2>&1 & echo started'")
+        self.sh("docker exec web-1 gofer wait")
+        first = self.sh("docker inspect -f '{{.State.Pid}}' web-1")
+        node = self.sh(f"pgrep -P {first}", r"^\d+$")
+        for _ in range(3):
+            self.sh("docker exec web-1 gofer query orphan", "started")
+        self.soon(f"pgrep -P {first},{node}", f"^{node}$")
+        self.sh(f"kill -KILL {node}; docker wait web-1", "^137$")
+        self.sh(f"docker run --rm {IMAGE} node --config /nonexistent", status=78)
+
+    def assert_one_cluster(self, names: list[str]) -> None:
+        for name in names:
+            self.soon(f"docker exec {name} gofer wait --members 3 --synced")
+            self.soon(f"docker exec {name} gofer get gofer-1 group key", "kept")
+        self.soon(f"docker exec {names[0]} gofer doctor")
+        self.soon("curl -fsS http://127.0.0.1:9081/readyz")
+
+    @unittest.skipUnless(shutil.which("docker-compose"), "Docker Compose is not installed")
+    def test_the_compose_file_forms_one_cluster_that_returns_at_other_addresses_and_after_a_reboot(self) -> None:
+        self.sh("\n".join(re.findall(r"(?m)^#   (.*)", COMPOSE_FILE.read_text())).replace("docker compose", "./docker-compose"))
+        names = [f"goferbroke-gofer-{number}-1" for number in (1, 2, 3)]
+        self.sh(f"docker exec {names[0]} gofer set group key kept --sync")
+        self.assert_one_cluster(names)
+        self.sh("docker ps -q | xargs -n 1 docker port", "^9081/tcp -> 127.0.0.1:9081$")
+        addresses = {}
+        for name in names:
+            [container] = json.loads(self.sh(f"docker inspect {name}"))
+            host = container["HostConfig"]
+            self.assertEqual((host["ReadonlyRootfs"], host["CapDrop"], host["RestartPolicy"]["Name"]), (True, ["ALL"], "unless-stopped"))
+            self.assertNotIn("configuration warning", self.sh(f"docker logs {name}", "tls=require"))
+            addresses[name] = ipaddress.ip_address(container["NetworkSettings"]["Networks"]["goferbroke_default"]["IPAddress"])
+
+        self.sh(f"./docker-compose stop gofer-3; docker wait {names[2]}", "\n0$")
+        self.soon(f"docker exec {names[0]} gofer members", "gofer-3 .*left")
+        self.sh(f"docker stop {names[0]}; docker kill {names[1]}; docker wait {names[0]}", "\n0$")
+        # Docker assigns the lowest free address, so in this order each node gets the former address of another.
+        lowest, *others = sorted(names, key=addresses.get)
+        for name in (*others, lowest):
+            self.sh(f"docker start {name}; docker exec {name} gofer wait --timeout 90s")
+            self.assertNotEqual(self.sh(f"docker exec {name} hostname -i"), str(addresses[name]))
+        self.assert_one_cluster(names)
+
+        self.guest.reboot()
+        self.assert_one_cluster(names)
+        self.sh("./docker-compose down")

@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: Apache-2.0
+# The stage of scripts/test that runs the Debian package in dist/ under systemd, and the image under Docker, in an emulated machine.
+# shellcheck shell=bash
+
+# Puts docker-compose on the PATH, if it is there or micromamba can install it.
+find_compose() {
+    local folder=${root:?}/.build-compose
+    PATH=$folder/bin:/usr/libexec/docker/cli-plugins:$PATH
+    [[ ! $(docker-compose version --short 2>/dev/null) =~ ^v?[2-9] ]] || return 0
+    command -v micromamba >/dev/null || return 1
+    say "installing Docker Compose from conda-forge into $folder"
+    micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge docker-compose
+}
+
+# Prints the path of the Debian package of release 0.3, which that release's own script builds once.
+released_deb() {
+    local version=0.3
+    local released=${releases:?}/$version
+    if [ ! -f "$released/source/dist/SHA256SUMS" ]; then
+        has_history || die "the commit of release $version is missing; fetch the whole history, or set RELEASED_DEB"
+        { unpack_release && GOFERBROKE_WARNINGS_AS_ERRORS=0 "$released/source/scripts/package"; } >&2 || return 1
+    fi
+    say "$released"/source/dist/gofer_*.deb
+}
+
+stage_deployment() {
+    local old unpacked=$root/.build-package/unpacked
+    need_packages "${log:?}" debootstrap e2fsprogs qemu-system-x86 systemd
+    find_compose || say "cannot install Docker Compose; put docker-compose or micromamba on the PATH"
+    [ -f dist/SHA256SUMS ] || scripts/package || return 1
+    old=${RELEASED_DEB:-$(released_deb)} || return 1
+    mkdir -p "$unpacked" && dpkg-deb --extract dist/gofer_*.deb "$unpacked" || return 1
+    GOFER=$unpacked/usr/bin/gofer RELEASED_DEB=$old PYTHONDONTWRITEBYTECODE=1 \
+        timeout 3600 python3 Tests/integration/run.py test_deployment test_watchdog test_systemd_files
+}
