@@ -26,7 +26,7 @@ extern char load_address[] __asm__("__ehdr_start") __attribute__((visibility("hi
 static void *apply_packed_relocations(void)
 {
     uintptr_t base = (uintptr_t)load_address;
-    uintptr_t *word = NULL;
+    uintptr_t *word = (uintptr_t *)base; /* the first entry is an offset */
     for (const uint64_t *entry = packed_relocations; entry < packed_relocations_end; entry++) {
         if (*entry % 2 == 0) {
             word = (uintptr_t *)(base + *entry);
