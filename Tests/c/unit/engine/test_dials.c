@@ -29,6 +29,7 @@ static world *open_rings(gb_test *t)
     for (uint32_t i = 0; i < COUNT; i++) {
         w->nodes[i].engine->rounds.random_at = GB_NO_TIME; /* a visit could replace a ring dial */
     }
+    w->nodes[0].engine->join.seeds[0].dial_at = GB_NO_TIME; /* a seed dials itself now and then */
     reset_dials(w);
     return w;
 }
