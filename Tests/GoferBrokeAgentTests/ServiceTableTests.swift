@@ -50,6 +50,7 @@ import Testing
         arguments: [
             ("web=HTTP://h", .http(host: "h", port: 80, path: "/", usesTLS: false)),
             ("web = https://[::1]?a=b,c#d", .http(host: "::1", port: 443, path: "/?a=b,c", usesTLS: true)),
+            ("web=http://h/?a=1;next=http://x/", .http(host: "h", port: 80, path: "/?a=1;next=http://x/", usesTLS: false)),
             ("web=tcp://[::1]:5/", .tcp(host: "::1", port: 5)),
             ("web=exec:a=1, b", .exec("a=1, b")),
         ] as [(String, ServiceCheck.Target)]

@@ -115,7 +115,10 @@ package struct ServiceCheck: Sendable, Hashable {
             guard !rest.contains(where: { $0.isForbidden || $0 == "\r" }) else { throw refusal("a command without control characters") }
             return .exec(String(rest))
         }
-        guard !laterChecks(in: text).contains(where: { ServiceName.problem(with: $0.name) == nil }) else {
+        // A semicolon can also separate the parameters of a query, as in ?a=1;next=http://x/.
+        let head = text.prefix { $0 != "?" }
+        let scanned = String(head) + String(text[head.endIndex...].map { $0 == ";" ? "&" : $0 })
+        guard !laterChecks(in: scanned).contains(where: { ServiceName.problem(with: $0.name) == nil }) else {
             throw ValueProblem(code: .wrongType, expected: "one check", found: "several", hint: listHint)
         }
         if scheme == "ttl" { return .ttl(milliseconds: try ServiceRegistration.Check.milliseconds(String(rest), 50...86_400_000)) }
