@@ -238,12 +238,14 @@ static void cancel_pulls(gb_engine *e, gb_link *link)
 }
 
 /* Other bytes than those asked for put it off for a while: what was asked for may queue behind
- * them, or be a large value on its way. */
+ * them, or be a large value on its way. A joining node with one link is as patient: it could only
+ * ask the same seed again, which a busy seed pays for with another digest of all members. */
 static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
 {
     uint64_t stall = e->settings.pull_stall_us;
     gb_time_us patience = link->pull.pull_at + ENGINE_STALL_PATIENCE * stall;
-    gb_time_us heard = link->heard_at < patience ? link->heard_at : patience;
+    bool is_only_source = !e->join.is_joined && engine_is_cut_off(e, link);
+    gb_time_us heard = earlier(is_only_source ? e->now : link->heard_at, patience);
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 

@@ -62,7 +62,10 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     /* The trees break when many nodes leave together, and a leaver may be gone before a GRAFT. */
     bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
-    if (!is_known || (know_is_lazy(link, p->slot) && !is_flooded) ||
+    /* A joining node would get these before the member list, and take them for the whole cluster.
+     */
+    bool is_premature = is_newcomer && !link->exchange.was_exchanged && !link->versions.is_agreed;
+    if (!is_known || is_premature || (know_is_lazy(link, p->slot) && !is_flooded) ||
         (known < gb_map_floor(p, lane) && known > 0) || lacks_much(link, p, lane, known, before)) {
         push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
         return;

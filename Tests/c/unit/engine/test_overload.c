@@ -8,7 +8,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/membership/own_accusations.h"
 
-#define COUNT 24u /* enough for rings; a further node can join */
+#define COUNT 24u /* enough for rings; two further nodes can join */
 
 static void count_send(uint32_t from, uint32_t to, gb_slice bytes, void *user)
 {
@@ -21,7 +21,7 @@ static void count_send(uint32_t from, uint32_t to, gb_slice bytes, void *user)
 /* `sends` may be NULL. */
 static world *open_rings(gb_test *t, uint64_t lateness_us, uint64_t *sends)
 {
-    world *w = world_open(t, &(world_options){.node_count = COUNT + 1,
+    world *w = world_open(t, &(world_options){.node_count = COUNT + 2,
                                               .has_detector = true,
                                               .has_traversal = true,
                                               .on_send = sends != NULL ? count_send : NULL,
@@ -242,5 +242,49 @@ GB_TEST(overload, a_verdict_in_a_mesh_waits_for_the_next_round)
     expect_false(has_published_verdict(w, 2));
     world_run(w, 1300 * WORLD_MS);
     expect_uint(peer_of(w, 1, 2)->verdict_count, 1);
+    world_close(w);
+}
+
+/* Returns when the seed has sent its digest to node COUNT, which has not received it yet. */
+static world *open_with_joiner(gb_test *t)
+{
+    world *w = open_rings(t, 0, NULL);
+    const gb_engine_stats *seed = &w->nodes[0].engine->stats;
+    uint64_t answered = seed->exchanges_answered;
+    world_start(w, COUNT, 0);
+    for (int step = 0; step < 100 && seed->exchanges_answered == answered; step++) {
+        world_run(w, 50);
+    }
+    expect_uint(seed->exchanges_answered, answered + 1);
+    return w;
+}
+
+GB_TEST(overload, a_joiner_asks_a_slow_seed_only_once)
+{
+    world *w = open_with_joiner(t);
+    w->nodes[0].is_frozen = true;
+    world_run(w, WORLD_MS);
+    uint64_t pulls = w->nodes[COUNT].engine->stats.pulls_sent;
+    world_run(w, 7 * WORLD_S);
+    w->nodes[0].is_frozen = false;
+    world_run(w, WORLD_S);
+    expect_uint(world_live_members(w, COUNT), COUNT + 1);
+    expect_true(w->nodes[COUNT].engine->stats.pulls_sent < pulls + COUNT);
+    world_close(w);
+}
+
+GB_TEST(overload, a_joiner_does_not_take_another_joiner_for_the_whole_cluster)
+{
+    world *w = open_with_joiner(t);
+    w->nodes[COUNT].is_frozen = true;
+    world_start(w, COUNT + 1, 0);
+    world_run(w, 100 * WORLD_MS);
+    w->nodes[0].is_frozen = true;
+    w->nodes[COUNT].is_frozen = false;
+    world_run(w, WORLD_S);
+    expect_uint(world_live_members(w, COUNT), 1);
+    w->nodes[0].is_frozen = false;
+    world_run(w, WORLD_S);
+    expect_true(world_is_converged(w, NULL));
     world_close(w);
 }
