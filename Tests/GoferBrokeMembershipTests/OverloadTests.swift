@@ -6,7 +6,7 @@ import Testing
 @testable import GoferBrokeMembership
 
 extension Dialogue {
-    /// Each tick comes `lateness` after it was due. Every probe fails. Returns whether `b` was accused.
+    /// Each tick comes `lateness` after it was due. Every probe fails. Returns whether a silent member was accused.
     @discardableResult
     fileprivate mutating func tick(late lateness: Duration, for duration: Duration, hearing heard: [String] = ["c", "e"]) -> Bool {
         var isAccused = false
@@ -24,7 +24,7 @@ extension Dialogue {
             while let action = actions.popLast() {
                 switch action {
                 case .probe(let target, _, _): actions += self.result(target, .unreachable)
-                case .accuse("b", _, _, _): isAccused = true
+                case .accuse(let target, _, _, _) where !heard.contains(target): isAccused = true
                 default: break
                 }
             }
@@ -49,6 +49,18 @@ struct OverloadTests {
         var d = self.dialogue(late: self.late)
         let isEarly = d.tick(late: self.late, for: .seconds(8))
         let isInTime = d.tick(late: self.late, for: .seconds(4))
+        #expect(!isEarly && isInTime)
+    }
+
+    @Test("Among 200 members a busy observer waits twice as long, and another node until it is not busy", arguments: [true, false])
+    func largeCluster(isObserver: Bool) throws {
+        let names = (1..<200).map { "n\($0)" }
+        var d = Dialogue(others: names)
+        d.tick(late: self.late, for: .seconds(20), hearing: names)
+        let victim = try #require(d.detector.members(at: d.now).first { $0.monitors.contains("a") == isObserver })
+        let others = names.filter { $0 != victim.name }
+        let isEarly = d.tick(late: self.late, for: .seconds(isObserver ? 18 : 40), hearing: others)
+        let isInTime = d.tick(late: isObserver ? self.late : .zero, for: .seconds(isObserver ? 6 : 24), hearing: others)
         #expect(!isEarly && isInTime)
     }
 

@@ -52,7 +52,10 @@ class LoggedNode:
 
     def await_log(self, change, numbers):
         def missing():
-            return numbers - self.named(change) - {self.number}
+            found = self.named(change)
+            # A member that is first heard of as dead is never logged as joined, so the wait would only time out.
+            assert change != "joined" or not self.members["died"], f"n{self.number} logs the deaths of {sorted(self.members['died'])}"
+            return numbers - found - {self.number}
 
         wait_until(lambda: not missing(), lambda: f"n{self.number} logs 'member {change}' of {sorted(missing())}", PHASE_SECONDS)
 

@@ -157,15 +157,18 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
 
 /* ---- Events ---------------------------------------------------------------------------------- */
 
-/* One late tick excuses at most one more heartbeat interval of silence, so only lasting overload
- * delays a report. */
+/* One late tick excuses at most one more heartbeat interval of silence for each 100 members. A seed
+ * and a joining node handle the whole member list in one turn, so the longest turns grow with it.
+ */
 static void note_lateness(gb_detector *d)
 {
     gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
     if (d->ticked_at != 0 && d->host_time > due) {
         uint64_t left = gb_fd_excused_silence(d);
-        uint64_t most = smaller(left + d->heartbeat_us, OVERLOAD_MAX_US);
-        uint64_t excused = OVERLOAD_FACTOR * smaller(d->host_time - due, most / OVERLOAD_FACTOR);
+        uint64_t scale = larger(d->live.count / 100, 1);
+        uint64_t most = smaller(left + scale * d->heartbeat_us, OVERLOAD_MAX_US);
+        uint64_t factor = scale * OVERLOAD_FACTOR;
+        uint64_t excused = factor * smaller(d->host_time - due, most / factor);
         d->overloaded_until = d->now + larger(left, excused);
     }
     d->ticked_at = d->host_time;

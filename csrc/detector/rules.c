@@ -158,8 +158,11 @@ static void end_check(gb_detector *d, gb_fd_member *m)
 /* An overloaded node leaves the first report on a member to other observers. */
 static bool is_too_busy_to_blame(const gb_detector *d, const gb_fd_member *m)
 {
-    return m->status == GB_STATUS_ALIVE &&
-           d->host_time - m->awaited_since < gb_fd_excused_silence(d);
+    uint64_t excused = gb_fd_excused_silence(d);
+    /* A seed has links to many members that it does not observe. */
+    bool is_observer = m->is_watched || m->is_ours;
+    return m->status == GB_STATUS_ALIVE && excused > 0 &&
+           (!is_observer || d->host_time - m->awaited_since < excused);
 }
 
 static void fail_check(gb_detector *d, gb_fd_member *m)

@@ -12,6 +12,7 @@
 #define MS UINT64_C(1000)
 #define S UINT64_C(1000000)
 #define MEMBERS_MAX 40
+#define PEERS_MAX 200
 
 typedef struct peer {
     char name[16];
@@ -32,7 +33,7 @@ typedef struct rig {
     gb_time_us now;
     bool is_overloaded; /* gets only every fourth tick, which is too often to count as a pause */
     uint32_t count;
-    peer peers[MEMBERS_MAX];
+    peer peers[PEERS_MAX];
 } rig;
 
 static gb_slice name_of(const rig *r, uint32_t k)
@@ -135,7 +136,7 @@ static void run(rig *r, uint64_t duration)
 static bool rig_try(rig *r, gb_test *t, const gb_allocator *allocator, uint32_t count)
 {
     *r = (rig){.t = t, .now = 100 * S, .count = count};
-    for (uint32_t k = 0; k < MEMBERS_MAX; k++) {
+    for (uint32_t k = 0; k < PEERS_MAX; k++) {
         (void)snprintf(r->peers[k].name, sizeof r->peers[k].name, "n%u", k);
     }
     if (gb_detector_open(NULL, NULL, allocator, &r->d, NULL) != GB_OK) {
@@ -626,6 +627,45 @@ GB_TEST(detector, lasting_late_ticks_withhold_the_first_report_for_a_bounded_tim
     run(&r, 9 * S); /* 40 times the excess lateness of 250 ms is 10 s */
     expect_uint(p->reports, 0);
     run(&r, 3 * S);
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+/* Silences the first member that member 0 observes, or the first that it does not. */
+static peer *silence_by_role(rig *r, bool is_observed)
+{
+    uint32_t k = 1;
+    while (gb_fd_find(r->d, name_of(r, k))->is_watched != is_observed) {
+        k++;
+    }
+    return silence(r, k);
+}
+
+GB_TEST(detector, late_ticks_excuse_twice_the_silence_among_200_members)
+{
+    rig r;
+    rig_open(&r, t, 200);
+    r.is_overloaded = true;
+    run(&r, 20 * S);
+    peer *p = silence_by_role(&r, true);
+    run(&r, 18 * S);
+    expect_uint(p->reports, 0);
+    run(&r, 4 * S);
+    expect_uint(p->reason, GB_ACCUSE_SILENT);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_busy_node_leaves_a_member_to_its_observers)
+{
+    rig r;
+    rig_open(&r, t, 40);
+    r.is_overloaded = true;
+    run(&r, 20 * S);
+    peer *p = silence_by_role(&r, false);
+    run(&r, 40 * S);
+    expect_uint(p->reports, 0);
+    r.is_overloaded = false;
+    run(&r, 12 * S);
     expect_uint(p->reason, GB_ACCUSE_SILENT);
     gb_detector_close(r.d);
 }
