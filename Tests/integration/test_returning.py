@@ -47,6 +47,7 @@ class OnlySeed(Case):
             lambda: node.ask("shared", "get", "app", "other").code,
             lambda: node.ask("shared", "list", "empty").code,
             lambda: node.ask("wait", "--synced").code,
+            lambda: node.ask("wait", "--synced", "--timeout", "1s").code,
             lambda: fetch(node, "/v1/shared_get?group=app&key=other").status,
             lambda: fetch(node, "/readyz").status,
             lambda: dig(dns_port(node), "web.service.gofer").status,
@@ -57,7 +58,7 @@ class OnlySeed(Case):
             self.assert_exit(node.ask("shared", "set", "app", "database", "early"), 0)
             self.assertEqual(value(node), "early")
             self.assertEqual([answer.done() for answer in answers], [False] * len(requests))
-            self.assertEqual([answer.result() for answer in answers], [1, 0, 0, 404, 200, "NXDOMAIN", "NXDOMAIN"])
+            self.assertEqual([answer.result() for answer in answers], [1, 0, 0, 0, 404, 200, "NXDOMAIN", "NXDOMAIN"])
 
 
 class ForeignDirectory(Case):

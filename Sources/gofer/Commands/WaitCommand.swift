@@ -15,7 +15,7 @@ struct WaitCommand: AsyncParsableCommand {
             at the timeout, which is 30s by default.
 
             With --synced it also waits until the node has seen MinimumMembers, and holds everything that its peers held when it \
-            joined.
+            joined. The 3s for which a first node awaits former members can extend the timeout.
 
             With --service it also waits until some member offers an instance of that service, which is then healthy or warning. \
             A rolling restart needs --own as well, which waits for all instances that the node itself has of the service.
@@ -63,9 +63,12 @@ struct WaitCommand: AsyncParsableCommand {
         guard !self.own || !self.services.isEmpty else { throw CommandFailure.usage("--own needs --service NAME") }
         _ = try self.services.map(ValueInput.serviceName)
         let timeout = try self.client.patience(.seconds(30))
-        let deadline = ContinuousClock.now + timeout
+        let end = ContinuousClock.now + timeout
+        var deadline = end
         while true {
             guard let obstacle = try self.check(within: max(deadline - .now, Self.pollInterval)) else { return }
+            // Scripts for release 0.3 expect a first node to be synced within any timeout.
+            if obstacle.contains("(AwaitFormerMembers)") { deadline = end + .seconds(3) }
             guard ContinuousClock.now < deadline else {
                 throw CommandFailure(.failed, .timedOut, "timed out after \(InfoText.duration(timeout.wholeMilliseconds)): \(obstacle)")
             }
