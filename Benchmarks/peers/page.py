@@ -73,8 +73,7 @@ encodes an update before the clock starts, and only searches the received bytes.
   Redis server is not in cluster mode.
 
 Every product has the same time budget for a row, so a slow one gets fewer trials. With fewer than 100 trials, the p99 is
-the longest time. The median of an even number is the lower middle value. These are the numbers of trials at
-{sizes} nodes:
+the longest time. These are the numbers of trials at {sizes} nodes:
 
 {trials}
 """

@@ -3,6 +3,7 @@
 
 import math
 import pathlib
+import statistics
 import typing
 
 import measure
@@ -58,7 +59,9 @@ Results = typing.Callable[[Row, int], dict[str, list[float] | str]]
 
 
 def quantile(samples: list[float], part: float) -> float:
-    """The least sample that at least such a part of them does not exceed."""
+    """The least sample that at least such a part of them does not exceed; for a half, the usual median."""
+    if part == 0.5:
+        return statistics.median(samples)
     return sorted(samples)[math.ceil(part * len(samples)) - 1]
 
 
