@@ -250,6 +250,14 @@ class SystemdTests(GuestCase):
         self.add_drop_in("[Service]\n" + documented("docs/DEPLOYMENT.md", "`(SupplementaryGroups=docker)`"))
         self.sh("gofer wait --service web --own --timeout 90s")
 
+    def test_a_check_that_compiles_at_run_time_needs_its_drop_in(self) -> None:
+        # Like Node.js and Java, it maps writable and executable memory.
+        self.append("/etc/gofer/jit.pl", 'syscall(9, 0, 4096, 7, 0x22, -1, 0) != -1 or die "mmap: $!"')
+        self.start('Services = ["web=80"]\nChecks = ["web=exec:perl /etc/gofer/jit.pl"]\n')
+        self.soon("gofer services --json", "mmap: ")
+        self.add_drop_in("[Service]\n" + documented("docs/DEPLOYMENT.md", "`(MemoryDenyWriteExecute=no)`"))
+        self.sh("gofer wait --service web --own --timeout 90s")
+
     def test_the_simple_handlers_need_no_drop_in(self) -> None:
         handlers = [
             documented("deploy/systemd/node.conf", r'^#Handlers = \[ "(.*?)"'),
@@ -346,7 +354,6 @@ class DockerTests(GuestCase):
         self.soon(f"docker exec {names[0]} gofer doctor")
         self.soon("curl -fsS http://127.0.0.1:9081/readyz")
 
-    @unittest.skipUnless(shutil.which("docker-compose"), "Docker Compose is not installed")
     def test_the_compose_file_forms_one_cluster_that_returns_at_other_addresses_and_after_a_reboot(self) -> None:
         self.sh("\n".join(re.findall(r"(?m)^#   (.*)", COMPOSE_FILE.read_text())).replace("docker compose", "./docker-compose"))
         names = [f"goferbroke-gofer-{number}-1" for number in (1, 2, 3)]

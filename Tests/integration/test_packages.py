@@ -65,6 +65,8 @@ class ContentTests(Case):
         # Only a build with a section for each function has .text.unnamed.
         for section in (".relr.dyn", ".text.unnamed", ".text.libraries", ".rodata.unicode"):
             self.assertIn(f" {section} ", text)
+        # scripts/link/old_glibc.c must apply the packed relocations exactly once.
+        self.assertEqual(output("readelf", "--wide", "--relocs", gofer).count("_IRELATIVE"), 1)
 
     def test_the_tarball_needs_only_glibc_2_34(self) -> None:
         folder, check = self.place.folder, ROOT / "scripts/link/check-glibc"
