@@ -17735,13 +17735,16 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
 
 
 
+
 static void note_lateness__detector(gb_detector *d)
 {
     gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
     if (d->ticked_at != 0 && d->host_time > due) {
         uint64_t left = gb_fd_excused_silence(d);
-        uint64_t most = smaller(left + d->heartbeat_us, OVERLOAD_MAX_US);
-        uint64_t excused = OVERLOAD_FACTOR * smaller(d->host_time - due, most / OVERLOAD_FACTOR);
+        uint64_t scale = larger(d->live.count / 100, 1);
+        uint64_t most = smaller(left + scale * d->heartbeat_us, OVERLOAD_MAX_US);
+        uint64_t factor = scale * OVERLOAD_FACTOR;
+        uint64_t excused = factor * smaller(d->host_time - due, most / factor);
         d->overloaded_until = d->now + larger(left, excused);
     }
     d->ticked_at = d->host_time;
@@ -18645,8 +18648,11 @@ static void end_check__rules(gb_detector *d, gb_fd_member *m)
 
 static bool is_too_busy_to_blame__rules(const gb_detector *d, const gb_fd_member *m)
 {
-    return m->status == GB_STATUS_ALIVE &&
-           d->host_time - m->awaited_since < gb_fd_excused_silence(d);
+    uint64_t excused = gb_fd_excused_silence(d);
+
+    bool is_observer = m->is_watched || m->is_ours;
+    return m->status == GB_STATUS_ALIVE && excused > 0 &&
+           (!is_observer || d->host_time - m->awaited_since < excused);
 }
 
 static void fail_check__rules(gb_detector *d, gb_fd_member *m)
@@ -34061,11 +34067,13 @@ static void cancel_pulls__pull(gb_engine *e, gb_link__link *link)
 
 
 
+
 static gb_time_us stalled_at__pull(const gb_engine *e, const gb_link__link *link)
 {
     uint64_t stall = e->settings.pull_stall_us;
     gb_time_us patience = link->pull.pull_at + ENGINE_STALL_PATIENCE * stall;
-    gb_time_us heard = link->heard_at < patience ? link->heard_at : patience;
+    bool is_only_source = !e->join.is_joined && engine_is_cut_off(e, link);
+    gb_time_us heard = earlier(is_only_source ? e->now : link->heard_at, patience);
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
@@ -34164,7 +34172,10 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
 
     bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
-    if (!is_known || (know_is_lazy(link, p->slot) && !is_flooded) ||
+
+
+    bool is_premature = is_newcomer && !link->exchange.was_exchanged && !link->versions.is_agreed;
+    if (!is_known || is_premature || (know_is_lazy(link, p->slot) && !is_flooded) ||
         (known < gb_map_floor(p, lane) && known > 0) || lacks_much__push(link, p, lane, known, before)) {
         push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
         return;
