@@ -245,23 +245,25 @@ GB_TEST(overload, a_verdict_in_a_mesh_waits_for_the_next_round)
     world_close(w);
 }
 
-/* Returns when the seed has sent its digest to node COUNT, which has not received it yet. */
-static world *open_with_joiner(gb_test *t)
+/* Returns when the seed has sent its digest to `count` joiners, which have not received it yet. */
+static world *open_with_joiners(gb_test *t, uint32_t count)
 {
     world *w = open_rings(t, 0, NULL);
     const gb_engine_stats *seed = &w->nodes[0].engine->stats;
-    uint64_t answered = seed->exchanges_answered;
-    world_start(w, COUNT, 0);
-    for (int step = 0; step < 100 && seed->exchanges_answered == answered; step++) {
+    uint64_t answered = seed->exchanges_answered + count;
+    for (uint32_t i = 0; i < count; i++) {
+        world_start(w, COUNT + i, 0);
+    }
+    for (int step = 0; step < 100 && seed->exchanges_answered < answered; step++) {
         world_run(w, 50);
     }
-    expect_uint(seed->exchanges_answered, answered + 1);
+    expect_uint(seed->exchanges_answered, answered);
     return w;
 }
 
 GB_TEST(overload, a_joiner_asks_a_slow_seed_only_once)
 {
-    world *w = open_with_joiner(t);
+    world *w = open_with_joiners(t, 1);
     w->nodes[0].is_frozen = true;
     world_run(w, WORLD_MS);
     uint64_t pulls = w->nodes[COUNT].engine->stats.pulls_sent;
@@ -275,9 +277,8 @@ GB_TEST(overload, a_joiner_asks_a_slow_seed_only_once)
 
 GB_TEST(overload, a_joiner_does_not_take_another_joiner_for_the_whole_cluster)
 {
-    world *w = open_with_joiner(t);
+    world *w = open_with_joiners(t, 2);
     w->nodes[COUNT].is_frozen = true;
-    world_start(w, COUNT + 1, 0);
     world_run(w, 100 * WORLD_MS);
     w->nodes[0].is_frozen = true;
     w->nodes[COUNT].is_frozen = false;
