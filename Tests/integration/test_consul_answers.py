@@ -172,6 +172,9 @@ def align_checks(path, body, consul):
         return
     instances, known = consul.get("agent/services"), consul.get("agent/checks")
     if endpoint == "health/service":
+        # Consul's filter moves the last instance into the place of one that it removes. The node keeps the order.
+        if "passing" in path:
+            body.sort(key=lambda entry: entry["Service"]["ID"])
         lists = [(entry["Checks"], [entry["Service"]["ID"]]) for entry in body]
     else:
         lists = [(body.values() if endpoint == "agent/checks" else body, instances)]
