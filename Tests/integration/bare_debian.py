@@ -75,9 +75,9 @@ class BareDebian:
         clean = ["env", "-i", *(f"{name}={value}" for name, value in variables.items())]
         return ["unshare", "--mount", "sh", "-c", script, "sh", str(self.path), *clean, *enter, *arguments]
 
-    def run(self, *arguments: str, user: str = "0:0") -> str:
+    def run(self, *arguments: str) -> str:
         """Runs a program in the root and returns its standard output. Fails the test if the program fails."""
-        return output(*self.command(*arguments, user=user))
+        return output(*self.command(*arguments))
 
     def install(self, *packages: str) -> None:
         """Installs packages, given by name or by a path in the root."""

@@ -22,6 +22,8 @@ from bare_debian import CACHE, BareDebian, output
 
 DOCKERFILE = CACHE.parent / "deploy/container/Dockerfile"
 PACKAGES = "linux-image-cloud-amd64 zstd systemd-sysv dbus apparmor docker.io iproute2 procps curl bind9-dnsutils nginx-light"
+# With random addresses, QEMU translates a program again at each start, which takes three times as long. The TSC is its cheapest clock.
+KERNEL_OPTIONS = "root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check norandmaps tsc=reliable"
 FILES = {
     "etc/hostname": "guest\n",
     "etc/hosts": "127.0.0.1 localhost\n127.0.1.1 guest\n",
@@ -99,7 +101,7 @@ class Guest:
         with ours, theirs:
             command = ["qemu-system-x86_64", "-nodefaults", "-accel", "tcg", "-smp", "2", "-m", "3G", "-nic", "none", "-display", "none"]
             command += ["-kernel", f"{machine}/vmlinuz", "-initrd", f"{machine}/initrd.img", "-device", "virtio-rng-pci"]
-            command += ["-append", "root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check", "-snapshot"]
+            command += ["-append", KERNEL_OPTIONS, "-snapshot"]
             for disk in (machine / "disk", folder / "job.tar"):
                 command += ["-drive", f"file={disk},format=raw,if=virtio"]
             command += ["-serial", f"file:{self.console}", "-chardev", f"socket,id=port,fd={theirs.fileno()}", "-serial", "chardev:port"]

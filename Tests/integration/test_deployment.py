@@ -22,7 +22,9 @@ from test_packages import shipped
 COMPOSE_FILE = ROOT / "deploy/container/compose.yaml"
 IMAGE = re.search(r"image: (\S+)", COMPOSE_FILE.read_text())[1]
 # Emulation makes every program slow, so the time limits are wide.
-NODE_SETTINGS = "CheckTimeout = 30s\nCheckInterval = 5s\nRestartGrace = 2m\nLeaveTimeout = 20s\nIsSeed = true\n"
+NODE_SETTINGS = "CheckTimeout = 30s\nCheckInterval = 5s\nLeaveTimeout = 20s\nIsSeed = true\n"
+# Release 0.3 does not know this setting.
+RESTART_GRACE = "RestartGrace = 2m\n"
 CLUSTER_SETTINGS = "Name = shop\nCluster.SuspicionTime = 20s\nSeedServers = [ 127.0.0.1:8081, 127.0.0.1:8082 ]\n"
 WEB = 'Services = ["web=80"]\nChecks = ["web=http://127.0.0.1:80/"]\n'
 # Each request finds the web server through the peer's DNS.
@@ -133,6 +135,7 @@ class SystemdTests(GuestCase):
     def start_release(self) -> str:
         self.sh("dpkg --purge gofer; groupdel gofer-clients; dpkg --install released.deb")
         self.start(WEB)
+        self.append("/etc/gofer/node.conf", RESTART_GRACE)
         self.start_peer()
         return self.unit("InvocationID")
 
@@ -161,7 +164,7 @@ class SystemdTests(GuestCase):
         self.assert_upgraded(old)
 
     def test_no_request_fails_during_an_upgrade_or_a_restart(self) -> None:
-        self.start(WEB)
+        self.start(WEB + RESTART_GRACE)
         self.sh("gofer wait --service web")
         self.start_peer()
         self.append("/run/test/load", REQUESTS)
@@ -355,6 +358,9 @@ class DockerTests(GuestCase):
         self.soon("curl -fsS http://127.0.0.1:9081/readyz")
 
     def test_the_compose_file_forms_one_cluster_that_returns_at_other_addresses_and_after_a_reboot(self) -> None:
+        # Under emulation, Docker alone needs more than the health check's 5 seconds to start a command beside other work.
+        slow = {f"gofer-{number}": {"healthcheck": {"timeout": "60s", "interval": "60s"}} for number in (1, 2, 3)}
+        self.append("/job/compose.override.yaml", json.dumps({"services": slow}))
         self.sh("\n".join(re.findall(r"(?m)^#   (.*)", COMPOSE_FILE.read_text())).replace("docker compose", "./docker-compose"))
         names = [f"goferbroke-gofer-{number}-1" for number in (1, 2, 3)]
         self.sh(f"docker exec {names[0]} gofer set group key kept --sync")

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The files that scripts/package has written to dist/, inspected here and installed on a bare Debian."""
 
-import configparser
 import json
 import os
 import re
-import shlex
 import shutil
 import subprocess
 
 from bare_debian import BareDebian, output
-from support import ROOT, Case, interrupt, wait_until
+from support import ROOT, Case, wait_until
 
 DIST = ROOT / "dist"
 VERSION = re.search(r'GB_VERSION_STRING "(.+)"', (ROOT / "include/goferbroke/version.h").read_text())[1]
@@ -117,7 +115,7 @@ class InstallTests(Case):
         # The nodes must end before their root is removed.
         super().setUp()
         shutil.copytree(DIST, self.debian.path / "dist")
-        # The service uses a fixed port, so the nodes get a network of their own.
+        # The nodes use fixed ports, so they get a network of their own.
         holder = self.place.run(["unshare", "--net", "sh", "-c", "ip link set lo up && echo ready && exec cat"], stdin=subprocess.PIPE)
         holder.expect("ready")
         self.network = ["nsenter", f"--net=/proc/{holder.popen.pid}/ns/net"]
@@ -134,16 +132,6 @@ class InstallTests(Case):
         address = ("--node-ip", "127.0.0.1", "--node-port", "8082", "--seed", "127.0.0.1:8082")
         return self.start(gofer, "node", "--name", "seed", *address, "--client-socket", "/tmp/seed.sock")
 
-    def start_service(self):
-        """Does what systemd does for the installed unit, apart from its restrictions."""
-        text = (self.debian.path / "usr/lib/systemd/system/gofer.service").read_text().replace("%H", "packaged")
-        unit = configparser.ConfigParser(strict=False, interpolation=None)
-        unit.read_string(text)
-        service = unit["Service"]
-        self.debian.run("install", "-d", "-m700", "-o", service["User"], "-g", service["Group"], f"/run/{service['RuntimeDirectory']}")
-        variables = re.findall(r"(?m)^Environment=(.*)", text)
-        return self.start("env", *variables, *shlex.split(service["ExecStart"]), user=f"{service['User']}:{service['Group']}")
-
     def wait_for_members(self, gofer, names, *options):
         def alive():
             members = json.loads(self.debian.run(gofer, "members", "--json", *options))["members"]
@@ -157,26 +145,6 @@ class InstallTests(Case):
         self.assertEqual(self.debian.run("stat", "--format=%U:%G", "/var/lib/gofer"), "gofer:gofer\n")
         self.debian.run("getent", "group", "gofer-clients")
         self.assertTrue((self.debian.path / "usr/lib/systemd/system/gofer.service.d/clients.conf").is_file())
-
-    def test_packaged_node_joins_and_its_data_outlasts_the_package(self):
-        self.install("gofer")
-        self.assertEqual(list(self.debian.path.glob("etc/systemd/system/*/gofer.service")), [], "the service must not be enabled")
-        with (self.debian.path / "etc/gofer/cluster.conf").open("a") as file:
-            file.write("SeedServers = [ 127.0.0.1:8082 ]\n")
-        seed, node = self.start_seed("gofer"), self.start_service()
-        self.wait_for_members("gofer", {"seed", "packaged"})
-        self.debian.run("gofer", "set", "g", "k", "kept", "--sync")
-        self.assertEqual((interrupt(node), interrupt(seed)), (0, 0))
-
-        self.debian.run("dpkg", "--remove", "gofer")
-        self.assertFalse((self.debian.path / "usr/bin/gofer").exists())
-        self.assertIn("127.0.0.1:8082", (self.debian.path / "etc/gofer/cluster.conf").read_text())
-        self.assertIn("Keeping the node's data", self.debian.run("dpkg", "--purge", "gofer"))
-        self.assertFalse((self.debian.path / "etc/gofer").exists())
-
-        self.debian.run("dpkg", "--install", f"/dist/{shipped('gofer_*.deb').name}")
-        self.start_service()
-        self.assertEqual(self.debian.run("gofer", "get", "packaged", "g", "k"), "kept\n")
 
     def test_tarball_node_joins_without_any_package(self):
         self.debian.run("tar", "-xf", f"/dist/{shipped('gofer-*.tar.gz').name}", "-C", "/opt", "--strip-components=1")

@@ -6,7 +6,8 @@
 find_compose() {
     local folder=${root:?}/.build-compose
     PATH=$folder/bin:/usr/libexec/docker/cli-plugins:$PATH
-    [[ ! $(docker-compose version --short 2>/dev/null) =~ ^v?[2-9] ]] || return 0
+    # Version 1 is a Python script, which cannot run in the emulated machine. The build from conda-forge calls its version "dev".
+    [[ ! $(docker-compose version --short 2>/dev/null) =~ ^(v?[2-9]|dev) ]] || return 0
     command -v micromamba >/dev/null || return 1
     say "installing Docker Compose from conda-forge into $folder"
     micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge docker-compose
