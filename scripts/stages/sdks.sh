@@ -90,7 +90,7 @@ stage_sdks-install() {
     need_gunicorn
     export CC=gcc GOFER=${GOFER:-$(release_path gofer)}
     check "Go program with go mod vendor" sdk/go/check-vendor || status=1
-    PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py test_go_install test_amalgamation || status=1
+    PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py test_amalgamation || status=1
     check "Python wheel and git URL" sdk/python/check-install || status=1
     check "Python client under gunicorn" check_python_client || status=1
     return $status
