@@ -28,7 +28,7 @@ stage_deployment() {
     local old unpacked=$root/.build-package/unpacked
     need_packages "${log:?}" debootstrap e2fsprogs qemu-system-x86 systemd
     find_compose || die "cannot install Docker Compose; put docker-compose or micromamba on the PATH"
-    [ -f dist/SHA256SUMS ] || scripts/package || return 1
+    has_passed package || scripts/package || return 1
     old=${RELEASED_DEB:-$(released_deb)} || return 1
     mkdir -p "$unpacked" && dpkg-deb --extract dist/gofer_*.deb "$unpacked" || return 1
     GOFER=$unpacked/usr/bin/gofer RELEASED_DEB=$old PYTHONDONTWRITEBYTECODE=1 \

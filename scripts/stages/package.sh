@@ -11,6 +11,6 @@ stage_package() {
 
 stage_package-install() {
     need_packages "${log:?}" debootstrap
-    [ -f dist/SHA256SUMS ] || scripts/package || return 1
+    has_passed package || scripts/package || return 1
     package_tests test_packages.InstallTests
 }
