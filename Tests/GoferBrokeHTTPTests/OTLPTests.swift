@@ -3,6 +3,8 @@
 
 import Foundation
 import Instrumentation
+import NIOCore
+import NIOPosix
 import Testing
 import Tracing
 
@@ -64,6 +66,22 @@ import Tracing
         let now = Date(timeIntervalSince1970: 784_111_770)
         let texts = ["120", "Sun, 06 Nov 1994 08:49:37 GMT", "Sat, 05 Nov 1994 08:49:37 GMT", "-1", "soon", ""]
         #expect(texts.map { OTLPRequest.retryAfter($0, now: now) } == [120, 7, 0, nil, nil, nil])
+    }
+
+    @Test func aTimerThatIsDueAtTheExitDoesNotReplaceTheLastBatch() async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let silent = try await ServerBootstrap(group: loop).bind(host: "127.0.0.1", port: 0).get()
+        defer { silent.close(promise: nil) }
+        let endpoint = try #require(OTLPEndpoint("http://127.0.0.1:\(silent.localAddress?.port ?? 0)", isBase: true))
+        let exporter = OTLPExporter(settings: OTLPSettings(endpoint: endpoint, encoding: .json, delayMilliseconds: 0), loop: loop)
+        let record = SpanRecord(id: TraceContext(parent: nil, sampler: TraceSampler()), parent: nil, name: "s", kind: .internal, start: 1)
+        // The exit and the batch timer get the same turn of the loop.
+        let lostCount = loop.flatSubmit {
+            exporter.start(resource: [:], runtime: nil)
+            exporter.add(record)
+            return loop.flatSubmit { exporter.finish(within: .zero) }
+        }
+        #expect(try await lostCount.get() == 1)
     }
 
     @Test func attributesAndEventsAreBounded() throws {

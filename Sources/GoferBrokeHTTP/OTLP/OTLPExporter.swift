@@ -6,6 +6,7 @@ internal import NIOCore
 internal import Tracing
 
 /// Sends one batch at a time. Any thread may use `queue`; all other state belongs to the event loop.
+/// NIO still runs a timer that is cancelled in the turn in which it is due, so a timer first checks that it is still set.
 final class OTLPExporter: @unchecked Sendable {
     private static let attemptCountMax = 8
     private static let backoffSecondsMax = 30
@@ -94,7 +95,9 @@ final class OTLPExporter: @unchecked Sendable {
         } else if count >= self.settings.batchSize || self.isFinishing {
             self.beginBatch()
         } else if self.batchTimer == nil {
-            self.batchTimer = self.loop.scheduleTask(in: .milliseconds(Int64(self.settings.delayMilliseconds))) { self.beginBatch() }
+            self.batchTimer = self.loop.scheduleTask(in: .milliseconds(Int64(self.settings.delayMilliseconds))) {
+                if self.batchTimer != nil { self.beginBatch() }
+            }
         }
     }
 
@@ -132,7 +135,9 @@ final class OTLPExporter: @unchecked Sendable {
             let ceiling = 1000 * min(1 << (batch.attemptCount - 1), Self.backoffSecondsMax)
             let asked = 1000 * min(seconds ?? 0, Self.retryAfterSecondsMax)
             let wait = asked + Int.random(in: ceiling / 2...ceiling)
-            let timer = self.loop.scheduleTask(in: .milliseconds(Int64(wait))) { self.send() }
+            let timer = self.loop.scheduleTask(in: .milliseconds(Int64(wait))) {
+                if asked > 0 || self.backoffTimer != nil { self.send() }
+            }
             if asked == 0 { self.backoffTimer = timer }
         case .retry(let reason, _), .failed(let reason):
             self.endBatch(droppedCount: batch.spanCount)
