@@ -301,6 +301,9 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
     if (err != GB_OK) {
         return err;
     }
+    /* After a crash, peers redial at once. A listener that outlasted the links would accept them,
+     * and they would need another dial to get the refusal that proves the crash. */
+    node->member_door.fd = gb_fd_raise(node->member_door.fd);
     gb_sockaddr_host(&bound, node->bound_host, sizeof node->bound_host, &node->port);
     if (options->client_listen.host != NULL) {
         err = gb_listen_tcp(options->client_listen.host, options->client_listen.port,

@@ -185,6 +185,19 @@ int gb_fd_duplicate(int fd)
     return own_and_allow(fcntl(fd, F_DUPFD_CLOEXEC, 3));
 }
 
+int gb_fd_raise(int fd)
+{
+    /* The last of Linux's first descriptor table. Growing that takes milliseconds with threads. */
+    const int high = 63;
+    gb_fork_postpone();
+    int copy = own_and_allow(fcntl(fd, F_DUPFD_CLOEXEC, high));
+    if (copy < 0) {
+        return fd;
+    }
+    (void)gb_fd_close(fd);
+    return copy;
+}
+
 int gb_fd_close(int fd)
 {
     gb_fork_postpone();

@@ -28,6 +28,10 @@ int gb_fd_accept(int listener, struct sockaddr_storage *address);
 int gb_fd_duplicate(int fd);
 int gb_fd_close(int fd);
 
+/* Moves an owned descriptor to a high number, and returns that, or `fd` if none is free. Linux
+ * releases the descriptors of a killed process from the highest down, so this one goes early. */
+int gb_fd_raise(int fd);
+
 /* As the functions of libuv that open or close descriptors. */
 int gb_uv_loop_init(uv_loop_t *loop);
 int gb_uv_loop_close(uv_loop_t *loop);

@@ -2,7 +2,9 @@
 /* test_detection.c: nodes that run the built-in failure detector. */
 #include "kit/kit.h"
 
+#include <netinet/in.h>
 #include <string.h>
+#include <sys/socket.h>
 
 static const gb_detector_options quick = {
     .size = sizeof quick, .suspicion_min_us = 100000, .suspicion_max_us = 200000};
@@ -30,6 +32,39 @@ GB_TEST(detection, a_closed_node_is_declared_dead_and_the_host_sees_no_facts)
         gb_event_release(a, event);
     }
     expect_true((own_flags & GB_MEMBER_HAS_DETECTOR) != 0);
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+/* The highest descriptor on `port` that is a listener, or that is a connection. -1 if none is. */
+static int highest_on_port(uint16_t port, bool is_listener)
+{
+    for (int fd = 1023; fd >= 0; fd--) {
+        struct sockaddr_in address = {0};
+        socklen_t size = sizeof address;
+        if (getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
+            address.sin_family == AF_INET && ntohs(address.sin_port) == port &&
+            (getpeername(fd, (struct sockaddr *)&address, &size) != 0) == is_listener) {
+            return fd;
+        }
+    }
+    return -1;
+}
+
+/* Linux releases the descriptors of a killed process from the highest down. */
+GB_TEST(detection, a_crash_would_close_the_listener_before_the_links)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    gb_node *a = kit_node(&k, &options);
+    expect_ok(gb_node_join(a));
+    gb_node *b = kit_join(&k, "b", gb_node_port(a));
+    kit_wait_members(&k, a, GB_STATUS_ALIVE, 2);
+    int link = highest_on_port(gb_node_port(a), false);
+    expect_true(link >= 0);
+    expect_true(highest_on_port(gb_node_port(a), true) > link);
+    expect_ok(gb_node_close(b));
     expect_ok(gb_node_close(a));
     kit_close(&k);
 }

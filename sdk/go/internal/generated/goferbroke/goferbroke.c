@@ -11072,6 +11072,10 @@ int gb_fd_duplicate(int fd);
 int gb_fd_close(int fd);
 
 
+
+int gb_fd_raise(int fd);
+
+
 int gb_uv_loop_init(uv_loop_t *loop);
 int gb_uv_loop_close(uv_loop_t *loop);
 int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family);
@@ -54965,6 +54969,9 @@ static gb_err node_listen__open(gb_node *node, const gb_node_options *options, g
     if (err != GB_OK) {
         return err;
     }
+
+
+    node->member_door.fd = gb_fd_raise(node->member_door.fd);
     gb_sockaddr_host(&bound, node->bound_host, sizeof node->bound_host, &node->port);
     if (options->client_listen.host != NULL) {
         err = gb_listen_tcp(options->client_listen.host, options->client_listen.port,
@@ -61912,6 +61919,19 @@ int gb_fd_duplicate(int fd)
 {
     gb_fork_postpone();
     return own_and_allow__fork(fcntl(fd, F_DUPFD_CLOEXEC, 3));
+}
+
+int gb_fd_raise(int fd)
+{
+
+    const int high = 63;
+    gb_fork_postpone();
+    int copy = own_and_allow__fork(fcntl(fd, F_DUPFD_CLOEXEC, high));
+    if (copy < 0) {
+        return fd;
+    }
+    (void)gb_fd_close(fd);
+    return copy;
 }
 
 int gb_fd_close(int fd)
