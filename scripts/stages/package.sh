@@ -2,7 +2,10 @@
 # Stages of scripts/test for the files that scripts/package writes to dist/.
 # shellcheck shell=bash
 
-package_tests() { PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py "$@"; }
+# The release workflow runs these stages alone, so the only gofer is the one that scripts/package built.
+package_tests() {
+    GOFER=${root:?}/.build-package/release/gofer PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py "$@"
+}
 
 stage_package() {
     need_packages "${log:?}" lintian man-db
