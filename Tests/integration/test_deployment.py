@@ -224,6 +224,12 @@ class SystemdTests(GuestCase):
         self.sh("runuser -u nobody -g gofer-clients gofer leave", status=1)
         self.sh("runuser -u nobody gofer members", status=69)
 
+    def test_another_group_can_replace_the_group_of_clients(self) -> None:
+        self.start()
+        self.sh(documented("docs/DEPLOYMENT.md", r"^mkdir -p /etc/systemd/system/gofer.service.d\n[^`]+"))
+        self.sh("runuser -u www-data gofer set g k v")
+        self.sh("runuser -u nobody -g gofer-clients gofer members", status=69)
+
     def test_every_kind_of_check_follows_a_server_of_another_user(self) -> None:
         self.sh("gofer cert init --cluster shop; gofer cert issue web --ip 127.0.0.1; install -m 644 gofer-ca/ca.crt /etc/gofer")
         # Programs such as pg_isready use a socket in /run. The key stays unreadable for the user gofer.
