@@ -46,6 +46,11 @@ class ContentTests(Case):
         else:
             output("git", "-C", ROOT, "cat-file", "commit", commit.removesuffix("-dirty"))
 
+    def test_the_export_list_also_links_sources_without_a_commit(self) -> None:
+        source = self.place.file("main.c", "int main(void) { return 0; }\n")
+        clang = os.path.join(os.path.dirname(os.path.realpath(shutil.which("swift"))), "clang")
+        output(clang, "-fuse-ld=lld", f"-Wl,--version-script={ROOT}/scripts/link/exports.map", "-o", self.place.folder / "main", source)
+
     def test_gofer_and_the_library_are_hardened(self):
         gofer = self.unpack("gofer") / "bin/gofer"
         (library,) = self.unpack("libgoferbroke").glob("lib/*/libgoferbroke.so.0.1")

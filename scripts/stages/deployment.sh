@@ -19,7 +19,9 @@ released_deb() {
     local released=${releases:?}/$version
     if [ ! -f "$released/source/dist/SHA256SUMS" ]; then
         has_history || die "the commit of release $version is missing; fetch the whole history, or set RELEASED_DEB"
-        { unpack_release && GOFERBROKE_WARNINGS_AS_ERRORS=0 "$released/source/scripts/package"; } >&2 || return 1
+        unpack_release || return 1
+        # The unpacked sources have no git, and that release does not link without a commit.
+        GOFERBROKE_COMMIT=${release_commits[$version]:?} GOFERBROKE_WARNINGS_AS_ERRORS=0 "$released/source/scripts/package" >&2 || return 1
     fi
     say "$released"/source/dist/gofer_*.deb
 }
