@@ -91,6 +91,12 @@ def print_idle_cost(nodes):
     print(f"large-cluster: each of {len(nodes) + 1} idle nodes: {cost}", flush=True)
 
 
+def print_longest_pause(seed):
+    """Tells a false death from a seed that the machine did not run."""
+    pauses = [int(found) for found in re.findall(r"process was paused.*\bms=(\d+)", seed.text)]
+    print(f"large-cluster: the seed's longest pause: {max(pauses, default=0) / 1000:.1f} s", flush=True)
+
+
 class ThousandTests(Case):
     def grow(self, nodes, size):
         with phase(f"{size} processes know each other"):
@@ -110,6 +116,7 @@ class ThousandTests(Case):
             self.skipTest(f"{NODES} processes need {NODES * KILOBYTES_PER_NODE // 1000} MB of free memory")
         self.seed, nodes = self.place.found("n0"), []
         self.addCleanup(kill, nodes)
+        self.addCleanup(print_longest_pause, self.seed)
         self.grow(nodes, TENTH)
         self.grow(nodes, NODES)
         self.assert_update_is_confirmed(nodes)
