@@ -6,7 +6,7 @@
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}" "${swift_scratch:?}" "${swift_options:?}"
 
-declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1)
+declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594)
 # The sources and builds of each release. They never change, so they are made once.
 readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
@@ -130,9 +130,11 @@ run_go_program() {
 
 run_python_program() { (use_sdk_library && prints ok "${sdk_scratch:?}/venv/bin/python" "Tests/Compatibility/$version/python/compat.py"); }
 
+in_own_network() { unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; }
+
 # A stored directory has the addresses of former members, and the node must not reach another test's node there.
 check_data_directory() {
-    local folder=$compat_scratch/data-directory-$version isolated=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
+    local folder=$compat_scratch/data-directory-$version isolated=(in_own_network)
     cp -R "Tests/Compatibility/$version/data-directory" "$folder" || return 1
     if ! "${isolated[@]}" true 2>/dev/null; then
         isolated=()
@@ -157,6 +159,11 @@ check_release() {
     [ "$version" != 0.1 ] || return $status
     check "$version: Go program" run_go_program || status=1
     check "$version: Python program" run_python_program || status=1
+    if [ "$version" = 0.4 ] && ! in_own_network true 2>/dev/null; then
+        say "skipped: the data directory of $version has fixed ports, so its check needs a network namespace"
+        counted 0 0 1
+        return $status
+    fi
     check "$version: data directory" check_data_directory || status=1
     return $status
 }
@@ -179,6 +186,7 @@ stage_compat() {
     rm -rf "$compat_scratch"
     install_library "$root" "$c_scratch/user" "$today" && git_works || return 1
 
+    check_release 0.4 || status=1
     check_release 0.3 || status=1
     check_release 0.2 || status=1
     check "C program that defines link_open" run_c_name_clash || status=1
@@ -200,7 +208,9 @@ stage_mixed-releases() {
         build_released_gofer || return 1
     done
     export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
-    integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests test_rolling_upgrade \
+    export RELEASE_0_4_GOFER=$releases/0.4/gofer
+    integration_tests test_rolling_upgrade || status=1
+    integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
         test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection || status=1
     build_asan && run_unit asan "test_node key_updates." || status=1
