@@ -30,11 +30,19 @@ static void on_store_changed(void *user, int before, int status)
     }
 }
 
+static void on_dropped_saved(void *user, const gb_drop_report *report)
+{
+    gb_node *node = user;
+    gb_report_dropped(&node->problems, report, node->metrics.data_directory);
+}
+
 gb_err gb_node_start_store(gb_node *node)
 {
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
-    static const gb_store_hooks hooks = {
-        .stopped = on_store_stopped, .changed = on_store_changed, .synced = gb_node_on_synced};
+    static const gb_store_hooks hooks = {.stopped = on_store_stopped,
+                                         .changed = on_store_changed,
+                                         .synced = gb_node_on_synced,
+                                         .saved_dropped = on_dropped_saved};
     return gb_store_start(node->store, node->loop, node->engine, &hooks, node);
 }
 
@@ -44,6 +52,16 @@ void gb_node_on_shared(void *user, const gb_record *record)
     gb_node_note_shared(node);
     if (node->store != NULL) {
         gb_store_shared_changed(node->store, record);
+    }
+}
+
+void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count)
+{
+    gb_node *node = user;
+    if (node->store != NULL) {
+        gb_store_save_dropped(node->store, records, count);
+    } else {
+        gb_report_dropped(&node->problems, &(gb_drop_report){.count = count}, NULL);
     }
 }
 

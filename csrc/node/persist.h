@@ -8,6 +8,8 @@
 gb_err gb_node_start_store(gb_node *node);
 /* The engine's gb_shared_observer. `user` is the node, which may have no data directory. */
 void gb_node_on_shared(void *user, const gb_record *record);
+/* The same for its gb_shared_drop_observer. */
+void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count);
 /* On disk before anything of the new generation leaves. */
 void gb_node_store_generation(gb_node *node, uint64_t generation);
 /* Members' addresses that were known in an earlier life, beside no seeds of the host's. */

@@ -170,6 +170,14 @@
 #define GB_JOURNAL_SYNC_MS 100
 #define GB_JOURNAL_RETRY_MS 1000
 
+/* Copies of dropped shared values: the size of one file and of all, their number, how long they
+ * stay, and how often their age is checked. */
+#define GB_DROPPED_FILE_SIZE_MAX (128 * GB_MIB)
+#define GB_DROPPED_TOTAL_SIZE_MAX (256 * GB_MIB)
+#define GB_DROPPED_FILES_MAX 256
+#define GB_DROPPED_AGE_MAX_S (INT64_C(7) * 24 * 3600)
+#define GB_DROPPED_SWEEP_PAUSE_MS 3600000
+
 /* Known addresses that are stored, and how often. */
 #define GB_STORED_ADDRESSES_MAX 64
 #define GB_STORED_ADDRESSES_PAUSE_MS 60000

@@ -351,9 +351,23 @@ static void job_run(gb_store *store, store_journal *journal)
     gb_free(store->allocator, job->deltas);
 }
 
+static void job_run_drops(gb_store *store)
+{
+    store_drop_job *job = &store->drop_job;
+    if (gb_dropped_total(&job->values) > 0) {
+        job->report = gb_dropped_save(store->directory.fd, &job->values, wall_ms());
+        gb_dropped_deinit(&job->values);
+    }
+    if (job->wants_sweep || job->report.count > 0) {
+        job->has_files = gb_dropped_sweep(store->directory.fd, job->report.name, wall_ms());
+    }
+}
+
 void gb_store_job_run(void *user)
 {
     gb_store *store = user;
+    /* First, because `shared` is about to forget these values. */
+    job_run_drops(store);
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         job_run(store, &store->journals[kind]);
     }
@@ -374,7 +388,8 @@ bool gb_store_has_work(const gb_store *store)
             return true;
         }
     }
-    return store->new_addresses.len > 0 || store->are_ids_unwritten || store->is_sync_due;
+    return store->new_addresses.len > 0 || store->are_ids_unwritten || store->is_sync_due ||
+           store->is_sweep_due || gb_dropped_total(&store->dropped) > 0;
 }
 
 static void job_prepare(gb_store *store, store_journal *journal)
@@ -402,6 +417,10 @@ void gb_store_job_prepare(gb_store *store)
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         job_prepare(store, &store->journals[kind]);
     }
+    store->drop_job =
+        (store_drop_job){.values = store->dropped, .wants_sweep = store->is_sweep_due};
+    gb_dropped_init(&store->dropped, store->allocator, GB_DROPPED_FILE_SIZE_MAX);
+    store->is_sweep_due = false;
     store->is_syncing = store->is_sync_due;
     store->is_sync_due = false;
     store_job *job = &store->journals[GB_JOURNAL_OWN].job;

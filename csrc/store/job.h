@@ -66,6 +66,15 @@ typedef struct store_journal {
     store_job job;
 } store_journal;
 
+/* The job's work in the folder of dropped values. */
+typedef struct store_drop_job {
+    gb_dropped values;
+    bool wants_sweep;
+    /* out */
+    gb_drop_report report; /* its count is 0 if there were no values */
+    bool has_files;        /* the sweep has left some */
+} store_drop_job;
+
 struct gb_store {
     const gb_allocator *allocator;
     char *path;
@@ -89,6 +98,10 @@ struct gb_store {
     gb_timer timer;
     gb_worker worker;
     gb_buf new_addresses;
+    gb_dropped dropped; /* the values that wait for the next job */
+    store_drop_job drop_job;
+    gb_timer sweep_timer;
+    bool is_sweep_due;
     bool is_stopped;
     bool is_sync_due;
     bool is_syncing;    /* gb_store_sync waits for the result of the current job */

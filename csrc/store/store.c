@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 /* ---- Opening -------------------------------------------------------------------------------- */
 
@@ -80,6 +81,7 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
     if (err != GB_OK) {
         return err;
     }
+    store->is_sweep_due = faccessat(store->directory.fd, GB_DROPPED_FOLDER, F_OK, 0) == 0;
     err = store_load_generation(store, info);
     if (err == GB_OK) {
         err = store_load_ids(store);
@@ -105,6 +107,7 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     }
     store->allocator = allocator;
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
+    gb_dropped_init(&store->dropped, allocator, GB_DROPPED_FILE_SIZE_MAX);
     gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
     gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
@@ -139,6 +142,7 @@ void gb_store_close(gb_store *store)
     }
     GB_ASSERT(!store->worker.is_running);
     gb_store_forget_loaded(store);
+    gb_dropped_deinit(&store->dropped);
     gb_buf_deinit(&store->addresses);
     gb_buf_deinit(&store->new_addresses);
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
@@ -256,12 +260,32 @@ int gb_store_status(const gb_store *store)
     return atomic_load(&store->status);
 }
 
+static void on_sweep_timer(gb_timer *timer, gb_time_us now)
+{
+    (void)now;
+    gb_store *store = GB_CONTAINER_OF(timer, gb_store, sweep_timer);
+    store->is_sweep_due = true;
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+static void store_finish_drops(gb_store *store)
+{
+    const store_drop_job *job = &store->drop_job;
+    if (job->has_files && !store->is_stopped) {
+        gb_timer_set(&store->sweep_timer, gb_now() + (gb_time_us)GB_DROPPED_SWEEP_PAUSE_MS * 1000);
+    }
+    if (job->report.count > 0) {
+        store->hooks->saved_dropped(store->user, &job->report);
+    }
+}
+
 static void on_job_done(void *user)
 {
     gb_store *store = user;
     const store_journal *own = &store->journals[GB_JOURNAL_OWN];
     const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
+    store_finish_drops(store);
     int result = own->status != 0 ? own->status : shared->status;
     if ((own->job.needs_rewrite || shared->job.needs_rewrite) && store->is_syncing) {
         /* The rewrite follows at once and will probably succeed, so its result counts. */
@@ -309,6 +333,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
     static const gb_worker_hooks worker_hooks = {
         .run = gb_store_job_run, .done = on_job_done, .stopped = on_worker_stopped};
     gb_err err = gb_timer_open(&store->timer, loop, on_store_timer);
+    if (err == GB_OK) {
+        err = gb_timer_open(&store->sweep_timer, loop, on_sweep_timer);
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -323,6 +350,7 @@ void gb_store_stop(gb_store *store)
 {
     store->is_stopped = true;
     gb_timer_close(&store->timer);
+    gb_timer_close(&store->sweep_timer);
     gb_worker_stop(&store->worker);
 }
 
@@ -355,6 +383,15 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     journal->should_rewrite =
         journal->should_rewrite || gb_write_view(record).type == GB_WRITE_PURGE;
     journal->change_count++;
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count)
+{
+    gb_time_us now = gb_now();
+    for (size_t i = 0; i < count; i++) {
+        gb_dropped_add(&store->dropped, records[i], now);
+    }
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 

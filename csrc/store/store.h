@@ -10,6 +10,7 @@
  *   addresses   where members were last seen: additional seeds. Hints: a damaged file is warned of
  *               and written anew; damage of the others refuses to open
  *   cluster-id  the ids of an unnamed cluster; a damaged file is ignored with a warning
+ *   dropped/    copies of dropped shared values (dropped.h); absent while there are none
  *
  * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
  * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
@@ -23,6 +24,7 @@
 #define GB_TRANSPORT_STORE_STORE_H
 
 #include "codec/cluster_ids.h"
+#include "store/dropped.h"
 #include "store/journal.h"
 #include "store/key_filter.h"
 #include "runtime/loop/loop.h"
@@ -70,6 +72,8 @@ typedef struct gb_store_hooks {
     void (*changed)(void *user, int before, int status);
     /* The result of gb_store_sync for each journal: 0 or -errno. */
     void (*synced)(void *user, int status, int shared_status);
+    /* The result for the values of one or more calls of gb_store_save_dropped. */
+    void (*saved_dropped)(void *user, const gb_drop_report *report);
 } gb_store_hooks;
 
 /* From now on the loop writes. Borrows `hooks`. Errors: GB_ENOMEM, GB_EIO (no thread). */
@@ -82,6 +86,9 @@ bool gb_store_is_running(const gb_store *store);
 void gb_store_changed(gb_store *store, const gb_record *record);
 /* The engine has a new winner among the shared values. After a purge the file is rewritten. */
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
+/* Saves copies of these shared values, before any later change reaches `shared`. If that fails, the
+ * changes are written all the same, because they may be what frees a full disk. */
+void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count);
 /* Writes all changes so far without the usual pause, then calls the `synced` hook. */
 void gb_store_sync(gb_store *store);
 /* Call from the `synced` hook with its `status`. If the write only ran out of room, returns true

@@ -78,8 +78,12 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let sharedNearLimit = Self(rawValue: "shared_near_limit")
         /// A tag of this node looks like a service, but describes no instance.
         public static let serviceTagInvalid = Self(rawValue: "service_tag_invalid")
-        /// The node keeps shared values that were deleted or replaced, because an unreachable member may have their replacements.
+        /// The node keeps shared values that were deleted or replaced, because writes that it needs to remove them have not arrived.
         public static let sharedValuesOutdated = Self(rawValue: "shared_values_outdated")
+        /// The node has removed shared values without holding a later write or deletion. It ends at once, so only the log shows it.
+        public static let sharedValuesDropped = Self(rawValue: "shared_values_dropped")
+        /// In the last hour, the data directory has brought values of release 0.3 into the cluster that may have been deleted.
+        public static let sharedValuesRevived = Self(rawValue: "shared_values_revived")
     }
 
     /// How urgent a problem is. Later releases may add severities, so a `switch` needs a `default`.

@@ -7,6 +7,7 @@
 #include <goferbroke_bridge.h>
 
 #include "monitor/problems/problems.h"
+#include "store/dropped.h"
 
 /* Room for "[HOST]:PORT" and a NUL. */
 #define GB_ENDPOINT_TEXT_SIZE (GB_HOST_SIZE_MAX + 9)
@@ -46,6 +47,10 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
 /* The same for the fields of gb_shared_doubts. */
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
                             uint64_t clock_error_us);
+/* `count` is the sum of gb_shared_doubts.revived_count since the start. */
+void gb_report_revived(gb_problems *problems, uint64_t count);
+/* `directory` is the path of the data directory; NULL if the node has none. */
+void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, const char *directory);
 
 /* ---- security.c ------------------------------------------------------------------------------ */
 

@@ -130,9 +130,29 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "shared_values_outdated",
             .severity = GB_SEVERITY_WARNING,
             .message = "this node still shows shared values that were deleted or replaced, because "
-                       "it lacks writes that another member may have",
-            .advice = "bring the dead members back, or remove them with gofer forget",
+                       "writes that it needs to remove them safely have not arrived",
+            .advice = "bring back the members that are dead or cut off, or set or delete these "
+                      "keys again",
             .delay_us = SECONDS(60),
+        },
+    /* It is routine for a node that was away, so it is only logged; see gb_problems_note. */
+    [GB_PROBLEM_SHARED_VALUES_DROPPED] =
+        {
+            .code = "shared_values_dropped",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "dropped shared values that other members report as deleted or replaced",
+            .advice =
+                "this is normal after the node was stopped or cut off; if values are missing, "
+                "set them again from the saved lines with gofer shared set --batch",
+        },
+    [GB_PROBLEM_SHARED_VALUES_REVIVED] =
+        {
+            .code = "shared_values_revived",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the data directory had shared values from release 0.3 that the cluster did "
+                       "not know, so deleted values may have returned",
+            .advice = "look for unwanted values with gofer shared list, and delete them again",
+            .quiet_us = SECONDS(3600),
         },
     [GB_PROBLEM_SHARED_NEAR_LIMIT] =
         {

@@ -85,6 +85,16 @@ void gb_problems_resolve(gb_problems *problems, gb_problem_id id, const char *su
     gb_problems_set(problems, id, subject, NULL);
 }
 
+void gb_problems_note(gb_problems *problems, gb_problem_id id, const char *detail)
+{
+    const gb_problem_kind *kind = gb_problem_kind_of(id);
+    GB_ASSERT(kind->delay_us == 0 && detail != NULL);
+    (void)pthread_mutex_lock(&problems->mutex);
+    update_locked(problems, kind, "", detail);
+    update_locked(problems, kind, "", NULL);
+    (void)pthread_mutex_unlock(&problems->mutex);
+}
+
 void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt)
 {
     char detail[1024] = "no attempt has finished yet";

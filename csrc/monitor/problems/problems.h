@@ -41,6 +41,8 @@ void gb_problems_set(gb_problems *problems, gb_problem_id id, const char *subjec
 /* The same for any kind. */
 void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
                         const char *detail);
+/* Any thread. A problem that ends as it begins: every host logs it, and the list never has it. */
+void gb_problems_note(gb_problems *problems, gb_problem_id id, const char *detail);
 
 /* Any thread. The node wants to join, which is no_seed_answers in the wording `id` until
  * gb_problems_note_joined. `attempt` says what failed last; NULL: nothing new. */

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 /* They differ, so that a use that hovers around one of them is one problem. */
 #define BEGIN_PERCENT 90
@@ -48,6 +49,11 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats)
     return check_clock(problems, stats) || has_many || is_large;
 }
 
+static const char *values_noun(uint64_t count)
+{
+    return count == 1 ? "value" : "values";
+}
+
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint64_t clock_error_us)
 {
     char detail[64];
@@ -60,7 +66,41 @@ bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint
         gb_problems_resolve(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "");
         return false;
     }
-    (void)snprintf(detail, sizeof detail, "%" PRIu32 " values", outdated_count);
+    (void)snprintf(detail, sizeof detail, "%" PRIu32 " %s", outdated_count,
+                   values_noun(outdated_count));
     gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "", detail);
     return true;
+}
+
+void gb_report_revived(gb_problems *problems, uint64_t count)
+{
+    char detail[32];
+    (void)snprintf(detail, sizeof detail, "%" PRIu64 " %s", count, values_noun(count));
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_REVIVED, "", detail);
+}
+
+static void describe_saving(const gb_drop_report *report, const char *directory, char *out,
+                            size_t size)
+{
+    if (directory == NULL) {
+        (void)snprintf(out, size, "not saved, because this node has no data directory");
+    } else if (report->status != 0) {
+        (void)snprintf(out, size, "cannot save to %s/" GB_DROPPED_FOLDER ": %s", directory,
+                       uv_strerror(report->status));
+    } else if (report->saved_count < report->count) {
+        (void)snprintf(out, size,
+                       "there was room for only %zu, saved in %s/" GB_DROPPED_FOLDER "/%s",
+                       report->saved_count, directory, report->name);
+    } else {
+        (void)snprintf(out, size, "saved in %s/" GB_DROPPED_FOLDER "/%s", directory, report->name);
+    }
+}
+
+void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, const char *directory)
+{
+    char detail[GB_PROBLEM_TEXT_MAX];
+    (void)snprintf(detail, sizeof detail, "%zu %s; ", report->count, values_noun(report->count));
+    size_t used = strlen(detail);
+    describe_saving(report, directory, detail + used, sizeof detail - used);
+    gb_problems_note(problems, GB_PROBLEM_SHARED_VALUES_DROPPED, detail);
 }

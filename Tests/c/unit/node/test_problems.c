@@ -134,6 +134,52 @@ GB_TEST(conditions, shared_values_near_a_limit_are_one_problem_while_they_hover)
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, revived_values_are_a_problem_for_an_hour)
+{
+    gb_problems p;
+    open_virtual(t, &p);
+    gb_report_revived(&p, 50);
+    expect_at(t, &p, HOUR - 1, "shared_values_revived", "(50 values)");
+    expect_at(t, &p, HOUR, "", "");
+    gb_problems_deinit(&p);
+}
+
+static bool list_beginning(void *user, const gb_problem *problem, bool has_ended)
+{
+    return has_ended || list_problem(user, problem);
+}
+
+GB_TEST(conditions, each_drop_is_logged_with_its_outcome_and_does_not_last)
+{
+    const struct {
+        gb_drop_report report;
+        const char *directory;
+        const char *detail;
+    } cases[] = {
+        {{.count = 1}, NULL, "(1 value; not saved, because this node has no data directory)"},
+        {{.count = 3, .saved_count = 3, .name = "f"}, "/d", "(3 values; saved in /d/dropped/f)"},
+        {{.count = 3, .saved_count = 2, .name = "f"},
+         "/d",
+         "(3 values; there was room for only 2, saved in /d/dropped/f)"},
+        {{.count = 3, .status = -ENOSPC},
+         "/d",
+         "(3 values; cannot save to /d/dropped: no space left on device)"},
+    };
+    gb_problems p;
+    open_virtual(t, &p);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        gb_report_dropped(&p, &cases[i].report, cases[i].directory);
+        expect_at(t, &p, 0, "", "");
+    }
+    listing log = {{0}, {0}};
+    gb_problem_list_announce(&p.list, list_beginning, &log);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        expect_not_null(strstr(log.text, cases[i].detail));
+    }
+    expect_false(gb_problem_list_has_news(&p.list));
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, each_limit_and_each_stalling_member_is_one_problem_for_2_minutes)
 {
     gb_problems p;
