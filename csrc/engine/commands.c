@@ -26,6 +26,7 @@
 #include "engine/session/last_holder.h"
 #include "engine/session/pace.h"
 #include "engine/shared/config.h"
+#include "engine/shared/storage.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -35,6 +36,7 @@ void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     if (!e->is_stopped && !e->is_leaving) {
+        (void)gb_shared_end_restore(e); /* or in a later flush */
         e->join.is_joining = true;
         e->join.awaits_seeds = false;
         e->rings.dial_check_at = e->now;

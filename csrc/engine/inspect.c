@@ -14,6 +14,7 @@
 #include "engine/messaging/state.h"
 #include "engine/overlay/rings.h"
 #include "engine/replication/flow.h"
+#include "engine/shared/values.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
 #include "platform/list.h"
@@ -193,6 +194,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
 void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
+    gb_values_check(e);
     uint32_t links = 0;
     uint32_t clients = 0;
     uint32_t dials = 0;

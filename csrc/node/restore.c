@@ -2,6 +2,7 @@
 /* restore.c: gives the stored values to the engine of a node that is being opened. */
 #include "node/restore.h"
 
+#include "engine/shared/storage.h"
 #include "platform/err_info.h"
 
 #include <inttypes.h>
@@ -133,6 +134,9 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
     gb_err err = restore_own(node, options, now_ms, info);
     if (err == GB_OK) {
         err = restore_shared(node, now_ms, info);
+    }
+    if (err == GB_OK) {
+        err = gb_shared_end_restore(node->engine);
     }
     if (err != GB_OK) {
         return err;

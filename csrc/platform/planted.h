@@ -38,7 +38,7 @@ enum {
     GB_PLANTED_STORED_EXPIRY_TRUSTED = 14,
     /* Every stamp is raised above the purged deletions, however far ahead those are. */
     GB_PLANTED_PURGE_SPREADS_CLOCK = 15,
-    /* A purge removes the writes that its node lacks. */
+    /* A summary counts although the writes that it needs are missing. */
     GB_PLANTED_PURGE_WITHOUT_PROOF = 16,
     /* A departed member's copies of shared values stay until it is reaped. */
     GB_PLANTED_DEPARTED_COPIES_KEPT = 17,

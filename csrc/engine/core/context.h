@@ -363,6 +363,8 @@ struct gb_engine {
         uint64_t clock_offset; /* from `now` to the wall clock, modulo 2^64 */
         void (*observer)(void *user, const gb_record *record);
         void *observer_user;
+        void (*drop_observer)(void *user, gb_record *const *records, size_t count);
+        void *drop_observer_user;
         gb_shared_limits own_limits;
     } shared;
 

@@ -6,6 +6,7 @@
 #include "engine/replication/handover.h"
 #include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
+#include "engine/shared/values.h"
 #include "platform/alloc.h"
 
 #include <stdio.h>
@@ -214,7 +215,8 @@ static bool has_caught_up(gb_engine *e)
     if (awaits_neighbour(e) || awaits_member(e)) {
         return false;
     }
-    return !e->shared.is_kept || !gb_completeness_awaits_member(e);
+    return !e->shared.is_kept ||
+           (!gb_completeness_awaits_member(e) && gb_values_finish_sync(e) == GB_OK);
 }
 
 bool sync_check(gb_engine *e)

@@ -5,7 +5,6 @@
 #include "engine/core/peer.h"
 #include "engine/replication/admission.h"
 #include "engine/shared/holders.h"
-#include "engine/shared/marks.h"
 #include "engine/shared/values.h"
 #include "platform/planted.h"
 
@@ -30,22 +29,43 @@ void gb_departed_note(gb_engine *e)
     d->look_at = earlier(d->look_at, e->now + DROP_PAUSE);
 }
 
-static uint64_t process_of_lane(const gb_participant *p)
+/* A mark has the version of the lane as its number and as its stamp. */
+static gb_write mark_of(const gb_participant *p, uint32_t version)
 {
-    return gb_mark_process(p->name_hash, p->generation);
+    return (gb_write){.stamp = version,
+                      .writer = gb_slice_from_str("-"),
+                      .type = GB_WRITE_MARK,
+                      .id = {gb_mark_process(p->name_hash, p->generation), version}};
 }
 
-/* The version up to which some member has emptied this lane. */
+/* The version up to which some member has emptied this lane. A full summary takes marks in. */
 static uint64_t dropped_until(const gb_engine *e, const gb_participant *p)
 {
     const gb_shared_values *v = gb_values_of(e);
-    const gb_shared_entry *mark = gb_marks_find(e, process_of_lane(p));
-    uint64_t version = mark != NULL ? gb_shared_winner(mark).stamp : 0;
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        uint32_t purged = gb_purge_record_last(v->purges[i].value, process_of_lane(p));
-        version = purged > version ? purged : version;
+    const gb_write mark = mark_of(p, 1);
+    char key[GB_WRITE_OWN_KEY_SIZE];
+    const gb_shared_entry *entry =
+        gb_shared_find(&v->table, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&mark, key));
+    uint64_t summarized = gb_id_set_last(&v->history.obsolete, mark.id.process);
+    return gb_later_stamp(summarized, entry != NULL ? gb_shared_winner(entry).stamp : 0);
+}
+
+static gb_err put_mark(gb_engine *e, const gb_participant *p, uint32_t version)
+{
+    const gb_write mark = mark_of(p, version);
+    char key[GB_WRITE_OWN_KEY_SIZE];
+    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX];
+    const gb_delta delta = {.type = GB_VALUE_BYTES,
+                            .group = gb_slice_from_str(GB_GROUP_SHARED),
+                            .key = gb_write_own_key(&mark, key),
+                            .value = gb_write_encode(&mark, bytes)};
+    gb_record *record = NULL;
+    gb_err err = gb_values_open_record(e, &delta, &record);
+    if (err == GB_OK) {
+        err = gb_values_put_derived(e, record);
     }
-    return version;
+    gb_record_release(e->allocator, record);
+    return err;
 }
 
 static bool is_shared_record(const gb_record *record)
@@ -59,7 +79,7 @@ static bool is_shared_record(const gb_record *record)
 static gb_shared_entry *entry_carried_by(const gb_engine *e, const gb_record *record)
 {
     gb_shared_entry *entry = gb_shared_find_for(&gb_values_of(e)->table, record);
-    return entry != NULL && !entry->is_obsolete &&
+    return entry != NULL &&
                    gb_slice_equal(gb_record_value(record), gb_record_value(gb_shared_record(entry)))
                ? entry
                : NULL;
@@ -95,6 +115,14 @@ static bool republish_dropped(gb_engine *e)
     return true;
 }
 
+/* Only the nodes whose clocks are behind a purged deletion keep it, and there may be just one. */
+static bool lacks_holders(const gb_engine *e, gb_shared_entry *entry)
+{
+    gb_shared_values *v = gb_values_of(e);
+    return !gb_holders_are_enough(e, &v->table, entry) &&
+           !gb_id_set_has(&v->history.obsolete, gb_write_view(gb_shared_record(entry)).id);
+}
+
 static bool drop_copies(gb_engine *e, const gb_peer *peer)
 {
     gb_participant *p = peer_participant(e, peer);
@@ -112,14 +140,13 @@ static bool drop_copies(gb_engine *e, const gb_peer *peer)
     bool has_any = false;
     for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
         gb_shared_entry *entry = entry_carried_by(e, r);
-        if (entry != NULL && !gb_holders_are_enough(e, &gb_values_of(e)->table, entry)) {
+        if (entry != NULL && lacks_holders(e, entry)) {
             return false;
         }
         has_any = has_any || is_shared_record(r);
     }
     /* Also for a lane that arrived empty, because its mark may not have. */
-    if (may_return && dropped_until(e, p) < version &&
-        gb_marks_put_single(e, (gb_write_id){process_of_lane(p), (uint32_t)version}) != GB_OK) {
+    if (may_return && dropped_until(e, p) < version && put_mark(e, p, (uint32_t)version) != GB_OK) {
         return false;
     }
     return !has_any || gb_map_drop_records(e->map, p, GB_LANE_SYSTEM, is_shared_record);

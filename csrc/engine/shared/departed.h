@@ -18,7 +18,7 @@ typedef struct gb_departed {
 /* Tells the members that this node publishes dropped copies again, which release 0.3 does not.
  * Call it before publishing anything. */
 void gb_departed_announce(gb_engine *e);
-/* Call when a departed member's lane, a mark or a purge record has arrived. */
+/* Call when a departed member's lane or a mark has arrived, or a full summary is adopted. */
 void gb_departed_note(gb_engine *e);
 /* Call after gb_holders_act. Returns when to call it again if nothing changes before. */
 gb_time_us gb_departed_work(gb_engine *e);

@@ -331,13 +331,13 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
 {
     uint64_t spread = spread_of(table, entry);
     const gb_record *own = record_of(e->self, table, entry);
-    bool is_holder = !entry->is_obsolete && is_copy(e, table, entry, e->self, own);
+    bool is_holder = is_copy(e, table, entry, e->self, own);
     other_holders others = noted_holders(e, table, entry, spread);
     if (entry->has_more_copies && (is_holder || others.domains.count < HOLDERS_WANTED)) {
         recount(e, table, entry);
         others = noted_holders(e, table, entry, spread);
     }
-    bool has_enough = entry->is_obsolete || others.domains.count == HOLDERS_WANTED;
+    bool has_enough = others.domains.count == HOLDERS_WANTED;
     gb_err err = GB_OK;
     if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
@@ -411,8 +411,8 @@ void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 {
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && !entry->is_obsolete &&
-            gb_holders_count(e, table, entry) == 0 && !has_copy(e, table, entry, e->self)) {
+        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && gb_holders_count(e, table, entry) == 0 &&
+            !has_copy(e, table, entry, e->self)) {
             (void)gb_holders_publish(e, table, entry); /* a leave cannot wait for memory */
         }
     }

@@ -126,12 +126,13 @@ bool gb_lifetime_end(gb_engine *e, gb_shared_entry *entry)
     if (gb_lifetime_of(entry).ends_at > e->now) {
         return false;
     }
-    const gb_record *record = gb_shared_record(entry);
-    gb_write write = gb_write_view(record);
-    write.type = GB_VALUE_TOMBSTONE;
-    write.value = gb_slice_make(NULL, 0);
-    return gb_values_derive(e, gb_record_group(record), gb_record_key(record), &write, entry) ==
-           GB_OK;
+    gb_record *tombstone = NULL;
+    gb_err err = gb_values_open_tombstone(e, gb_shared_record(entry), &tombstone);
+    if (err == GB_OK) {
+        err = gb_values_put_derived(e, tombstone);
+    }
+    gb_record_release(e->allocator, tombstone);
+    return err == GB_OK;
 }
 
 gb_time_us gb_lifetime_work(gb_engine *e)

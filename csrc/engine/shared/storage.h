@@ -11,16 +11,31 @@
  * tombstone of a lane. Must not call the engine. */
 typedef void gb_shared_observer(void *user, const gb_record *record);
 
-/* Reports each new winner from now on. Entries that a purge removes are not reported: restoring the
- * record of the purge removes them again. */
+/* Reports each new winner from now on. Deletions that a purge removes are not reported: restoring
+ * its summary removes them again. */
 void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
 /* Visits every record that must be stored, until `visit` returns false. On the engine's thread. */
 void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
                              void *user);
 
+/* Values that the node is about to remove although it holds no later write or deletion of their
+ * keys. The array is lent for the call; a record may be referenced. Must not call the engine. */
+typedef void gb_shared_drop_observer(void *user, gb_record *const *records, size_t count);
+/* Afterwards the gb_shared_observer gets a tombstone for each value, so that a restart does not
+ * report it again. */
+void gb_shared_observe_drops(gb_engine *e, gb_shared_drop_observer *observer, void *user);
+
+/* Call after the last gb_engine_restore_shared, before anything reads. It applies the stored
+ * summaries, and can drop values. Otherwise gb_engine_join does that. Errors: GB_ENOMEM. */
+gb_err gb_shared_end_restore(gb_engine *e);
+
 typedef struct gb_shared_doubts {
-    /* Values that a purge names, and that stay because their replacements may be missing. */
+    /* Values that a full summary names, and that stay because it needs a write that has not
+     * arrived. 0 unless a member is suspect or dead. */
     uint32_t outdated_count;
+    /* Since the last call, so many restored values of release 0.3 were unknown to a member that has
+     * purged later deletions. They may have been deleted. */
+    uint32_t revived_count;
     /* Since the last call, a member's copy has outlasted a stored expiry by at least this much. */
     uint64_t clock_error_us;
 } gb_shared_doubts;

@@ -135,8 +135,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         (*entry)->short_since = GB_NO_TIME;
         (*entry)->copy_count = 0;
         (*entry)->has_more_copies = false;
-        (*entry)->is_obsolete = false;
-        (*entry)->is_marked = false;
+        (*entry)->is_adopted = false;
         (*entry)->ends_at = 0;
     }
     if (before == NULL) {

@@ -28,9 +28,10 @@ typedef struct gb_shared_entry {
     bool has_more_copies;      /* `copies` was full when one came */
     bool has_own_copy_expired; /* and its tombstone has no holder yet */
 
-    bool is_obsolete;   /* the winner is still read, but no longer published */
-    bool is_marked;     /* for the table's owner; cleared when the winner changes */
-    gb_time_us ends_at; /* see lifetime.h; 0: when the record expires */
+    /* Only for shared values. */
+    bool is_adopted;           /* for a summary (adoption.h); cleared when the winner changes */
+    bool has_lost_blind_write; /* see gb_values_lost_blind_write */
+    gb_time_us ends_at;        /* see lifetime.h; 0: when the record expires */
 } gb_shared_entry;
 
 typedef struct gb_shared_rules {

@@ -27,12 +27,24 @@ static size_t append_hex(char *buffer, size_t size, uint64_t number, int digits)
     return size;
 }
 
+static const char *key_prefix(uint8_t type)
+{
+    switch (type) {
+    case GB_WRITE_SUMMARY:
+        return "summary";
+    case GB_WRITE_MARK:
+        return "mark";
+    case GB_WRITE_PURGE:
+        return "purge";
+    default:
+        return "ttl";
+    }
+}
+
 gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE])
 {
     bool is_mark = write->type == GB_WRITE_MARK;
-    gb_slice kind = gb_slice_from_str(is_mark                         ? "mark"
-                                      : write->type == GB_WRITE_PURGE ? "purge"
-                                                                      : "ttl");
+    gb_slice kind = gb_slice_from_str(key_prefix(write->type));
     memcpy(buffer, kind.base, kind.len);
     size_t size = append_hex(buffer, kind.len, write->id.process, 16);
     size = is_mark ? size : append_hex(buffer, size, write->id.number, 8);
@@ -70,7 +82,7 @@ bool gb_write_is_valid(const gb_record *record)
     }
     char key[GB_WRITE_OWN_KEY_SIZE];
     bool is_mark = write.type == GB_WRITE_MARK && write.stamp == write.id.number;
-    return (is_mark || write.type == GB_WRITE_PURGE) &&
+    return (is_mark || write.type == GB_WRITE_SUMMARY || write.type == GB_WRITE_PURGE) &&
            gb_slice_equal(gb_record_key(record), gb_write_own_key(&write, key));
 }
 

@@ -2,7 +2,8 @@
 /* value_form.h: the deltas that carry shared values (docs/WIRE.md).
  *
  * The group "shared/GROUP" has the writes of users. The group "shared/" itself has bookkeeping:
- * marks (marks.h), purge records (purge.h) and notes (lifetime.c). */
+ * summaries (summary.h), marks (departed.h, legacy.h), purge records (legacy.h) and notes
+ * (lifetime.c). */
 #ifndef GB_ENGINE_SHARED_VALUE_FORM_H
 #define GB_ENGINE_SHARED_VALUE_FORM_H
 
@@ -16,26 +17,21 @@
 /* Everything in a delta's value except the user's bytes. */
 #define GB_WRITE_HEADER_SIZE_MAX (GB_STAMPED_HEADER_SIZE + GB_NAME_SIZE_MAX + 1 + 8 + 5 + 10)
 /* Room for a key of the bookkeeping. */
-#define GB_WRITE_OWN_KEY_SIZE 32u
-#define GB_MARK_SIZE_MAX 140u
+#define GB_WRITE_OWN_KEY_SIZE 40u
 
-/* In gb_write_id.process: it marks every write that it replaces, which release 0.3 does not. */
-#define GB_PROCESS_MARKS_ALL (UINT64_C(1) << 63)
-/* Likewise: a purged deletion from a wrong clock may have a greater stamp than these writes. */
-#define GB_PROCESS_BELOW_PURGE (UINT64_C(1) << 62)
-/* With both flags, the next four bits are the depth minus 1. */
-#define GB_PROCESS_DEPTH_SHIFT 58
-#define GB_PROCESS_DEPTH_MAX 16u
+/* In gb_write_id.process: it records every write that it replaces, which release 0.3 does not. */
+#define GB_PROCESS_RECORDS_ALL (UINT64_C(1) << 63)
 
 /* Beside GB_VALUE_… in gb_write.type. */
 enum {
+    GB_WRITE_SUMMARY = 252,
     GB_WRITE_MARK = 253,
     GB_WRITE_PURGE = 254,
 };
 
 /* Identifies a write. */
 typedef struct gb_write_id {
-    uint64_t process; /* its high half has the flags, the depth and the time of the first write */
+    uint64_t process; /* its high half has the flag and the time of the first write */
     uint32_t number;  /* counts the writes of the process, from 1 */
 } gb_write_id;
 
@@ -52,24 +48,6 @@ static inline bool gb_write_id_equal(gb_write_id a, gb_write_id b)
 {
     return a.process == b.process && a.number == b.number;
 }
-/* A write is deeper than each purged write with a greater stamp that its writer knew of, unless it
- * has the greatest depth. Release 0.3 uses bit 62 for the time, and never writes below a purge. */
-static inline uint32_t gb_process_depth(uint64_t process)
-{
-    bool is_below =
-        (process & GB_PROCESS_MARKS_ALL) != 0 && (process & GB_PROCESS_BELOW_PURGE) != 0;
-    return is_below ? (uint32_t)(process >> GB_PROCESS_DEPTH_SHIFT) % GB_PROCESS_DEPTH_MAX + 1 : 0;
-}
-/* A purge record names this id if an obsolete write of that depth may have reached the stamp. */
-static inline gb_write_id gb_depth_bound(uint32_t depth, uint64_t stamp)
-{
-    uint64_t second = stamp / 1000000 + 1;
-    return (gb_write_id){UINT64_MAX - depth, second < UINT32_MAX ? (uint32_t)second : UINT32_MAX};
-}
-static inline bool gb_is_depth_bound(gb_write_id id)
-{
-    return id.process >= UINT64_MAX - GB_PROCESS_DEPTH_MAX;
-}
 /* Stands for a process in the id of a mark. It sorts before the real ones. */
 static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)
 {
@@ -84,12 +62,20 @@ static inline bool gb_write_is_value(const gb_write *write)
 {
     return write->type < GB_VALUE_TYPE_COUNT;
 }
+static inline bool gb_write_is_bookkeeping(const gb_write *write)
+{
+    return !gb_write_is_value(write) && write->type != GB_VALUE_TOMBSTONE;
+}
+static inline uint64_t gb_later_stamp(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
 
 /* The group of the deltas, in `buffer`; empty if `group` is empty or too long. */
 gb_slice gb_shared_group(gb_slice group, uint8_t buffer[GB_GROUP_SIZE_MAX]);
-/* The key of a mark, of a purge record, or of the note of a value, in `buffer`. */
+/* The key of a write of the bookkeeping, or of the note of a value, in `buffer`. */
 gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE]);
-/* Checks any record of a shared group, except the value of a mark or a purge record. */
+/* Checks any record of a shared group, except the value of the bookkeeping. */
 bool gb_write_is_valid(const gb_record *record);
 /* For a valid record. The slices point into it. */
 gb_write gb_write_view(const gb_record *record);

@@ -4,26 +4,35 @@
  *   values.c        merges deltas, and does what is due in each flush
  *   values_write.c  this node's writes, with their stamps and limits
  *   values_read.c   reads, statistics and receipts
+ *   values_check.c  the invariants
  *   value_form.c    the bytes of a write
+ *   storage.c       stores and restores the table
  *   lifetime.c      the expiry of restored values
- *   marks.c         the evidence that writes were replaced
  *   departed.c      drops the copies of departed members
- *   purge.c         forgets old deletions
- *   completeness.c  whether this node and the cluster have each other's values */
+ *   completeness.c  whether the cluster has this node's restored values
+ *
+ * These let deletions be forgotten:
+ *
+ *   history.c       the writes that are obsolete on this node
+ *   summary.c       the form in which nodes tell each other about those
+ *   adoption.c      which summaries count on this node
+ *   report.c        the summary of this node's own writes
+ *   purge.c         the summary of all that this node knows
+ *   legacy.c        the records of releases 0.3 and 0.4 */
 #ifndef GB_ENGINE_SHARED_VALUES_H
 #define GB_ENGINE_SHARED_VALUES_H
 
 #include "engine/core/context.h"
 #include "engine/shared/completeness.h"
 #include "engine/shared/departed.h"
+#include "engine/shared/history.h"
 #include "engine/shared/lifetime.h"
 #include "engine/shared/purge.h"
+#include "engine/shared/report.h"
 #include "engine/shared/table.h"
 
-/* All entries. Each must fit into a purge record, and into the lane of a lone holder. */
+/* All entries. Each must fit into a summary, and into the lane of a lone holder. */
 #define GB_SHARED_ENTRIES_MAX 750000u
-/* Purge records of which none includes another; there is one for each side of a partition. */
-#define GB_SHARED_PURGES_MAX 64u
 /* The clock follows the stamps of others only this far ahead, so a wrong clock does not spread. */
 #define GB_SHARED_CLOCK_LEAD_MAX (300 * ENGINE_S)
 /* In the version of a receipt on the wire: the other bits are a stamp. */
@@ -40,17 +49,21 @@
 typedef struct gb_shared_values {
     gb_shared_table table;
     bool needs_rescan; /* the table may lack entries that are in the map */
-    bool is_restoring;
+    bool is_restoring; /* changes cause no events */
+    bool has_restored;
+    bool has_lanes; /* as in the latest gb_values_work */
     gb_completeness completeness;
     gb_lifetimes lifetimes;
     gb_departed departed;
+    gb_history history;
+    gb_report report;
+    gb_purge_plan plan;
 
     uint64_t key_count;
     uint64_t bytes;
     uint64_t tombstone_count;
     uint64_t hidden_count;
-    uint64_t mark_count;
-    uint64_t lasting_mark_count; /* those that this node's latest purge could not remove */
+    uint64_t bookkeeping_weight; /* see gb_values_weight */
     /* From the cluster configuration. */
     uint64_t key_limit;
     uint64_t bytes_limit;
@@ -58,16 +71,9 @@ typedef struct gb_shared_values {
     uint64_t key_size_limit;
     uint64_t group_size_limit;
 
-    /* The purge records in the table. The last place is for one that makes another obsolete. */
-    gb_write purges[GB_SHARED_PURGES_MAX + 1];
-    uint32_t purge_count;
-    uint64_t purged_until;
-    gb_purge_plan plan;
-    bool has_refused_marked; /* a write in the map was replaced, but its key has no entry */
-
-    uint64_t clock; /* the greatest credible stamp */
-    /* Of this process, by depth; number 0: there is none yet. */
-    gb_write_id last_ids[GB_PROCESS_DEPTH_MAX + 1];
+    uint64_t clock;       /* the greatest credible stamp */
+    uint64_t least_stamp; /* 0 unless GB_HISTORY_AHEAD_MAX was exceeded */
+    gb_write_id last_id;  /* of this process; number 0: there is none yet */
     uint64_t writes;
     uint64_t refused;
 
@@ -89,6 +95,20 @@ static inline uint64_t gb_values_wall_us(const gb_engine *e)
 }
 /* The low half of gb_write_id.process. */
 uint32_t gb_values_process_tag(uint64_t instance);
+static inline bool gb_values_is_own(const gb_engine *e, gb_write_id id)
+{
+    return (uint32_t)id.process == gb_values_process_tag(e->instance);
+}
+/* What an entry of the bookkeeping costs: 1, and 1 for every 4 KiB. */
+static inline uint64_t gb_values_weight(const gb_write *write)
+{
+    return 1 + write->value.len / 4096;
+}
+/* Whether a record of a lane may carry a write that has not expired. */
+static inline bool gb_values_is_published(const gb_engine *e, const gb_record *record)
+{
+    return gb_record_is_visible(record, e->now) && gb_is_shared_group(gb_record_group(record));
+}
 
 /* values.c */
 gb_err gb_values_open(gb_engine *e);
@@ -104,6 +124,10 @@ static inline bool gb_values_are_dirty(const gb_engine *e)
 /* `has_lanes`: this node has caught up with the cluster's system lanes. Returns when to call it
  * again if nothing changes before. */
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes);
+/* Call when the node has caught up, before it counts as synced. Errors: GB_ENOMEM. */
+gb_err gb_values_finish_sync(gb_engine *e);
+/* gb_history_review, for the present moment. */
+gb_err gb_values_review(gb_engine *e);
 void gb_values_follow_config(gb_engine *e);
 /* Each limit applies while the cluster configuration has no entry for it. */
 void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits);
@@ -112,16 +136,36 @@ void gb_values_hand_over(gb_engine *e);
 uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own);
 /* A record that is in no lane. Errors: GB_ENOMEM. */
 gb_err gb_values_open_record(const gb_engine *e, const gb_delta *delta, gb_record **out);
+/* The same for the deletion that has the stamp and the id of a value, and sorts after it. */
+gb_err gb_values_open_tombstone(const gb_engine *e, const gb_record *value, gb_record **out);
+/* Merges a valid write. `*entry` is the entry of its key, or NULL.
+ * Errors: GB_EMALFORMED, GB_EKEYS, GB_ENOMEM. */
+gb_err gb_values_merge(gb_engine *e, const gb_record *record, gb_lifetime life,
+                       gb_shared_entry **entry);
 /* As gb_shared_put, and also counts, stores and reports the change. */
 gb_err gb_values_put(gb_engine *e, gb_shared_entry **entry, const gb_record *record);
-/* The same for a mark or a tombstone, whose bytes every node derives by itself. */
-gb_err gb_values_derive(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
-                        gb_shared_entry *entry);
-/* Removes what purge records name. Without `has_all`, values stay; see completeness.h. */
-void gb_values_remove_obsolete(gb_engine *e, bool has_all);
+/* The same for a mark or a tombstone that comes from no lane, because every node derives it. */
+gb_err gb_values_put_derived(gb_engine *e, const gb_record *record);
+/* For an obsolete entry. A walk of the table may go on after it. */
+void gb_values_remove(gb_engine *e, gb_shared_entry *entry);
+/* Adds a winner to the counts of `v`, or with `sign` -1 takes it out. */
+void gb_values_count(gb_shared_values *v, const gb_record *record, int sign);
 
-/* values_write.c. Errors: as gb_engine_set. */
-gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record);
+/* values_check.c. Asserts. */
+void gb_values_check(const gb_engine *e);
+
+/* storage.c. These call the observers of storage.h. */
+void gb_values_store(const gb_engine *e, const gb_record *record);
+void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_t count);
+
+/* values_write.c */
+gb_write_id gb_values_next_id(const gb_engine *e);
+/* The stamp that a write would get now, unless its key's entry has a greater one. */
+uint64_t gb_values_next_stamp(const gb_engine *e);
+/* For a normalized summary. Of two with one id, the greater edition wins.
+ * Errors: GB_ETOOBIG, and those of gb_engine_set. */
+gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id id,
+                               uint64_t edition);
 /* A flag is a key in a member's system lane. */
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set);
 bool gb_values_has_flag(const gb_participant *member, const char *group_name, const char *name);
@@ -130,9 +174,12 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
  * record is not referenced. */
 gb_err gb_values_get(const gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                      gb_record **out);
-/* These two take the group of the delta. The version for a receipt of this node's latest write of a
- * key; 0: the key has no entry. */
+/* These three take the group of the delta. The version for a receipt of this node's latest write of
+ * a key; 0: the key has no entry. */
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key);
+/* Whether this process wrote the key last before it was synced, and that write has lost against
+ * another, or is dated below a purged deletion. */
+bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key);
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
                        gb_slice key, uint64_t version);
 

@@ -2,7 +2,6 @@
 /* values_read.c: reads shared values. All but the statistics also work on other threads, inside a
  * read section of the map. */
 #include "engine/core/peer.h"
-#include "engine/shared/storage.h"
 #include "engine/shared/values.h"
 #include "platform/options.h"
 
@@ -66,63 +65,24 @@ gb_err gb_engine_get_shared(const gb_engine *e, gb_time_us now, gb_slice group, 
     return err;
 }
 
-/* On any thread inside a read section; an entry that changes meanwhile is then seen once, in either
- * state. */
-void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
-                             void *user)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
-    const gb_shared_entry *entry = gb_table_walk_next(&walk);
-    while (entry != NULL && visit(user, gb_shared_record(entry))) {
-        entry = gb_table_walk_next(&walk);
-    }
-}
-
-typedef struct listing {
-    gb_time_us now;
-    gb_slice group;
-    gb_shared_visitor *visit_value;
-    void *user;
-} listing;
-
-static bool list_record(void *user, gb_record *record)
-{
-    const listing *list = user;
-    gb_shared_value value;
-    gb_shared_view(record, list->now, &value);
-    bool is_listed = value.type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, list->now) &&
-                     (list->group.len == 0 || gb_slice_equal(value.group, list->group));
-    return !is_listed || list->visit_value(list->user, &value);
-}
-
+/* An entry that changes meanwhile is seen once, in either state. */
 bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
                            gb_shared_visitor *visit, void *user)
 {
     bool is_synced = atomic_load(&e->shared.is_synced);
-    gb_shared_visit_records(e, list_record, &(listing){now, group, visit, user});
-    return is_synced;
-}
-
-void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
-                           bool (*visit)(void *user, const gb_delta *delta), void *user)
-{
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         const gb_record *record = gb_shared_record(entry);
-        uint32_t left_ms = gb_record_ttl_left_ms(record, now);
-        const gb_delta delta = {.version = entry->ends_at > now ? (entry->ends_at - now) / ENGINE_MS
-                                                                : left_ms,
-                                .type = record->type,
-                                .ttl_ms = left_ms,
-                                .group = gb_record_group(record),
-                                .key = gb_record_key(record),
-                                .value = gb_record_value(record)};
-        if (!visit(user, &delta)) {
-            return;
+        gb_shared_value value;
+        gb_shared_view(record, now, &value);
+        bool is_listed = value.type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, now) &&
+                         (group.len == 0 || gb_slice_equal(value.group, group));
+        if (is_listed && !visit(user, &value)) {
+            break;
         }
     }
+    return is_synced;
 }
 
 static void read_clock_lead(const gb_engine *e, const gb_shared_values *v, gb_shared_stats *out)
@@ -155,24 +115,13 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
         stats.key_count = v->key_count;
         stats.bytes = v->bytes;
         stats.tombstone_count = v->tombstone_count + v->hidden_count;
-        stats.purged_until = v->purged_until;
+        stats.purged_until = v->history.purged_until;
         stats.writes = v->writes;
         stats.refused = v->refused;
         read_clock_lead(e, v, &stats);
     }
     memcpy(out, &stats, GB_SIZE_THROUGH(gb_shared_stats, is_synced));
     return GB_OK;
-}
-
-gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
-{
-    gb_shared_values *v = gb_values_of(e);
-    if (v == NULL) {
-        return (gb_shared_doubts){0};
-    }
-    const gb_shared_doubts doubts = {v->completeness.obsolete_count, v->lifetimes.clock_error_us};
-    v->lifetimes.clock_error_us = 0;
-    return doubts;
 }
 
 /* ---- Receipts -------------------------------------------------------------------------------- */
@@ -186,8 +135,15 @@ uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice 
     /* The caller's process breaks the tie, which would be wrong for the write of another one. */
     const gb_write write = gb_write_view(record);
     bool is_exact = gb_slice_compare(write.writer, engine_name(e)) > 0 || write.stamp == 0 ||
-                    (uint32_t)write.id.process == gb_values_process_tag(e->instance);
+                    gb_values_is_own(e, write.id);
     return GB_SHARED_RECEIPT_BIT | (is_exact ? write.stamp : write.stamp - 1);
+}
+
+bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    const gb_shared_entry *entry = v != NULL ? gb_shared_find(&v->table, group, key) : NULL;
+    return entry != NULL && entry->has_lost_blind_write;
 }
 
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* values_write.c: this node's writes of shared values. */
 #include "engine/replication/admission.h"
-#include "engine/shared/holders.h"
-#include "engine/shared/marks.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
@@ -30,17 +28,13 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-static gb_write_id next_id(const gb_engine *e, uint32_t depth)
+gb_write_id gb_values_next_id(const gb_engine *e)
 {
-    gb_write_id last = gb_values_of(e)->last_ids[depth];
+    gb_write_id last = gb_values_of(e)->last_id;
     if (last.number == 0) {
         uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        uint64_t high = second / 4 << 32;
-        if (depth > 0) {
-            high = GB_PROCESS_BELOW_PURGE | (uint64_t)(depth - 1) << GB_PROCESS_DEPTH_SHIFT |
-                   second / 64 << 32;
-        }
-        return (gb_write_id){GB_PROCESS_MARKS_ALL | high | gb_values_process_tag(e->instance), 1};
+        uint64_t high = GB_PROCESS_RECORDS_ALL | second / 4 << 32;
+        return (gb_write_id){high | gb_values_process_tag(e->instance), 1};
     }
     return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
                                     : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
@@ -62,22 +56,37 @@ static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write
         err = self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
                        gb_write_encode(write, large != NULL ? large : small), ttl_ms);
     }
-    if (err == GB_OK) {
-        gb_values_of(e)->last_ids[gb_process_depth(write->id.process)] = write->id;
+    /* Another edition of a report has an earlier id. */
+    if (err == GB_OK && (gb_values_of(e)->last_id.number == 0 ||
+                         gb_write_id_equal(write->id, gb_values_next_id(e)))) {
+        gb_values_of(e)->last_id = write->id;
     }
     gb_free(e->allocator, large);
     return err;
 }
 
-gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
+gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id id,
+                               uint64_t edition)
 {
-    const gb_write write = {.stamp = until,
+    if (gb_summary_error(summary) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_buf bytes;
+    gb_buf_init(&bytes, e->allocator, GB_VALUE_SIZE_MAX - GB_WRITE_HEADER_SIZE_MAX);
+    gb_summary_encode(summary, &bytes);
+    const gb_write write = {.stamp = edition,
                             .writer = engine_name(e),
-                            .type = GB_WRITE_PURGE,
-                            .id = next_id(e, 0),
-                            .value = record};
+                            .type = GB_WRITE_SUMMARY,
+                            .id = id,
+                            .value = gb_buf_slice(&bytes)};
     char key[GB_WRITE_OWN_KEY_SIZE];
-    return publish(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
+    gb_err err = bytes.err;
+    if (err == GB_OK) {
+        gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
+        err = publish(e, group, gb_write_own_key(&write, key), &write, 0);
+    }
+    gb_buf_deinit(&bytes);
+    return err;
 }
 
 static gb_err check_write(gb_slice group, gb_slice key, uint8_t type, gb_slice value,
@@ -139,48 +148,30 @@ static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size
                                v->bytes - freed + added, v->bytes_limit);
     }
     if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
-        return gb_err_info_set(info, GB_EKEYS, 0,
-                               "the limit of %u shared values and deletions is reached; deletions "
-                               "are purged some seconds after the members have stopped changing",
-                               OWN_ENTRIES_MAX);
+        return gb_err_info_set(
+            info, GB_EKEYS, 0,
+            "the limit of %u shared values and deletions is reached; deletions "
+            "are purged some seconds after the node has caught up with its cluster",
+            OWN_ENTRIES_MAX);
     }
     return GB_OK;
 }
 
-static uint64_t next_stamp(const gb_engine *e, const gb_write *held)
+/* The clock and the purges count only within the lead, because they may be from a wrong clock, also
+ * from this node's before it was corrected. */
+uint64_t gb_values_next_stamp(const gb_engine *e)
 {
     const gb_shared_values *v = gb_values_of(e);
     uint64_t wall = gb_values_wall_us(e);
-    /* The second condition fails after a wrong clock was corrected. */
-    bool is_behind = v->clock >= wall && v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX;
-    uint64_t stamp = is_behind ? v->clock + 1 : wall;
-    /* Other members may still have a deletion that was purged here. It can also be later than
-     * `held`, which may have come from a partition after the purge. */
-    bool is_credible = v->purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
-                       GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK);
-    uint64_t purged = is_credible ? v->purged_until : 0;
-    uint64_t to_beat = held != NULL && held->stamp > purged ? held->stamp : purged;
-    return stamp > to_beat ? stamp : to_beat + 1;
-}
-
-static void publish_entry(gb_engine *e, const gb_shared_entry *entry)
-{
-    if (entry != NULL) {
-        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, entry);
+    uint64_t stamp = gb_later_stamp(wall, v->least_stamp);
+    if (v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX) {
+        stamp = gb_later_stamp(stamp, v->clock + 1);
     }
-}
-
-/* Other members may never see the replaced write. The mark follows the new one in the lane, so it
- * does not arrive without that. A missing mark loses no value, so the write stands if this fails.
- */
-static void publish_mark(gb_engine *e, const gb_write *replaced, const gb_write *write)
-{
-    (void)gb_marks_add(e, replaced, write);
-    uint32_t depth = gb_process_depth(replaced->id.process);
-    if (depth > gb_process_depth(write->id.process)) {
-        publish_entry(e, gb_marks_find(e, gb_depth_bound(depth, replaced->stamp).process));
+    if (v->history.purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
+        GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK)) {
+        stamp = gb_later_stamp(stamp, v->history.purged_until + 1);
     }
-    publish_entry(e, gb_marks_naming(e, replaced->id));
+    return stamp;
 }
 
 static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -189,7 +180,7 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     gb_shared_values *v = gb_values_of(e);
     uint8_t buffer[GB_GROUP_SIZE_MAX];
     gb_slice full_group = gb_shared_group(group, buffer);
-    const gb_shared_entry *entry = gb_shared_find(&v->table, full_group, key);
+    gb_shared_entry *entry = gb_shared_find(&v->table, full_group, key);
     gb_write winner = entry != NULL ? gb_write_view(gb_shared_record(entry)) : (gb_write){0};
     if (entry != NULL && gb_lifetime_is_hidden(gb_shared_record(entry))) {
         winner.type = GB_VALUE_TOMBSTONE;
@@ -206,16 +197,17 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
         v->refused++;
         return err;
     }
-    write->stamp = next_stamp(e, held);
+    write->stamp = gb_later_stamp(gb_values_next_stamp(e), held != NULL ? held->stamp + 1 : 0);
     write->writer = engine_name(e);
-    write->id = next_id(e, gb_purge_depth_at(e, write->stamp));
+    write->id = gb_values_next_id(e);
     write->written_ms = gb_values_wall_us(e) / 1000;
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish(e, full_group, key, write, ttl_ms);
     if (err == GB_OK && held != NULL) {
-        publish_mark(e, held, write);
+        entry->has_lost_blind_write = false;
+        gb_report_add(&v->report, held->id, write->id);
     }
     if (err == GB_EKEYS) {
         v->refused++;

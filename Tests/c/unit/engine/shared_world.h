@@ -232,6 +232,10 @@ static inline void force_purge(world *w, uint32_t index)
     }
     configure(w, index, "Cluster.MaxSharedTombstones", "4");
     world_run(w, 12 * WORLD_S);
+    /* A member whose clock is behind the deletions lets its turn pass. */
+    for (uint32_t turn = 0; turn < 8 && stats(w, index).tombstone_count > 2; turn++) {
+        world_run(w, 5 * WORLD_S);
+    }
     expect_true(stats(w, index).purged_until > before);
     expect_uint(stats(w, index).tombstone_count, 2);
 }

@@ -75,11 +75,12 @@ GB_TEST(shared_sick, a_purge_does_not_spread_a_wrong_clock)
     directory old = save(w, 0);
     force_purge(w, 1);
     set(w, 0, "k", "v");
+    set(w, 0, "other", "v");
     gb_shared_value value;
-    expect_ok(gb_engine_get_shared(engine(w, 0), w->now, GROUP, TEXT("k"), &value));
+    expect_ok(gb_engine_get_shared(engine(w, 0), w->now, GROUP, TEXT("other"), &value));
     expect_true(value.stamp <= EPOCH + w->now);
 
-    /* This node sees the write lose against the purged deletion. */
+    /* This node has the purged deletion, and gets the write without the summary. */
     directory recent = save(w, 0);
     add_key(&old, &recent, "k");
     start(w, 2, 2, (start_options){.stored = &old, .clock_us = YEAR});
@@ -118,7 +119,7 @@ GB_TEST(shared_sick, a_backup_with_a_purged_deletion_from_minutes_ahead_removes_
     world_close(w);
 }
 
-/* Node 3 gets the write of "k" without the purge record, and sees it lose against the backup. */
+/* Node 3 gets the write of "k" without the summary of the purge, beside the backup. */
 static void expect_write_to_survive(world *w, directory *old)
 {
     set(w, 0, "k", "v");
@@ -152,11 +153,6 @@ GB_TEST(shared_sick, a_purged_write_from_a_second_wrong_clock_removes_nothing)
         expect_write_to_survive(w, &old);
         world_close(w);
     }
-}
-
-GB_TEST(shared_sick, the_time_in_a_process_of_release_0_3_is_no_depth)
-{
-    expect_uint(gb_process_depth(EPOCH / WORLD_S << 32), 0);
 }
 
 GB_TEST(shared_sick, deletes_stay_deleted_after_a_purge_from_a_year_ahead)
@@ -222,14 +218,14 @@ GB_TEST(shared_sick, any_part_of_a_table_purges_no_live_value)
     }
 }
 
-GB_TEST(shared_sick, a_purge_without_the_marks_brings_no_value_back)
+GB_TEST(shared_sick, a_purge_without_the_reports_brings_no_value_back)
 {
     world *w = open_cluster(t, 2, 4);
     set(w, 0, "k", "v");
     directory old = save(w, 0);
     set(w, 0, "k", NULL);
     directory whole = save(w, 0);
-    directory part = without(&whole, "mark/");
+    directory part = without(&whole, "summary/");
     start(w, 2, 2, (start_options){.stored = &part});
     force_purge(w, 2);
     meet(w, 2, 0);
@@ -294,39 +290,6 @@ GB_TEST(shared_sick, an_earlier_write_does_not_stand_in_for_a_missing_replacemen
         expect_everywhere(w, "k", "new");
         expect_uint(w->nodes[1].events[GB_EVENT_SHARED], 2);
         world_close(w);
-    }
-}
-
-GB_TEST(shared_sick, a_purge_record_names_exactly_the_obsolete_writes)
-{
-    enum { OBSOLETE, IN_USE, UNKNOWN, IDS = 36, NUMBERS = 12 };
-    for (uint32_t round = 0; round < 500; round++) {
-        gb_buf sets[4]; /* obsolete, known, the record, and what is read from it */
-        uint64_t states[IDS];
-        for (int i = 0; i < 4; i++) {
-            gb_id_set_init(&sets[i], t->allocator);
-        }
-        for (uint32_t i = 0; i < IDS; i++) {
-            states[i] = gb_rng_below(&t->rng, 7) / 3;
-            for (uint64_t set = states[i]; set < UNKNOWN; set++) {
-                gb_id_set_add(&sets[set], (gb_write_id){i / NUMBERS, i % NUMBERS + 1});
-            }
-        }
-        gb_purge_record_encode(&sets[2], &sets[0], &sets[1], IDS);
-        gb_slice bytes = gb_buf_slice(&sets[2]);
-        expect_true(gb_purge_record_is_valid(bytes));
-        gb_purge_record_collect(bytes, &sets[3]);
-        gb_id_set_normalize(&sets[3]);
-        for (uint32_t i = 0; i < IDS; i++) {
-            const gb_write_id id = {i / NUMBERS, i % NUMBERS + 1};
-            expect_true(gb_purge_record_names(bytes, id) == (states[i] == OBSOLETE));
-            expect_true((gb_id_set_find(&sets[3], id) != NULL) == (states[i] == OBSOLETE));
-            expect_true(states[i] == UNKNOWN ||
-                        gb_purge_record_last(bytes, id.process) >= id.number);
-        }
-        for (int i = 0; i < 4; i++) {
-            gb_buf_deinit(&sets[i]);
-        }
     }
 }
 

@@ -238,7 +238,7 @@ GB_TEST(shared_values, copies_do_not_count_against_the_limits_of_own_values)
 /* ---- Purges ---------------------------------------------------------------------------------- */
 
 /* The purging members never see the deleted value or its writer. */
-GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_and_loses_nothing)
+static void start_old_directory_first(gb_test *t, int64_t clock_us)
 {
     world *w = open_cluster(t, 2, 5);
     set(w, 0, "kept", "v");
@@ -254,11 +254,11 @@ GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_an
     force_purge(w, 3);
     force_purge(w, 2);
     directory recent = save(w, 2);
-    expect_uint(recent.count, 4); /* a value, two deletions and a purge record */
+    expect_uint(recent.count, 4); /* a value, two deletions and a summary */
     world_kill(w, 2);
     world_kill(w, 3);
 
-    start(w, 0, 0, (start_options){.stored = &old, .clock_us = -(int64_t)HOUR});
+    start(w, 0, 0, (start_options){.stored = &old, .clock_us = clock_us});
     join(w, 4, 0, (start_options){0});
     expect_everywhere(w, "deleted", "first");
     set(w, 0, "new", "v");
@@ -267,12 +267,19 @@ GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_an
     expect_everywhere(w, "deleted", "not set");
     expect_everywhere(w, "kept", "v");
     expect_everywhere(w, "new", "v");
-    expect_uint(publishers(w, "deleted"), 0);
+    /* A node whose clock is behind the value keeps a deletion, so that its next write is later. */
+    expect_uint(publishers(w, "deleted"), clock_us < 0 ? 1 : 0);
     set(w, 0, "deleted", "again");
     expect_everywhere(w, "deleted", "again");
     discard(&old);
     discard(&recent);
     world_close(w);
+}
+
+GB_TEST(shared_values, an_old_directory_that_starts_first_brings_back_nothing_and_loses_nothing)
+{
+    start_old_directory_first(t, 0);
+    start_old_directory_first(t, -(int64_t)HOUR);
 }
 
 GB_TEST(shared_values, both_sides_of_a_partition_may_write_delete_and_purge)
@@ -307,35 +314,6 @@ GB_TEST(shared_values, both_sides_of_a_partition_may_write_delete_and_purge)
         force_purge(w, 1);
     }
     world_close(w);
-}
-
-GB_TEST(shared_values, a_purge_record_drops_the_oldest_idle_processes_beyond_its_limit)
-{
-    gb_buf obsolete;
-    gb_buf known;
-    gb_id_set_init(&obsolete, t->allocator);
-    gb_id_set_init(&known, t->allocator);
-    gb_id_set_add_range(&obsolete, (gb_id_range){0, 0, 2});
-    for (uint32_t i = 0; i <= GB_PURGE_PROCESSES_MAX; i++) {
-        gb_id_set_add_range(&obsolete, (gb_id_range){i, i == 0 ? 3 : 0, 5});
-        gb_id_set_add_range(&known, (gb_id_range){i, 0, 5});
-    }
-    gb_buf out;
-    gb_buf_init(&out, t->allocator, GB_VALUE_SIZE_MAX);
-    gb_purge_record_encode(&out, &obsolete, &known, 1);
-    gb_buf_deinit(&obsolete);
-    gb_buf_deinit(&known);
-    gb_slice bytes = gb_slice_make(out.base, out.len);
-    expect_true(gb_purge_record_is_valid(bytes));
-    expect_false(gb_purge_record_is_valid(gb_slice_make(out.base, out.len - 1)));
-    const struct {
-        gb_write_id id;
-        bool is_obsolete;
-    } cases[] = {{{0, 2}, true}, {{0, 3}, false}, {{0, 6}, false}, {{1, 1}, false}, {{2, 5}, true}};
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        expect_true(gb_purge_record_names(bytes, cases[i].id) == cases[i].is_obsolete);
-    }
-    gb_buf_deinit(&out);
 }
 
 /* ---- Bad input and memory -------------------------------------------------------------------- */
@@ -388,7 +366,7 @@ static bool attempt(gb_test *t, const gb_allocator *allocator)
     is_done =
         is_done && gb_engine_set_config(engine(w, 0), w->now, TEXT("Cluster.MaxSharedTombstones"),
                                         TEXT("2")) == GB_OK;
-    for (uint32_t k = 0; k < 2 && is_done; k++) {
+    for (uint32_t k = 0; k < 3 && is_done; k++) {
         is_done = try_set(w, 1, numbered(k), NULL, 0, NULL) == GB_OK;
     }
     if (is_done) {
@@ -519,30 +497,5 @@ GB_TEST(shared_values, a_restored_value_expires_before_the_node_has_joined)
     world_run(w, 2 * WORLD_S);
     expect_uint(stats(w, 0).key_count, 0);
     expect_uint(w->nodes[0].events[GB_EVENT_SHARED], events + 1);
-    world_close(w);
-}
-
-GB_TEST(shared_values, a_purge_replaces_the_greatest_number_of_purge_records)
-{
-    world *w = open_cluster(t, 2, 2);
-    for (uint32_t i = 0; i < GB_SHARED_PURGES_MAX; i++) {
-        const uint8_t no_covers[4] = {0};
-        uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX + sizeof no_covers];
-        char key[GB_WRITE_OWN_KEY_SIZE];
-        const gb_write write = {.stamp = 5,
-                                .writer = TEXT("x"),
-                                .type = GB_WRITE_PURGE,
-                                .id = {100 + i, 1},
-                                .value = gb_slice_make(no_covers, sizeof no_covers)};
-        const gb_delta delta = {.type = GB_VALUE_BYTES,
-                                .group = TEXT(GB_GROUP_SHARED),
-                                .key = gb_write_own_key(&write, key),
-                                .value = gb_write_encode(&write, bytes)};
-        expect_ok(gb_engine_restore_shared(engine(w, 0), w->now, &delta, false));
-    }
-    world_flush(w, 0);
-    world_run(w, 20 * WORLD_S);
-    force_purge(w, 0);
-    expect_uint(gb_values_of(engine(w, 1))->purge_count, 1);
     world_close(w);
 }

@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* adoption.c: see adoption.h. */
+#include "engine/shared/adoption.h"
+
+#include "engine/shared/legacy.h"
+#include "engine/shared/values.h"
+#include "platform/planted.h"
+
+/* Bounds the work for a long chain of summaries whose last one cannot be adopted. */
+#define ROUNDS_MAX 16u
+
+static bool is_purge_record(const gb_claim *claim)
+{
+    return gb_write_view(gb_shared_record(claim->entry)).type == GB_WRITE_PURGE;
+}
+
+static void add_claim(gb_adoption *adoption, gb_shared_entry *entry, const gb_write *write)
+{
+    gb_claim *claim = (gb_claim *)(void *)gb_buf_extend(&adoption->claims, sizeof *claim);
+    if (claim == NULL) {
+        return;
+    }
+    claim->entry = entry;
+    claim->state = entry->is_adopted ? GB_CLAIM_ADOPTED_BEFORE : GB_CLAIM_WAITING;
+    gb_id_set_init(&claim->missing, adoption->claims.allocator);
+    gb_summary_init(&claim->summary, GB_SUMMARY_REPORT, adoption->claims.allocator);
+    if (write->type == GB_WRITE_SUMMARY) {
+        gb_summary_decode(write->value, &claim->summary);
+    } else {
+        gb_legacy_read_purge(write, &claim->summary);
+    }
+}
+
+static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked)
+{
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write)) {
+            gb_id_set_add(&adoption->held, write.id);
+        } else if (write.type == GB_WRITE_MARK) {
+            gb_legacy_add_marked(&write, marked);
+        } else {
+            add_claim(adoption, entry, &write);
+        }
+    }
+    gb_id_set_normalize(&adoption->held);
+    gb_id_set_normalize(marked);
+}
+
+/* No deletion that a purge record has purged can have beaten a write with a later stamp. */
+static void spare_later_writes(const gb_engine *e, gb_summary *purge)
+{
+    gb_buf later;
+    gb_id_set_init(&later, e->allocator);
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write) && write.stamp > purge->purged_until) {
+            gb_id_set_add(&later, write.id);
+        }
+    }
+    gb_id_set_normalize(&later);
+    gb_id_set_subtract(&purge->obsolete, &later);
+    gb_buf_deinit(&later);
+}
+
+/* Assumes that the claim is adopted, and notes what that relies on. */
+static gb_err propose(const gb_engine *e, const gb_adoption *adoption, const gb_buf *obsolete,
+                      const gb_buf *marked, gb_claim *claim)
+{
+    gb_id_set_add_all(&claim->missing, &claim->summary.needed);
+    gb_id_set_subtract(&claim->missing, &adoption->held);
+    gb_id_set_subtract(&claim->missing, obsolete);
+    if (is_purge_record(claim)) {
+        gb_id_set_subtract(&claim->missing, marked);
+        spare_later_writes(e, &claim->summary);
+    }
+    claim->state = GB_CLAIM_ADOPTED_NOW;
+    return claim->missing.err;
+}
+
+/* Withdraws the proposals that miss a write outside `named`. Returns whether there were any. */
+static bool withdraw_unsupported(gb_adoption *adoption, const gb_buf *named)
+{
+    bool has_withdrawn = false;
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        gb_claim *claim = gb_adoption_at(adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW && !gb_id_set_has_all(named, &claim->missing) &&
+            !GB_PLANTED(GB_PLANTED_PURGE_WITHOUT_PROOF)) {
+            claim->state = GB_CLAIM_WAITING;
+            has_withdrawn = true;
+        }
+    }
+    return has_withdrawn;
+}
+
+/* Two summaries can each need a write that the other names as obsolete. Adopting them together is
+ * safe: each step from an obsolete write to a needed one goes to a greater write of the same key,
+ * so it ends at a deletion or in the table. This finds the largest such group. */
+static gb_err keep_supported(gb_adoption *adoption)
+{
+    gb_buf named;
+    gb_id_set_init(&named, adoption->claims.allocator);
+    bool is_stable = false;
+    for (uint32_t round = 0; round < ROUNDS_MAX && !is_stable; round++) {
+        gb_buf_truncate(&named, 0);
+        for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+            const gb_claim *claim = gb_adoption_at(adoption, i);
+            if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+                gb_id_set_add_all(&named, &claim->summary.obsolete);
+            }
+        }
+        gb_id_set_normalize(&named);
+        is_stable = !withdraw_unsupported(adoption, &named);
+    }
+    if (!is_stable) {
+        gb_buf_truncate(&named, 0);
+        (void)withdraw_unsupported(adoption, &named);
+    }
+    gb_err err = named.err;
+    gb_buf_deinit(&named);
+    return err;
+}
+
+gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_moment moment,
+                        gb_adoption *out)
+{
+    gb_buf marked;
+    gb_id_set_init(&marked, e->allocator);
+    gb_id_set_init(&out->held, e->allocator);
+    gb_buf_init(&out->claims, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_claim));
+    read_table(e, out, &marked);
+    gb_err err = out->held.err != GB_OK ? out->held.err : out->claims.err;
+    for (size_t i = 0; i < gb_adoption_count(out) && err == GB_OK; i++) {
+        gb_claim *claim = gb_adoption_at(out, i);
+        bool is_too_early = moment == GB_REVIEW_CATCHING_UP && is_purge_record(claim);
+        if (claim->state == GB_CLAIM_WAITING && !is_too_early) {
+            err = propose(e, out, obsolete, &marked, claim);
+        }
+        err = err != GB_OK ? err : gb_summary_error(&claim->summary);
+    }
+    gb_buf_deinit(&marked);
+    return err != GB_OK ? err : keep_supported(out);
+}
+
+void gb_adoption_close(gb_adoption *adoption)
+{
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        gb_summary_deinit(&gb_adoption_at(adoption, i)->summary);
+        gb_buf_deinit(&gb_adoption_at(adoption, i)->missing);
+    }
+    gb_buf_deinit(&adoption->claims);
+    gb_buf_deinit(&adoption->held);
+}

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* history.c: see history.h. */
+#include "engine/shared/history.h"
+
+#include "engine/shared/adoption.h"
+#include "engine/shared/legacy.h"
+#include "engine/shared/values.h"
+#include "platform/assert.h"
+
+/* The pauses keep the reviews of a large table to a small share of the time. */
+#define LONG_PAUSE ENGINE_S
+#define LONG_PAUSE_US_PER_ENTRY UINT64_C(200)
+#define SHORT_PAUSE_US_PER_ENTRY UINT64_C(5)
+/* More ranges of losers than this bring the review forward. */
+#define LOSERS_KEPT 262144u
+
+void gb_history_init(gb_history *history, const gb_allocator *allocator)
+{
+    *history = (gb_history){.review_at = GB_NO_TIME};
+    gb_id_set_init(&history->obsolete, allocator);
+    gb_id_set_init(&history->losers, allocator);
+    gb_id_set_init(&history->unshared, allocator);
+}
+
+void gb_history_deinit(gb_history *history)
+{
+    gb_buf_deinit(&history->obsolete);
+    gb_buf_deinit(&history->losers);
+    gb_buf_deinit(&history->unshared);
+}
+
+bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write)
+{
+    return write->type == GB_VALUE_TOMBSTONE && write->stamp >= gb_values_next_stamp(e);
+}
+
+/* Other nodes may still have a purged deletion. If it is dated ahead, this node must keep it too,
+ * so that its next write of the key is stamped above it. */
+static bool is_excluded_by(const gb_engine *e, const gb_buf *obsolete, const gb_write *write)
+{
+    if (write->type == GB_WRITE_MARK) {
+        return gb_legacy_is_mark_in(write, obsolete);
+    }
+    return gb_id_set_has(obsolete, write->id) && !gb_history_is_deletion_ahead(e, write);
+}
+
+bool gb_history_excludes(const gb_engine *e, const gb_write *write)
+{
+    return is_excluded_by(e, &gb_values_of(e)->history.obsolete, write);
+}
+
+void gb_history_review_later(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_time_us at = e->now + LONG_PAUSE + v->table.count * LONG_PAUSE_US_PER_ENTRY;
+    v->history.review_at = earlier(v->history.review_at, at);
+}
+
+void gb_history_review_soon(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_time_us at = v->history.reviewed_at + v->table.count * SHORT_PAUSE_US_PER_ENTRY;
+    v->history.review_at = earlier(v->history.review_at, at > e->now ? at : e->now);
+}
+
+gb_err gb_history_add_loser(gb_engine *e, gb_write_id id)
+{
+    gb_history *h = &gb_values_of(e)->history;
+    gb_id_set_add(&h->losers, id);
+    gb_err err = h->losers.err;
+    h->losers.err = GB_OK;
+    if (gb_id_set_count(&h->losers) > LOSERS_KEPT) {
+        gb_history_review_soon(e);
+    } else {
+        gb_history_review_later(e);
+    }
+    return err == GB_OK ? GB_OK : GB_ENOMEM;
+}
+
+/* ---- A review -------------------------------------------------------------------------------- */
+
+/* What a review has worked out, before it changes anything. */
+typedef struct review {
+    gb_adoption adoption;
+    gb_buf obsolete;
+    gb_buf unshared;
+    gb_buf doubted; /* named by the full summaries that wait */
+    gb_buf dropped; /* of gb_record *: the values that will be removed */
+    uint64_t purged_until;
+    bool has_forgotten;
+} review;
+
+static size_t count_processes(const gb_buf *set)
+{
+    const gb_id_range *ranges = gb_id_set_ranges(set);
+    size_t count = 0;
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        count += i == 0 || ranges[i].process != ranges[i - 1].process ? 1 : 0;
+    }
+    return count;
+}
+
+/* The id of a process rises with the time of its first write. */
+static void forget_oldest_processes(review *r)
+{
+    size_t count = count_processes(&r->obsolete);
+    if (count <= GB_HISTORY_PROCESSES_MAX) {
+        return;
+    }
+    gb_buf oldest;
+    gb_id_set_init(&oldest, r->obsolete.allocator);
+    for (size_t i = 0; i < gb_id_set_count(&r->obsolete); i++) {
+        uint64_t process = gb_id_set_ranges(&r->obsolete)[i].process;
+        if (count - gb_id_set_count(&oldest) > GB_HISTORY_PROCESSES_MAX &&
+            gb_id_set_last(&r->adoption.held, process) == 0) {
+            gb_id_set_add_range(&oldest, (gb_id_range){process, 0, UINT32_MAX});
+        }
+    }
+    gb_id_set_subtract(&r->obsolete, &oldest);
+    r->has_forgotten = true;
+    gb_buf_deinit(&oldest);
+}
+
+static void add_adopted(review *r)
+{
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim *claim = gb_adoption_at(&r->adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+            gb_id_set_add_all(&r->obsolete, &claim->summary.obsolete);
+            r->purged_until = gb_later_stamp(r->purged_until, claim->summary.purged_until);
+        }
+    }
+    gb_id_set_normalize(&r->obsolete);
+}
+
+/* Only the summaries that stay in the table can inform other nodes. */
+static void find_unshared(review *r)
+{
+    gb_buf shared;
+    gb_id_set_init(&shared, r->obsolete.allocator);
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim *claim = gb_adoption_at(&r->adoption, i);
+        if (gb_id_set_has(&r->obsolete, gb_write_view(gb_shared_record(claim->entry)).id)) {
+            continue;
+        }
+        if (claim->state != GB_CLAIM_WAITING) {
+            gb_id_set_add_all(&shared, &claim->summary.obsolete);
+        } else if (claim->summary.kind == GB_SUMMARY_FULL) {
+            gb_id_set_add_all(&r->doubted, &claim->summary.obsolete);
+        }
+    }
+    gb_id_set_normalize(&shared);
+    gb_id_set_normalize(&r->doubted);
+    gb_id_set_add_all(&r->unshared, &r->obsolete);
+    gb_id_set_subtract(&r->unshared, &shared);
+    gb_buf_deinit(&shared);
+}
+
+static void find_dropped(const gb_engine *e, review *r)
+{
+    if (!gb_id_set_has_any(&r->obsolete, &r->adoption.held)) {
+        return;
+    }
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        gb_record *record = gb_shared_record(entry);
+        const gb_write write = gb_write_view(record);
+        if (gb_write_is_value(&write) && gb_record_is_visible(record, e->now) &&
+            gb_id_set_has(&r->obsolete, write.id)) {
+            gb_buf_append(&r->dropped, (const void *)&record, sizeof(gb_record *));
+        }
+    }
+}
+
+static gb_err prepare(const gb_engine *e, gb_review_moment moment, review *r)
+{
+    const gb_history *h = &gb_values_of(e)->history;
+    *r = (review){.purged_until = h->purged_until};
+    gb_id_set_init(&r->obsolete, e->allocator);
+    gb_id_set_init(&r->unshared, e->allocator);
+    gb_id_set_init(&r->doubted, e->allocator);
+    gb_buf_init(&r->dropped, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_record *));
+    gb_id_set_add_all(&r->obsolete, &h->obsolete);
+    gb_id_set_add_all(&r->obsolete, &h->losers);
+    gb_id_set_normalize(&r->obsolete);
+    if (gb_adoption_open(e, &r->obsolete, moment, &r->adoption) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    add_adopted(r);
+    forget_oldest_processes(r);
+    find_unshared(r);
+    find_dropped(e, r);
+    bool is_whole = r->obsolete.err == GB_OK && r->unshared.err == GB_OK &&
+                    r->doubted.err == GB_OK && r->dropped.err == GB_OK;
+    return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+/* Whether the writer of an adopted summary has purged later deletions without knowing the value. A
+ * purge record does not list all that it knew, but it is adopted after the copies have arrived. */
+static bool is_unknown_to_purge(const review *r, const gb_shared_entry *entry,
+                                const gb_write *value)
+{
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim *claim = gb_adoption_at(&r->adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW &&
+            claim->summary.purged_until == r->purged_until &&
+            gb_id_set_has(&claim->summary.needed, value->id)) {
+            return false;
+        }
+    }
+    return value->stamp <= r->purged_until && entry->copy_count == 0;
+}
+
+/* For a node that learns of a purge before it is synced. */
+static void note_missed_purge(gb_engine *e, const review *r)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (gb_write_is_bookkeeping(&write) || gb_id_set_has(&r->obsolete, write.id)) {
+            continue;
+        }
+        if (gb_values_is_own(e, write.id) && write.stamp <= r->purged_until) {
+            entry->has_lost_blind_write = true;
+        }
+        if (gb_write_is_value(&write) && gb_legacy_is_from_0_3(write.id) && v->has_restored &&
+            is_unknown_to_purge(r, entry, &write)) {
+            v->history.revived_count++;
+        }
+    }
+}
+
+/* A later write must also beat a value that this node has dropped. So an obsolete value that is
+ * dated ahead becomes a deletion, as an expired one does. Without memory it is only dropped. */
+static void delete_if_ahead(gb_engine *e, const gb_shared_entry *entry)
+{
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    gb_record *tombstone = NULL;
+    if (gb_write_is_value(&write) && write.stamp >= gb_values_next_stamp(e) &&
+        gb_history_excludes(e, &write) &&
+        gb_values_open_tombstone(e, gb_shared_record(entry), &tombstone) == GB_OK) {
+        (void)gb_values_put_derived(e, tombstone); /* an existing entry needs no memory */
+        gb_record_release(e->allocator, tombstone);
+    }
+}
+
+/* Removes the obsolete entries, and counts what stays. */
+static void sweep(gb_engine *e, const review *r)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_history *h = &v->history;
+    uint64_t first_ahead = UINT64_MAX;
+    uint64_t last_ahead = 0;
+    h->waiting_count = 0;
+    h->ahead_count = 0;
+    h->outdated_count = 0;
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        delete_if_ahead(e, entry);
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (gb_history_excludes(e, &write)) {
+            gb_values_remove(e, entry);
+        } else if (gb_history_is_deletion_ahead(e, &write)) {
+            h->ahead_count++;
+            first_ahead = earlier(first_ahead, write.stamp);
+            last_ahead = gb_later_stamp(last_ahead, write.stamp);
+        } else if (gb_write_is_value(&write)) {
+            h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
+        } else if (write.type == GB_WRITE_SUMMARY || write.type == GB_WRITE_PURGE) {
+            h->waiting_count += entry->is_adopted ? 0 : 1;
+        }
+    }
+    if (h->ahead_count > GB_HISTORY_AHEAD_MAX && last_ahead < GB_STAMP_MAX / 4 * 3) {
+        v->least_stamp = last_ahead + 1;
+        gb_history_review_later(e);
+    } else if (h->ahead_count > 0) {
+        uint64_t pause = LONG_PAUSE + v->table.count * LONG_PAUSE_US_PER_ENTRY;
+        h->review_at = e->now + (first_ahead - gb_values_wall_us(e)) + pause;
+    }
+}
+
+static void apply(gb_engine *e, review *r)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_history *h = &v->history;
+    if (r->purged_until > h->purged_until && !v->is_restoring &&
+        !atomic_load(&e->shared.is_synced)) {
+        note_missed_purge(e, r);
+    }
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim *claim = gb_adoption_at(&r->adoption, i);
+        claim->entry->is_adopted = claim->state != GB_CLAIM_WAITING;
+        if (claim->state == GB_CLAIM_ADOPTED_NOW && claim->summary.kind == GB_SUMMARY_FULL) {
+            gb_departed_note(e);
+        }
+    }
+    gb_id_set_move(&h->obsolete, &r->obsolete);
+    gb_id_set_move(&h->unshared, &r->unshared);
+    gb_id_set_clear(&h->losers);
+    h->purged_until = r->purged_until;
+    v->needs_rescan = v->needs_rescan || r->has_forgotten;
+    gb_values_report_drops(e, (gb_record *const *)(const void *)r->dropped.base,
+                           r->dropped.len / sizeof(gb_record *));
+    sweep(e, r);
+}
+
+gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
+{
+    gb_history *h = &gb_values_of(e)->history;
+    h->review_at = GB_NO_TIME;
+    h->reviewed_at = e->now;
+    review r;
+    gb_err err = prepare(e, moment, &r);
+    if (err == GB_OK) {
+        apply(e, &r);
+    }
+    /* A purge record may wait only for the end of a transfer. */
+    if (err != GB_OK || (moment == GB_REVIEW_CATCHING_UP && h->waiting_count > 0)) {
+        gb_history_review_later(e);
+    }
+    gb_adoption_close(&r.adoption);
+    gb_buf_deinit(&r.obsolete);
+    gb_buf_deinit(&r.unshared);
+    gb_buf_deinit(&r.doubted);
+    gb_buf_deinit(&r.dropped);
+    return err;
+}

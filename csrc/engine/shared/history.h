@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* history.h: the writes that this node knows to be obsolete. It refuses and removes them, so a
+ * deleted value stays deleted after its tombstone is gone.
+ *
+ * The invariant: for each obsolete write, this node's table has a greater write of its key, or the
+ * key was deleted by a write that is at least as great. So only a deletion can leave a key without
+ * a value. A write becomes obsolete in two ways, and both keep the invariant:
+ *
+ *   - It loses against another write in this table.
+ *   - A summary names it, and this node has the writes that the summary needs (adoption.h).
+ *
+ * Tests/model checks these rules, and docs/ALGORITHM.md section 17 explains them. */
+#ifndef GB_ENGINE_SHARED_HISTORY_H
+#define GB_ENGINE_SHARED_HISTORY_H
+
+#include "engine/core/base.h"
+#include "engine/shared/id_set.h"
+
+/* Beyond this, the oldest processes that have no write in the table are forgotten. */
+#define GB_HISTORY_PROCESSES_MAX 65536u
+/* Beyond this many deletions that are dated ahead, the clock follows them. */
+#define GB_HISTORY_AHEAD_MAX 200000u
+
+typedef struct gb_history {
+    gb_buf obsolete;
+    gb_buf losers;        /* not normalized; the next review adds them to `obsolete` */
+    gb_time_us review_at; /* GB_NO_TIME: a review would change nothing */
+    gb_time_us reviewed_at;
+    uint64_t purged_until; /* the greatest of the adopted summaries */
+
+    /* The results of the latest review. */
+    gb_buf unshared;         /* the obsolete writes that no adopted summary names */
+    uint32_t waiting_count;  /* summaries that are not adopted */
+    uint32_t ahead_count;    /* deletions that cannot be purged before the clock passes them */
+    uint32_t outdated_count; /* values that a full summary names, which is not adopted */
+    uint32_t revived_count;  /* see gb_shared_doubts */
+} gb_history;
+
+/* How much of the cluster's table a node can be expected to have. */
+typedef enum gb_review_moment {
+    GB_REVIEW_CATCHING_UP,
+    GB_REVIEW_CAUGHT_UP, /* or it has just read its whole data directory */
+} gb_review_moment;
+
+void gb_history_init(gb_history *history, const gb_allocator *allocator);
+void gb_history_deinit(gb_history *history);
+
+/* Whether it is a deletion that this node's next write would not beat by the clock alone. */
+bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write);
+/* Whether a valid write must stay out of the table. */
+bool gb_history_excludes(const gb_engine *e, const gb_write *write);
+/* Call when a write has lost against the entry of its key. Errors: GB_ENOMEM. */
+gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
+/* Plans a review. It walks the table, so the pause before it grows with the table. */
+void gb_history_review_later(gb_engine *e);
+/* The same with a much shorter pause. */
+void gb_history_review_soon(gb_engine *e);
+/* Adopts the summaries that can be adopted, and removes the entries that are obsolete then.
+ * Errors (nothing changed, and the review is planned again): GB_ENOMEM. */
+gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
+
+#endif

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* legacy.h: what only the nodes and data directories of releases 0.3 and 0.4 need.
+ *
+ * They record replaced writes in *marks*, and purges in *purge records* (docs/WIRE.md). Neither
+ * says which write is the replacement, so neither is as safe as a summary. Both stay entries of the
+ * table until a full summary takes them in. */
+#ifndef GB_ENGINE_SHARED_LEGACY_H
+#define GB_ENGINE_SHARED_LEGACY_H
+
+#include "engine/shared/summary.h"
+
+/* For the value of a mark or of a purge record. Any bytes are safe. */
+bool gb_legacy_is_valid(const gb_write *write);
+
+/* Adds the ids that a mark names to a set. */
+void gb_legacy_add_marked(const gb_write *mark, gb_buf *set);
+/* Whether the set has every id that a mark names. */
+bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set);
+
+/* Reads a purge record into an empty summary. It needs the writes that the record lists as in use.
+ * The record may leave out some, so adopt it only on a node that has caught up. */
+void gb_legacy_read_purge(const gb_write *purge, gb_summary *out);
+
+/* Whether release 0.3 made the write. It did not record which writes it replaced. */
+static inline bool gb_legacy_is_from_0_3(gb_write_id id)
+{
+    return (id.process & GB_PROCESS_RECORDS_ALL) == 0;
+}
+
+/* Release 0.4 refuses a data directory with an unknown record in GB_GROUP_SHARED, but skips this
+ * group. So summaries are stored in it. */
+#define GB_STORED_SUMMARY_GROUP "shared"
+/* The group under which a record of the table is stored. */
+gb_slice gb_legacy_stored_group(const gb_record *record);
+/* Gives a stored delta the group that it has in the table. Returns false for one to skip. */
+bool gb_legacy_read_stored(gb_delta *delta);
+
+#endif

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* report.h: tells other nodes which writes this process has replaced.
+ *
+ * A lane keeps only a key's newest record, so other nodes may never see the replaced write. They
+ * must still know it, in case it returns from a data directory after the key is deleted. */
+#ifndef GB_ENGINE_SHARED_REPORT_H
+#define GB_ENGINE_SHARED_REPORT_H
+
+#include "engine/core/base.h"
+#include "engine/shared/summary.h"
+
+/* One summary, which is rewritten until it has grown too large for that. */
+typedef struct gb_report {
+    gb_summary summary;
+    gb_write_id id; /* number 0: it was not published yet */
+    uint64_t edition;
+    bool is_changed;
+} gb_report;
+
+void gb_report_init(gb_report *report, const gb_allocator *allocator);
+void gb_report_deinit(gb_report *report);
+/* Begins an empty report. What was published stays. */
+void gb_report_restart(gb_report *report);
+void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement);
+/* Publishes what was added. If that fails, purge.c shares it later. */
+void gb_report_publish(gb_engine *e);
+
+#endif
