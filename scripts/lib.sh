@@ -127,7 +127,7 @@ demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev libldns-dev)
 # of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
 # an independent TLS peer, a name server, a tool that empties the tables of a NAT router, Serf, whose scripts must run unchanged,
 # what the Go and Python packages are built with, and the consumers of the metrics, the web page and the OpenAPI file,
-# an HTTP client, two proxies, two DNS clients, and a tracer of system calls.
+# an HTTP client, two proxies, two DNS clients, a tracer of system calls, and a model checker.
 test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
     clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf golang-go python3-dev patchelf
-    prometheus chromium chromium-driver fonts-dejavu-core python3-jsonschema curl haproxy nginx-light bind9-dnsutils dnsperf strace)
+    prometheus chromium chromium-driver fonts-dejavu-core python3-jsonschema curl haproxy nginx-light bind9-dnsutils dnsperf strace spin)

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rules.pml: the rules of shared values. Each WITHOUT_ flag removes one rule or condition. */
+#include "state.pml"
+
+hidden int candidates, covered, blocked, named;
+
+/* ---- R7, clock: a node forgets a tombstone only when its next write will beat it ---- */
+
+/* The records that the node may remove or refuse once they are obsolete. */
+#define CLOCK_ALLOWS(n) (~TOMBSTONES | nodes[n].passed)
+
+#ifdef WITHOUT_CLOCK_AT_DROP
+#define REMOVABLE(n) nodes[n].obsolete
+#else
+#define REMOVABLE(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
+#endif
+
+#if defined(WITHOUT_REFUSAL)
+#define REFUSED(n) (nodes[n].obsolete & ~ALL_WRITES)
+#elif defined(WITHOUT_CLOCK_AT_MERGE)
+#define REFUSED(n) nodes[n].obsolete
+#else
+#define REFUSED(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
+#endif
+
+/* An obsolete value that is dated ahead of the clock stays as a tombstone with the same id. */
+inline keep_stamp(n)
+{
+#ifndef WITHOUT_KEPT_STAMP
+    found = SHOWN(n) & nodes[n].obsolete & ~nodes[n].passed;
+    nodes[n].table = nodes[n].table & ~found | found << 1;
+    made = made | found << 1;
+#endif
+    skip
+}
+
+/* The ranks that a new write of a key may have: above the key's entry and the hybrid clock. */
+#if defined(WITHOUT_STAMP_ABOVE_ENTRY)
+#define NEXT_RANKS(n, key) (~nodes[n].passed)
+#elif defined(WITHOUT_STAMP_ABOVE_CLOCK)
+#define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)))
+#else
+#define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].passed)
+#endif
+
+/* ---- R1, merge: an obsolete write is refused; otherwise the greater rank wins, and the loser is obsolete ---- */
+
+inline merge_write(n, record)
+{
+    entry = ENTRY(n, KEY_OF(record));
+    follow_stamp(n, record);
+    if
+    :: record & REFUSED(n)
+    :: else ->
+        if
+        :: record > entry -> put(n, record); loser = entry
+        :: else -> loser = record
+        fi;
+        /* A value that meets the tombstone of its own expiry has not lost against another write. */
+        loser = IDS(loser) & ~IDS(nodes[n].table);
+        note_beaten(n, loser);
+#ifndef WITHOUT_LOSERS
+        nodes[n].obsolete = nodes[n].obsolete | loser
+#endif
+    fi
+}
+
+/* A report takes the place of the earlier ones of its process, whether or not it can be adopted. */
+inline merge_summary(n, index)
+{
+    if
+    :: BIT(index) & REFUSED(n)
+    :: else ->
+        nodes[n].table = nodes[n].table & ~SUMMARY(index).follows | BIT(index);
+        nodes[n].obsolete = nodes[n].obsolete | SUMMARY(index).follows
+    fi
+}
+
+/* ---- R2, report: a writer names the writes that it has replaced, and their present replacements ---- */
+
+inline report(n, index, replaced_entry)
+{
+#ifndef WITHOUT_REPORT
+    for (i : FIRST_NOTE .. FIRST_FULL - 1) {
+        if
+        :: BIT(i) == nodes[n].own_report ->
+            SUMMARY(NOTE_OF(index)).obsolete = SUMMARY(i).obsolete;
+            SUMMARY(NOTE_OF(index)).relies_on = SUMMARY(i).relies_on & ~KEY_OF(BIT(index));
+            SUMMARY(NOTE_OF(index)).follows = SUMMARY(i).follows | BIT(i)
+        :: else
+        fi
+    }
+    i = NOTE_OF(index);
+    SUMMARY(i).obsolete = SUMMARY(i).obsolete | IDS(replaced_entry);
+#ifndef WITHOUT_L_IN_REPORT
+    SUMMARY(i).relies_on = SUMMARY(i).relies_on | IDS(BIT(index));
+#endif
+    made = made | BIT(i);
+    merge_summary(n, i);
+    nodes[n].own_report = BIT(i);
+#endif
+    skip
+}
+
+/* ---- R3, adopt: a summary counts only where the writes that it relies on are covered ---- */
+
+#ifdef WITHOUT_OBSOLETE_AS_COVER
+#define COVERED(n) IDS(nodes[n].table)
+#else
+#define COVERED(n) (IDS(nodes[n].table) | nodes[n].obsolete)
+#endif
+
+inline collect_named(set)
+{
+    named = 0;
+    for (i : FIRST_NOTE .. RECORDS - 1) {
+        named = named | ((set) & BIT(i) -> SUMMARY(i).obsolete : 0)
+    }
+}
+
+inline collect_blocked()
+{
+    blocked = 0;
+    for (i : FIRST_NOTE .. RECORDS - 1) {
+        blocked = blocked | (SUMMARY(i).relies_on & ~covered -> candidates & BIT(i) : 0)
+    }
+#ifdef WITHOUT_COVER
+    blocked = 0
+#endif
+}
+
+inline adopt_candidates(n)
+{
+    collect_named(candidates);
+    nodes[n].obsolete = nodes[n].obsolete | named;
+    nodes[n].adopted = nodes[n].adopted | candidates
+}
+
+inline adopt(n)
+{
+    candidates = nodes[n].table & ~ALL_WRITES & ~nodes[n].adopted;
+    do
+    :: candidates == 0 -> break
+    :: else ->
+#ifdef WITHOUT_FIXPOINT
+        /* One summary after the other. */
+        covered = COVERED(n);
+        collect_blocked();
+        if
+        :: blocked == candidates -> break
+        :: else
+        fi;
+        candidates = candidates & ~blocked;
+        adopt_candidates(n);
+        candidates = blocked
+#else
+        /* The greatest set of summaries that cover each other. */
+        collect_named(candidates);
+        covered = COVERED(n) | named;
+        collect_blocked();
+        if
+        :: blocked == 0 ->
+            adopt_candidates(n);
+            break
+        :: else ->
+            candidates = candidates & ~blocked;
+#ifdef WITHOUT_REPEATED_TEST
+            adopt_candidates(n);
+            break
+#endif
+        fi
+#endif
+    od;
+    note_beaten(n, nodes[n].obsolete)
+}
+
+/* ---- R4, drop: an obsolete entry leaves the table ---- */
+
+inline drop(n)
+{
+#ifdef WITHOUT_DROP
+    nodes[n].table = nodes[n].table & ~(REMOVABLE(n) & ~VALUES);
+#else
+    keep_stamp(n);
+    nodes[n].table = nodes[n].table & ~REMOVABLE(n);
+#endif
+    nodes[n].adopted = nodes[n].adopted & nodes[n].table;
+    nodes[n].own_report = nodes[n].own_report & nodes[n].table
+}
+
+/* ---- R5, purge: at any time, a node makes its oldest tombstones obsolete ---- */
+
+/* It replaces the summaries that the node has adopted. */
+inline publish_full_summary(n)
+{
+    SUMMARY(NEXT_FULL).obsolete = nodes[n].obsolete | nodes[n].adopted;
+#ifndef WITHOUT_L_IN_FULL_SUMMARY
+    SUMMARY(NEXT_FULL).relies_on = IDS(nodes[n].table) & ~nodes[n].obsolete;
+#endif
+    publish(n, NEXT_FULL);
+    TELL(n, "publishes", BIT(NEXT_FULL));
+    full_count++
+}
+
+#define PURGEABLE(n) (HAS_ROOM_FOR_SUMMARY -> nodes[n].table & TOMBSTONES & ~nodes[n].obsolete : 0)
+
+inline purge(n, latest)
+{
+    found = nodes[n].table & TOMBSTONES & UP_TO(latest);
+    note_beaten(n, found);
+#ifdef WITHOUT_PURGED_IDS
+    nodes[n].table = nodes[n].table & ~found;
+#else
+    nodes[n].obsolete = nodes[n].obsolete | IDS(found);
+#endif
+    publish_full_summary(n)
+}
+
+/* ---- R6, share: a node publishes the obsolete ids that no adopted summary names ---- */
+
+inline find_duties(n)
+{
+    collect_named(nodes[n].adopted);
+#ifndef WITHOUT_SHARE
+    duties[n] = nodes[n].obsolete & ALL_WRITES & ~named
+#endif
+}
+
+inline share(n)
+{
+    publish_full_summary(n)
+}
+
+/* ---- What the environment calls ---- */
+
+#define MAY_DO_DUTY(n) HAS_ROOM_FOR_SUMMARY
+
+inline do_duty(n)
+{
+    share(n)
+}
+
+inline after_write(n, index, replaced_entry)
+{
+    report(n, index, replaced_entry)
+}
+
+inline merge(n, index)
+{
+    if
+    :: BIT(index) & ALL_WRITES -> merge_write(n, BIT(index))
+    :: else -> merge_summary(n, index)
+    fi
+}
+
+inline react(n)
+{
+    adopt(n);
+    drop(n);
+    find_duties(n)
+}
+
+/* A record is worth sending unless the node has it, refuses it, or has seen it lose. */
+inline find_wanted(n)
+{
+    found = UP_TO_ENTRIES(n);
+#ifdef WITHOUT_LOSERS
+    found = found & (nodes[n].beaten | IDS(nodes[n].table));
+#else
+    found = found & (nodes[n].obsolete | IDS(nodes[n].table));
+#endif
+    wanted[n] = ~(nodes[n].table | REFUSED(n) | found)
+}
+
+#include "environment.pml"
