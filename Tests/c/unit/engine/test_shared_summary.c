@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sets of write ids, summaries, and the purge records of release 0.4, against plain arrays. */
+#include "shared_world.h"
+
+#include "engine/shared/legacy.h"
+
+enum { IDS = 36, NUMBERS = 12 };
+enum { OBSOLETE, NEEDED, UNKNOWN };
+
+static gb_write_id id_at(uint32_t i)
+{
+    return (gb_write_id){GB_PROCESS_RECORDS_ALL + i / NUMBERS, i % NUMBERS + 1};
+}
+
+static uint64_t random_set(gb_test *t, gb_buf *set)
+{
+    uint64_t bits = 0;
+    gb_id_set_init(set, t->allocator);
+    for (uint64_t count = gb_rng_below(&t->rng, 60); count > 0; count--) {
+        uint32_t i = (uint32_t)gb_rng_below(&t->rng, IDS);
+        gb_id_set_add(set, id_at(i));
+        bits |= UINT64_C(1) << i;
+    }
+    gb_id_set_normalize(set);
+    return bits;
+}
+
+GB_TEST(shared_summary, id_sets_agree_with_bit_sets)
+{
+    for (uint32_t round = 0; round < 2000; round++) {
+        gb_buf a;
+        gb_buf b;
+        uint64_t a_bits = random_set(t, &a);
+        uint64_t b_bits = random_set(t, &b);
+        expect_true(gb_id_set_has_all(&a, &b) == ((b_bits & ~a_bits) == 0));
+        expect_true(gb_id_set_has_any(&a, &b) == ((b_bits & a_bits) != 0));
+        uint32_t last = gb_id_set_last(&a, id_at(0).process);
+        expect_true(a_bits % (1u << NUMBERS) >> last == 0);
+        expect_true(last == 0 || (a_bits >> (last - 1) & 1) != 0);
+        gb_id_set_subtract(&a, &b);
+        expect_true(gb_id_set_is_normalized(&a));
+        for (uint32_t i = 0; i < IDS; i++) {
+            expect_true(gb_id_set_has(&a, id_at(i)) == (((a_bits & ~b_bits) >> i & 1) != 0));
+        }
+        gb_buf_deinit(&a);
+        gb_buf_deinit(&b);
+    }
+}
+
+static void expect_states(gb_test *t, const gb_summary *summary, const uint64_t states[IDS])
+{
+    for (uint32_t i = 0; i < IDS; i++) {
+        expect_true(gb_id_set_has(&summary->obsolete, id_at(i)) == (states[i] == OBSOLETE));
+        expect_true(gb_id_set_has(&summary->needed, id_at(i)) == (states[i] == NEEDED));
+    }
+}
+
+GB_TEST(shared_summary, it_is_read_as_written_and_damage_is_harmless)
+{
+    for (uint32_t round = 0; round < 2000; round++) {
+        uint64_t states[IDS];
+        gb_summary written;
+        gb_summary_init(&written, GB_SUMMARY_FULL, t->allocator);
+        written.purged_until = EPOCH + round;
+        for (uint32_t i = 0; i < IDS; i++) {
+            states[i] = gb_rng_below(&t->rng, 3);
+            if (states[i] != UNKNOWN) {
+                gb_id_set_add(&written.needed, id_at(i));
+            }
+            if (states[i] == OBSOLETE) {
+                gb_id_set_add(&written.obsolete, id_at(i));
+            }
+        }
+        gb_summary_normalize(&written);
+        gb_buf bytes;
+        gb_buf_init(&bytes, t->allocator, GB_KIB);
+        gb_summary_encode(&written, &bytes);
+        gb_summary_deinit(&written);
+
+        gb_summary read;
+        gb_summary_init(&read, GB_SUMMARY_REPORT, t->allocator);
+        expect_true(gb_summary_read_head(gb_buf_slice(&bytes), &read));
+        gb_summary_decode(gb_buf_slice(&bytes), &read);
+        expect_true(read.kind == GB_SUMMARY_FULL && read.purged_until == EPOCH + round);
+        expect_states(t, &read, states);
+        gb_summary_deinit(&read);
+
+        gb_summary_init(&read, GB_SUMMARY_REPORT, t->allocator);
+        expect_false(gb_summary_read_head(gb_slice_make(bytes.base, bytes.len - 1), &read));
+        bytes.base[gb_rng_below(&t->rng, bytes.len)] = (uint8_t)gb_rng_below(&t->rng, 256);
+        if (gb_summary_read_head(gb_buf_slice(&bytes), &read)) {
+            gb_summary_decode(gb_buf_slice(&bytes), &read);
+            expect_true(gb_id_set_is_normalized(&read.obsolete));
+            expect_true(gb_id_set_is_normalized(&read.needed));
+            expect_false(gb_id_set_has_any(&read.obsolete, &read.needed));
+        }
+        gb_summary_deinit(&read);
+        gb_buf_deinit(&bytes);
+    }
+}
+
+GB_TEST(shared_summary, a_purge_record_of_release_0_4_is_read_as_a_summary)
+{
+    /* The cover is 5, 2 and 4 are in use, (7, 9] is obsolete, and 11 is the last known write. */
+    const uint32_t numbers[] = {2, 4, 7, 9, 11};
+    const uint64_t first[NUMBERS] = {OBSOLETE, NEEDED,   OBSOLETE, NEEDED,  OBSOLETE, UNKNOWN,
+                                     UNKNOWN,  OBSOLETE, OBSOLETE, UNKNOWN, NEEDED,   UNKNOWN};
+    uint64_t states[IDS];
+    for (uint32_t i = 0; i < IDS; i++) {
+        states[i] = i < NUMBERS ? first[i] : UNKNOWN;
+    }
+    gb_buf bytes;
+    gb_buf_init(&bytes, t->allocator, GB_KIB);
+    gb_buf_append_be32(&bytes, 1);
+    gb_buf_append_be64(&bytes, id_at(0).process);
+    gb_buf_append_be32(&bytes, 5);
+    gb_buf_append_be32(&bytes, 5);
+    for (uint32_t i = 0; i < 5; i++) {
+        gb_buf_append_be32(&bytes, numbers[i]);
+    }
+    gb_write purge = {.stamp = EPOCH, .type = GB_WRITE_PURGE, .value = gb_buf_slice(&bytes)};
+    expect_true(gb_legacy_is_valid(&purge));
+    gb_summary read;
+    gb_summary_init(&read, GB_SUMMARY_REPORT, t->allocator);
+    gb_legacy_read_purge(&purge, &read);
+    expect_uint(read.purged_until, EPOCH);
+    expect_states(t, &read, states);
+    purge.value.len--;
+    expect_false(gb_legacy_is_valid(&purge));
+    gb_summary_deinit(&read);
+    gb_buf_deinit(&bytes);
+}
