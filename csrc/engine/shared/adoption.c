@@ -48,23 +48,6 @@ static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked
     gb_id_set_normalize(marked);
 }
 
-/* No deletion that a purge record has purged can have beaten a write with a later stamp. */
-static void spare_later_writes(const gb_engine *e, gb_summary *purge)
-{
-    gb_buf later;
-    gb_id_set_init(&later, e->allocator);
-    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (!gb_write_is_bookkeeping(&write) && write.stamp > purge->purged_until) {
-            gb_id_set_add(&later, write.id);
-        }
-    }
-    gb_id_set_normalize(&later);
-    gb_id_set_subtract(&purge->obsolete, &later);
-    gb_buf_deinit(&later);
-}
-
 /* Assumes that the claim is adopted, and notes what that relies on. */
 static gb_err propose(const gb_engine *e, const gb_adoption *adoption, const gb_buf *obsolete,
                       const gb_buf *marked, gb_claim *claim)
@@ -74,7 +57,7 @@ static gb_err propose(const gb_engine *e, const gb_adoption *adoption, const gb_
     gb_id_set_subtract(&claim->missing, obsolete);
     if (is_purge_record(claim)) {
         gb_id_set_subtract(&claim->missing, marked);
-        spare_later_writes(e, &claim->summary);
+        gb_legacy_spare_later_writes(&gb_values_of(e)->table, &claim->summary);
     }
     claim->state = GB_CLAIM_ADOPTED_NOW;
     return claim->missing.err;

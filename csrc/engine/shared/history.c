@@ -63,6 +63,14 @@ void gb_history_review_soon(gb_engine *e)
     v->history.review_at = earlier(v->history.review_at, at > e->now ? at : e->now);
 }
 
+void gb_history_follow_clock(gb_engine *e)
+{
+    const gb_history *h = &gb_values_of(e)->history;
+    if (h->ahead_count > 0 && h->first_ahead < gb_values_next_stamp(e)) {
+        gb_history_review_later(e);
+    }
+}
+
 gb_err gb_history_add_loser(gb_engine *e, gb_write_id id)
 {
     gb_history *h = &gb_values_of(e)->history;
@@ -250,10 +258,10 @@ static void sweep(gb_engine *e, const review *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_history *h = &v->history;
-    uint64_t first_ahead = UINT64_MAX;
     uint64_t last_ahead = 0;
     h->waiting_count = 0;
     h->ahead_count = 0;
+    h->first_ahead = UINT64_MAX;
     h->outdated_count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
@@ -263,7 +271,7 @@ static void sweep(gb_engine *e, const review *r)
             gb_values_remove(e, entry);
         } else if (gb_history_is_deletion_ahead(e, &write)) {
             h->ahead_count++;
-            first_ahead = earlier(first_ahead, write.stamp);
+            h->first_ahead = earlier(h->first_ahead, write.stamp);
             last_ahead = gb_later_stamp(last_ahead, write.stamp);
         } else if (gb_write_is_value(&write)) {
             h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
@@ -273,10 +281,6 @@ static void sweep(gb_engine *e, const review *r)
     }
     if (h->ahead_count > GB_HISTORY_AHEAD_MAX && last_ahead < GB_STAMP_MAX / 4 * 3) {
         v->least_stamp = last_ahead + 1;
-        gb_history_review_later(e);
-    } else if (h->ahead_count > 0) {
-        uint64_t pause = LONG_PAUSE + v->table.count * LONG_PAUSE_US_PER_ENTRY;
-        h->review_at = e->now + (first_ahead - gb_values_wall_us(e)) + pause;
     }
 }
 

@@ -32,6 +32,7 @@ typedef struct gb_history {
     gb_buf unshared;         /* the obsolete writes that no adopted summary names */
     uint32_t waiting_count;  /* summaries that are not adopted */
     uint32_t ahead_count;    /* deletions that cannot be purged before the clock passes them */
+    uint64_t first_ahead;    /* the least stamp of those */
     uint32_t outdated_count; /* values that a full summary names, which is not adopted */
     uint32_t revived_count;  /* see gb_shared_doubts */
 } gb_history;
@@ -55,6 +56,8 @@ gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
 void gb_history_review_later(gb_engine *e);
 /* The same with a much shorter pause. */
 void gb_history_review_soon(gb_engine *e);
+/* Plans a review if the clock has passed a deletion that was dated ahead. */
+void gb_history_follow_clock(gb_engine *e);
 /* Adopts the summaries that can be adopted, and removes the entries that are obsolete then.
  * Errors (nothing changed, and the review is planned again): GB_ENOMEM. */
 gb_err gb_history_review(gb_engine *e, gb_review_moment moment);

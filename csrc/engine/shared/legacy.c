@@ -173,6 +173,22 @@ void gb_legacy_read_purge(const gb_write *purge, gb_summary *out)
     gb_summary_normalize(out);
 }
 
+void gb_legacy_spare_later_writes(const gb_shared_table *table, gb_summary *purge)
+{
+    gb_buf later;
+    gb_id_set_init(&later, table->allocator);
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write) && write.stamp > purge->purged_until) {
+            gb_id_set_add(&later, write.id);
+        }
+    }
+    gb_id_set_normalize(&later);
+    gb_id_set_subtract(&purge->obsolete, &later);
+    gb_buf_deinit(&later);
+}
+
 /* ---- Data directories ------------------------------------------------------------------------ */
 
 gb_slice gb_legacy_stored_group(const gb_record *record)

@@ -8,6 +8,7 @@
 #define GB_ENGINE_SHARED_LEGACY_H
 
 #include "engine/shared/summary.h"
+#include "engine/shared/table.h"
 
 /* For the value of a mark or of a purge record. Any bytes are safe. */
 bool gb_legacy_is_valid(const gb_write *write);
@@ -20,6 +21,9 @@ bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set);
 /* Reads a purge record into an empty summary. It needs the writes that the record lists as in use.
  * The record may leave out some, so adopt it only on a node that has caught up. */
 void gb_legacy_read_purge(const gb_write *purge, gb_summary *out);
+/* Takes the table's writes that are dated after the purge out of the obsolete ones. No purged
+ * deletion can have beaten them. */
+void gb_legacy_spare_later_writes(const gb_shared_table *table, gb_summary *purge);
 
 /* Whether release 0.3 made the write. It did not record which writes it replaced. */
 static inline bool gb_legacy_is_from_0_3(gb_write_id id)

@@ -460,6 +460,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         at = earlier(at, gb_departed_work(e));
         at = earlier(at, v->table.changed_at);
     }
+    gb_history_follow_clock(e);
     return earlier(at, v->history.review_at);
 }
 

@@ -239,14 +239,21 @@ GB_TEST(shared_history, a_write_beats_a_dropped_value_that_was_dated_ahead)
 
 GB_TEST(shared_history, deletions_that_are_dated_ahead_are_purged_when_the_clock_passes_them)
 {
-    world *w = open_cluster(t, 1, 2);
-    join(w, 1, 0, (start_options){.clock_us = 600 * WORLD_S});
-    force_purge(w, 1);
-    leave(w, 1);
-    expect_uint(stats(w, 0).tombstone_count, 5);
-    world_run(w, 610 * WORLD_S);
-    expect_uint(stats(w, 0).tombstone_count, 2);
-    world_close(w);
+    for (int is_set = 0; is_set < 2; is_set++) {
+        world *w = open_cluster(t, 1, 2);
+        join(w, 1, 0, (start_options){.clock_us = 600 * WORLD_S});
+        force_purge(w, 1);
+        leave(w, 1);
+        world_run(w, 10 * WORLD_S);
+        expect_uint(stats(w, 0).tombstone_count, 5);
+        if (is_set) {
+            gb_engine_set_clock(engine(w, 0), w->now, EPOCH + w->now + 600 * WORLD_S);
+            world_flush(w, 0);
+        }
+        world_run(w, (is_set ? 10 : 610) * WORLD_S);
+        expect_uint(stats(w, 0).tombstone_count, 2);
+        world_close(w);
+    }
 }
 
 GB_TEST(shared_history, too_many_deletions_that_are_dated_ahead_move_the_clock)
