@@ -2,10 +2,11 @@
 """Real nodes with TLS, data directories and HTTP go through operations and random faults, under client load.
 
 The guarantees of docs/GUIDE.md must hold throughout, and the cluster must converge after each round. A cycle has each operation once,
-three rounds of faults, and two operations among faults. GB_TEST_SEED fixes the choices, but not the timing.
+three rounds of faults, two operations among faults, and the crash of a writer of shared values. Each round begins with a rewrite of 3,000
+shared values, and ends with a check of all of them. GB_TEST_SEED fixes the choices, but not the timing.
 
 SOAK_CYCLES    the number of cycles (default: 1, which takes about four minutes)
-SOAK_ROUNDS    these rounds instead, separated by commas: "faults", "replace_all", "replace_all+faults" and so on
+SOAK_ROUNDS    these rounds instead, separated by commas: "faults", "replace_all", "replace_all+faults", "crash_shared_writer" and so on
 SOAK_PROFILE   "tight" for small queues and a short TombstoneGrace, or "paper" for GossipMode PAPER
 SOAK_KEEP      a folder for the history and the logs of a failed run
 """
@@ -16,6 +17,7 @@ import os
 import pathlib
 import random
 import unittest
+from unittest import mock
 
 import test_hosts
 from soak.cluster import HOSTS, SIZE, Cluster
@@ -24,6 +26,7 @@ from soak.faults import Faults
 from soak.model import Model, View
 from soak.operations import OPERATIONS
 from soak.report import Report
+from soak.shared import Table, crash_shared_writer
 from support import SEED
 
 FAULT_SECONDS = 20
@@ -46,15 +49,17 @@ PROFILES = {
         live_settings={"Cluster.GossipMode": ["PAPER", "PAPER", "PUSH"]},
     ),
 }
-OPERATIONS_BY_NAME = {operation.__name__: operation for operation in OPERATIONS}
+# It relies on confirmations that further crashes could undo, so it does not run among random faults.
+CRASH = crash_shared_writer.__name__
+OPERATIONS_BY_NAME = {operation.__name__: operation for operation in (*OPERATIONS, crash_shared_writer)}
 
 
 def plan_rounds():
     if os.environ.get("SOAK_ROUNDS"):
         return os.environ["SOAK_ROUNDS"].split(",")
-    choices, names, rounds = random.Random(SEED), list(OPERATIONS_BY_NAME), []
+    choices, names, rounds = random.Random(SEED), [operation.__name__ for operation in OPERATIONS], []
     for _ in range(int(os.environ.get("SOAK_CYCLES", "1"))):
-        cycle = [*names, *["faults"] * 3, *(f"{name}+faults" for name in choices.sample(names, 2))]
+        cycle = [*names, CRASH, *["faults"] * 3, *(f"{name}+faults" for name in choices.sample(names, 2))]
         rounds += choices.sample(cycle, len(cycle))
     return rounds
 
@@ -62,9 +67,12 @@ def plan_rounds():
 async def run_round(cluster, number, name):
     cluster.report.say(f"round {number}: {name}")
     parts = name.split("+")
-    cluster.is_loaded, cluster.has_faults = True, "faults" in parts
+    cluster.is_loaded, cluster.has_faults = True, "faults" in parts or CRASH in parts
     # The round begins with writes under way, and with watchers that have fallen behind.
     await asyncio.sleep(2)
+    writer = random.Random(f"{SEED} {number}").choice(cluster.running)
+    await cluster.table.churn(writer)
+    await cluster.table.rewrite(writer)
     async with asyncio.TaskGroup() as group:
         for part in parts:
             choices = random.Random(f"{SEED} {number} {part}")
@@ -76,6 +84,8 @@ async def run_round(cluster, number, name):
 async def soak(cluster):
     async with cluster.tasks:
         await cluster.grow(SIZE)
+        await cluster.table.rewrite(cluster.running[0], is_confirmed=True)
+        await cluster.table.churn(cluster.running[0], is_confirmed=True)
         rounds = enumerate(plan_rounds(), 1)
         while await settle(cluster) and (following := next(rounds, None)):
             await run_round(cluster, *following)
@@ -179,3 +189,32 @@ class ModelTests(unittest.TestCase):
         self.view.see_absent(self.key)
         self.model.restored(self.key, None)
         self.assert_found()
+
+
+class TableTests(unittest.IsolatedAsyncioTestCase):
+    """The checks of the shared values can fail."""
+
+    def setUp(self):
+        self.table = Table(Report())
+        self.table.report.say = lambda _: None
+        self.table.allowed.update(kept={1, 2}, deleted={None})
+        self.table.holders = {"n1", "n2"}
+
+    async def faults(self, *tables):
+        def process(values):
+            items = [{"key": key, "value": str(version)} for key, version in values.items()]
+            return mock.Mock(control=mock.Mock(collect=mock.AsyncMock(return_value=items)))
+
+        return [kind async for kind, _ in self.table.faults(mock.Mock(running=list(map(process, tables))))]
+
+    async def test_a_value_may_be_missing_only_after_the_loss_of_its_last_holder(self):
+        self.table.note_loss("n1")
+        self.assertEqual(await self.faults({}), ["shared-wrong"])
+        self.table.note_loss("n2")
+        self.assertEqual(await self.faults({}), [])
+
+    async def test_a_deleted_value_that_returns(self):
+        self.assertEqual(await self.faults({"kept": 1, "deleted": 1}), ["shared-wrong"])
+
+    async def test_nodes_that_differ(self):
+        self.assertEqual(await self.faults({"kept": 1}, {"kept": 2}), ["shared-differs"])

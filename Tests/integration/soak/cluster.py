@@ -12,7 +12,7 @@ import signal
 
 from support import PATIENCE
 
-from . import admin, calls, reads, writes
+from . import admin, calls, reads, shared, writes
 from .connection import ANSWER_SECONDS, Closed, connect
 from .model import Model, key_of
 from .report import now
@@ -38,6 +38,7 @@ class Cluster:
         self.place, self.network, self.report, self.profile = place, network, report, profile
         self.seed = seed
         self.model = Model(report)
+        self.table = shared.Table(report)
         self.calls = calls.Ledger()
         self.tasks = asyncio.TaskGroup()
         self.members = {}
@@ -56,7 +57,8 @@ class Cluster:
             answer = place.gofer("keygen", "--out", name)
             assert answer.code == 0, answer
         self.token = next(line for line in (place.folder / "token").read_text().splitlines() if line and line[0] != "#")
-        place.file("cluster.conf", "".join(f"{key} = {value}\n" for key, value in (FILE_SETTINGS | profile.settings).items()))
+        settings = FILE_SETTINGS | {"Cluster.MaxSharedTombstones": shared.TOMBSTONES_MAX} | profile.settings
+        place.file("cluster.conf", "".join(f"{key} = {value}\n" for key, value in settings.items()))
 
     @property
     def running(self):
@@ -121,6 +123,7 @@ class Member:
 
     def wipe(self):
         shutil.rmtree(self.folder, ignore_errors=True)
+        self.cluster.table.note_loss(self)
         for key in self.storable:
             self.cluster.model.restored(key, None)
         self.storable.clear()
@@ -153,6 +156,7 @@ class Member:
 
     async def retire(self, how):
         await self.stop(how)
+        self.cluster.table.note_loss(self)
         del self.cluster.members[self.name]
         self.cluster.retired.add(self.name)
 
@@ -221,6 +225,8 @@ class NodeProcess:
     async def wait_synced(self):
         answer = await self.control.ask(verb="wait_synced", timeout_ms=(ANSWER_SECONDS - 5) * 1000)
         assert not answer.code, f"{self} does not become synced: {answer}"
+        if not self.cluster.has_faults:
+            self.cluster.table.note_synced(self.member)
 
     async def read_settings(self):
         return {entry["key"]: entry["value"] for entry in (await self.control.ask(verb="config_show"))["entries"]}

@@ -92,7 +92,7 @@ def judge_shown_members(cluster):
 async def settle(cluster):
     """Checks the last round, and changes a setting that must survive the next. Returns whether the cluster has converged."""
     begin = now()
-    has_converged = await converge(cluster, client_faults, retired_faults, state_faults)
+    has_converged = await converge(cluster, client_faults, retired_faults, state_faults, cluster.table.faults)
     cluster.model.judge_setbacks()
     cluster.calls.judge(cluster.report)
     judge_shown_members(cluster)
@@ -100,6 +100,7 @@ async def settle(cluster):
         return False
     cluster.report.say(f"converged after {now() - begin:.1f} s")
     cluster.report.counts["rounds"] += 1
+    await cluster.table.confirm_seen(cluster)
 
     first = cluster.running[0]
     answer = await first.control.ask(verb="config_set", key=MARKER, value=f"{cluster.report.counts['rounds'] + 1}m")
