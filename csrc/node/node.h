@@ -203,6 +203,7 @@ typedef struct gb_problem_checks {
     gb_time_us pacing_at;
     gb_time_us shared_at;
     gb_time_us shared_from_us; /* from then on, any turn checks; UINT64_MAX: no shared value yet */
+    uint64_t revived_count;    /* the sum of gb_shared_doubts.revived_count */
     gb_time_us dates_at;
     gb_time_us dates_from_us; /* from then on, any turn reads the wall clock */
     /* The seconds of the wall clock for which the last check of the credentials holds. */

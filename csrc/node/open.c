@@ -496,6 +496,7 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     }
     if (err == GB_OK) {
         gb_engine_keep_shared(node->engine);
+        gb_shared_observe_drops(node->engine, gb_node_on_shared_drops, node);
         gb_node_set_clock(node);
         err = node_set_tags(node, options, info);
     }

@@ -137,6 +137,10 @@ static void check_shared(gb_node *node, gb_time_us now)
     gb_problem_checks *checks = &node->checks;
     checks->shared_from_us = now + SECOND_US;
     const gb_shared_doubts doubts = gb_shared_take_doubts(node->engine);
+    if (doubts.revived_count > 0) {
+        checks->revived_count += doubts.revived_count;
+        gb_report_revived(&node->problems, checks->revived_count);
+    }
     bool has_doubts =
         gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
     checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts

@@ -3,6 +3,7 @@
 #include "node/restore.h"
 
 #include "engine/shared/storage.h"
+#include "node/persist.h"
 #include "platform/err_info.h"
 
 #include <inttypes.h>
@@ -136,6 +137,8 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
         err = restore_shared(node, now_ms, info);
     }
     if (err == GB_OK) {
+        /* The file must record the values that are dropped now. */
+        gb_shared_observe(node->engine, gb_node_on_shared, node);
         err = gb_shared_end_restore(node->engine);
     }
     if (err != GB_OK) {

@@ -2,6 +2,7 @@
 /* store.c: loading the data directory, and writing it from the loop. */
 #include "store/store.h"
 
+#include "engine/shared/summary.h"
 #include "engine/shared/value_form.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
@@ -372,6 +373,17 @@ void gb_store_changed(gb_store *store, const gb_record *record)
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 
+/* Whether the record lets the table forget deletions, which only a rewrite removes from the file.
+ */
+static bool store_is_purge(const gb_record *record)
+{
+    const gb_write write = gb_write_view(record);
+    gb_summary head;
+    return write.type == GB_WRITE_PURGE ||
+           (write.type == GB_WRITE_SUMMARY && gb_summary_read_head(write.value, &head) &&
+            head.kind == GB_SUMMARY_FULL);
+}
+
 void gb_store_shared_changed(gb_store *store, const gb_record *record)
 {
     store_journal *journal = &store->journals[GB_JOURNAL_SHARED];
@@ -380,8 +392,7 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     /* No change may follow one that was left out. */
     journal->is_behind = journal->is_behind || is_first ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
-    journal->should_rewrite =
-        journal->should_rewrite || gb_write_view(record).type == GB_WRITE_PURGE;
+    journal->should_rewrite = journal->should_rewrite || store_is_purge(record);
     journal->change_count++;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }

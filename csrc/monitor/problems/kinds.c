@@ -131,8 +131,8 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "this node still shows shared values that were deleted or replaced, because "
                        "writes that it needs to remove them safely have not arrived",
-            .advice = "bring back the members that are dead or cut off, or set or delete these "
-                      "keys again",
+            .advice = "bring the dead members back; if they are gone for good, remove them with "
+                      "gofer forget, and set or delete the keys again",
             .delay_us = SECONDS(60),
         },
     /* It is routine for a node that was away, so it is only logged; see gb_problems_note. */

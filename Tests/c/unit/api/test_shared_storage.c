@@ -4,6 +4,7 @@
 
 #include <goferbroke/config.h>
 
+#include "engine/shared/value_form.h"
 #include "platform/limits.h"
 #include "store/journal.h"
 
@@ -297,6 +298,180 @@ GB_TEST(shared_storage, replaced_values_do_not_pile_up)
     gb_node *copy = open_copy(&k);
     expect_uint(sized(copy, "k"), 20020);
     expect_ok(gb_node_close(copy));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+/* ---- Dropped values -------------------------------------------------------------------------- */
+
+/* Returns the running node "a", which has purged the deletion of "deleted". The directory "old" is
+ * from before that deletion. */
+static gb_node *purge_without_old(kit *k)
+{
+    gb_test *t = k->t;
+    gb_node *a = open_stored(k, "a", NULL);
+    shared_found(k, a, "Cluster.MaxSharedTombstones", "4");
+    gb_node *old = join_stored(k, "old", a);
+    expect_ok(shared_set(a, "deleted", "v"));
+    expect_ok(shared_set(a, "kept", "v"));
+    shared_wait(k, old, "kept", "v");
+    expect_ok(gb_node_stop(old, NULL));
+    static const char *const keys[] = {"deleted", "1", "2", "3", "4", "5"};
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        expect_ok(shared_delete(a, keys[i]));
+    }
+    kit_wait(k, "a purges", has_purged, a);
+    return a;
+}
+
+static void expect_drop_logged(kit *k, gb_node *node, const char *part)
+{
+    gb_test *t = k->t;
+    char detail[512] = "";
+    while (detail[0] == '\0') {
+        const gb_event *event = kit_event(k, node, GB_EVENT_PROBLEM);
+        if (gb_slice_equal(event->name, S("shared_values_dropped"))) {
+            (void)snprintf(detail, sizeof detail, "%.*s", (int)event->payload.len,
+                           (const char *)event->payload.base);
+        }
+        gb_event_release(node, event);
+    }
+    if (strstr(detail, part) == NULL) {
+        expect_str(detail, part);
+    }
+    expect_false(shared_has_problem(node, "shared_values_dropped"));
+}
+
+static void expect_saved_once(kit *k)
+{
+    shell(k,
+          "test $(cat old/dropped/* | wc -l) = 1 && grep -q '\"key\":\"deleted\"' old/dropped/*");
+}
+
+GB_TEST(shared_storage, a_dropped_value_is_saved_once_and_the_copy_expires)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = purge_without_old(&k);
+    gb_node *old = join_stored(&k, "old", a);
+    expect_drop_logged(&k, old, "1 value; saved in /");
+    expect_saved_once(&k);
+    expect_ok(gb_node_close(old));
+    expect_ok(gb_node_close(a));
+    shell(&k, "test ! -e a/dropped");
+
+    expect_ok(gb_node_close(open_stored(&k, "old", NULL)));
+    expect_saved_once(&k);
+    shell(&k, "touch -t 200001010000 old/dropped/*");
+    expect_ok(gb_node_close(open_stored(&k, "old", NULL)));
+    shell(&k, "test ! -e old/dropped");
+    kit_close(&k);
+}
+
+/* Leaves out the key "deleted". */
+static void append_to_old(kit *k, const gb_journal_delta *deltas, size_t count)
+{
+    gb_test *t = k->t;
+    gb_buf out;
+    gb_buf_init(&out, t->allocator, GB_MIB);
+    for (size_t i = 0; i < count; i++) {
+        if (!gb_slice_equal(gb_record_key(deltas[i].record), S("deleted"))) {
+            gb_journal_append_set(&out, deltas[i].record, 0);
+        }
+    }
+    FILE *file = fopen(path_of(k, "old/shared").text, "ab");
+    expect_true(file != NULL && fwrite(out.base, out.len, 1, file) == 1);
+    expect_int(fclose(file), 0);
+    gb_buf_deinit(&out);
+}
+
+/* Makes "old/shared" look as if its node had crashed between storing a summary and acting on it. */
+static void append_purge_of_a(kit *k)
+{
+    gb_test *t = k->t;
+    FILE *file = fopen(path_of(k, "a/shared").text, "rb");
+    expect_not_null(file);
+    gb_journal_content content;
+    expect_ok(gb_journal_load(t->allocator, file, GB_JOURNAL_SHARED, 0, &content, NULL));
+    expect_int(fclose(file), 0);
+    append_to_old(k, content.deltas, content.count);
+    gb_journal_content_deinit(t->allocator, &content);
+}
+
+GB_TEST(shared_storage, a_value_that_is_dropped_at_the_start_is_saved_once)
+{
+    kit k;
+    kit_open(&k, t);
+    expect_ok(gb_node_close(purge_without_old(&k)));
+    append_purge_of_a(&k);
+    gb_node *old = open_stored(&k, "old", NULL);
+    expect_true(shared_has(old, "deleted", NULL) && shared_has(old, "kept", "v"));
+    expect_drop_logged(&k, old, "1 value; saved in /");
+    expect_ok(gb_node_close(old));
+    expect_ok(gb_node_close(open_stored(&k, "old", NULL)));
+    expect_saved_once(&k);
+    kit_close(&k);
+}
+
+GB_TEST(shared_storage, a_failure_to_save_dropped_values_is_logged_and_stops_no_write)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = purge_without_old(&k);
+    shell(&k, "touch old/dropped");
+    gb_node *old = join_stored(&k, "old", a);
+    expect_drop_logged(&k, old, "/old/dropped: not a directory");
+    expect_true(shared_has(old, "deleted", NULL));
+    expect_ok(gb_node_sync_shared(old, NULL));
+    expect_ok(gb_node_close(old));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+GB_TEST(shared_storage, a_node_without_a_directory_logs_what_it_drops)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = purge_without_old(&k);
+    expect_ok(gb_node_close(a));
+    gb_node *old = join_stored(&k, "old", NULL);
+    gb_node *bare = kit_join(&k, "bare", gb_node_port(old));
+    shared_wait(&k, bare, "deleted", "v");
+    a = join_stored(&k, "a", old);
+    expect_drop_logged(&k, bare, "1 value; not saved, because this node has no data directory");
+    expect_ok(gb_node_close(bare));
+    expect_ok(gb_node_close(a));
+    expect_ok(gb_node_close(old));
+    kit_close(&k);
+}
+
+static bool reports_revival(void *node)
+{
+    return shared_has_problem(node, "shared_values_revived");
+}
+
+GB_TEST(shared_storage, an_old_value_of_release_0_3_that_the_cluster_lacks_is_a_problem)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *a = purge_without_old(&k);
+    /* The id lacks GB_PROCESS_RECORDS_ALL. */
+    const gb_write write = {.stamp = 1000, .writer = S("old"), .id = {1, 1}, .value = S("v")};
+    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX + 1];
+    const gb_delta delta = {.type = GB_VALUE_BYTES,
+                            .group = S(GB_GROUP_SHARED "test"),
+                            .key = S("revived"),
+                            .value = gb_write_encode(&write, bytes)};
+    gb_journal_delta stored = {0};
+    expect_ok(gb_record_open(t->allocator, &delta, &stored.record));
+    append_to_old(&k, &stored, 1);
+    gb_record_release(t->allocator, stored.record);
+
+    gb_node *old = join_stored(&k, "old", a);
+    kit_wait(&k, "the revival is reported", reports_revival, old);
+    shared_wait(&k, a, "revived", "v");
+    expect_false(reports_revival(a));
+    expect_ok(gb_node_close(old));
     expect_ok(gb_node_close(a));
     kit_close(&k);
 }
