@@ -134,7 +134,7 @@ static gb_err write_full_summary(gb_engine *e)
     }
     gb_id_set_add_all(&full.obsolete, &v->history.obsolete);
     gb_summary_normalize(&full);
-    gb_err err = gb_values_write_summary(e, &full, gb_values_next_id(e), 1);
+    gb_err err = gb_values_write_summary(e, &full, gb_values_next_id(e));
     gb_summary_deinit(&full);
     gb_buf_deinit(&marked);
     return err;

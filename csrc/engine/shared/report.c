@@ -34,19 +34,19 @@ void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacem
 
 void gb_report_publish(gb_engine *e)
 {
-    gb_shared_values *v = gb_values_of(e);
-    gb_report *report = &v->report;
+    gb_report *report = &gb_values_of(e)->report;
     if (!report->is_changed) {
         return;
     }
-    /* A full summary may have replaced an earlier edition than the latest. */
-    if (report->id.number == 0 || gb_id_set_has(&v->history.obsolete, report->id)) {
-        report->id = gb_values_next_id(e);
+    /* A full summary replaces summaries by id, and must not replace an edition that it lacked. */
+    const gb_write_id id = gb_values_next_id(e);
+    if (report->first_id.number == 0 || report->first_id.process != id.process) {
+        report->first_id = id;
     }
-    report->edition++;
     report->is_changed = false;
     gb_summary_normalize(&report->summary);
-    gb_err err = gb_values_write_summary(e, &report->summary, report->id, report->edition);
+    gb_err err = gb_values_write_summary(e, &report->summary, report->first_id);
+    gb_id_set_add(&report->summary.obsolete, id);
     size_t range_count =
         gb_id_set_count(&report->summary.obsolete) + gb_id_set_count(&report->summary.needed);
     if (err != GB_OK || range_count > REPORT_RANGES_MAX) {

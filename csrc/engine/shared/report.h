@@ -12,8 +12,7 @@
 /* One summary, which is rewritten until it has grown too large for that. */
 typedef struct gb_report {
     gb_summary summary;
-    gb_write_id id; /* number 0: it was not published yet */
-    uint64_t edition;
+    gb_write_id first_id; /* of the first edition; number 0: there is none yet */
     bool is_changed;
 } gb_report;
 

@@ -4,6 +4,8 @@
 
 #include "platform/bytes.h"
 
+#define NUMBER_DIGITS 8
+
 _Static_assert(GB_SHARED_PREFIX_SIZE + GB_SHARED_GROUP_SIZE_MAX == GB_GROUP_SIZE_MAX,
                "the group of a shared value fits a delta");
 
@@ -47,7 +49,7 @@ gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SI
     gb_slice kind = gb_slice_from_str(key_prefix(write->type));
     memcpy(buffer, kind.base, kind.len);
     size_t size = append_hex(buffer, kind.len, write->id.process, 16);
-    size = is_mark ? size : append_hex(buffer, size, write->id.number, 8);
+    size = is_mark ? size : append_hex(buffer, size, write->id.number, NUMBER_DIGITS);
     return gb_slice_make((const uint8_t *)buffer, size);
 }
 
@@ -80,10 +82,20 @@ bool gb_write_is_valid(const gb_record *record)
         return gb_write_is_value(&write) ? gb_value_check(write.type, write.value) == GB_OK
                                          : write.type == GB_VALUE_TOMBSTONE && write.value.len == 0;
     }
-    char key[GB_WRITE_OWN_KEY_SIZE];
-    bool is_mark = write.type == GB_WRITE_MARK && write.stamp == write.id.number;
-    return (is_mark || write.type == GB_WRITE_SUMMARY || write.type == GB_WRITE_PURGE) &&
-           gb_slice_equal(gb_record_key(record), gb_write_own_key(&write, key));
+    char buffer[GB_WRITE_OWN_KEY_SIZE];
+    gb_slice key = gb_record_key(record);
+    gb_slice own_key = gb_write_own_key(&write, buffer);
+    switch (write.type) {
+    case GB_WRITE_SUMMARY: /* its key ends with the number of its first edition */
+        return write.stamp == write.id.number && key.len == own_key.len &&
+               memcmp(key.base, own_key.base, key.len - NUMBER_DIGITS) == 0;
+    case GB_WRITE_MARK:
+        return write.stamp == write.id.number && gb_slice_equal(key, own_key);
+    case GB_WRITE_PURGE:
+        return gb_slice_equal(key, own_key);
+    default:
+        return false;
+    }
 }
 
 gb_write gb_write_view(const gb_record *record)

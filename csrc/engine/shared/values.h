@@ -162,10 +162,9 @@ void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_
 gb_write_id gb_values_next_id(const gb_engine *e);
 /* The stamp that a write would get now, unless its key's entry has a greater one. */
 uint64_t gb_values_next_stamp(const gb_engine *e);
-/* For a normalized summary. Of two with one id, the greater edition wins.
+/* Publishes a normalized summary with the next id, under the key of `first_id`.
  * Errors: GB_ETOOBIG, and those of gb_engine_set. */
-gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id id,
-                               uint64_t edition);
+gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id);
 /* A flag is a key in a member's system lane. */
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set);
 bool gb_values_has_flag(const gb_participant *member, const char *group_name, const char *name);

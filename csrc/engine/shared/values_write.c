@@ -56,17 +56,14 @@ static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write
         err = self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
                        gb_write_encode(write, large != NULL ? large : small), ttl_ms);
     }
-    /* Another edition of a report has an earlier id. */
-    if (err == GB_OK && (gb_values_of(e)->last_id.number == 0 ||
-                         gb_write_id_equal(write->id, gb_values_next_id(e)))) {
+    if (err == GB_OK) {
         gb_values_of(e)->last_id = write->id;
     }
     gb_free(e->allocator, large);
     return err;
 }
 
-gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id id,
-                               uint64_t edition)
+gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id)
 {
     if (gb_summary_error(summary) != GB_OK) {
         return GB_ENOMEM;
@@ -74,7 +71,9 @@ gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write
     gb_buf bytes;
     gb_buf_init(&bytes, e->allocator, GB_VALUE_SIZE_MAX - GB_WRITE_HEADER_SIZE_MAX);
     gb_summary_encode(summary, &bytes);
-    const gb_write write = {.stamp = edition,
+    const gb_write_id id = gb_values_next_id(e);
+    const gb_write first = {.type = GB_WRITE_SUMMARY, .id = first_id};
+    const gb_write write = {.stamp = id.number,
                             .writer = engine_name(e),
                             .type = GB_WRITE_SUMMARY,
                             .id = id,
@@ -83,7 +82,7 @@ gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write
     gb_err err = bytes.err;
     if (err == GB_OK) {
         gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
-        err = publish(e, group, gb_write_own_key(&write, key), &write, 0);
+        err = publish(e, group, gb_write_own_key(&first, key), &write, 0);
     }
     gb_buf_deinit(&bytes);
     return err;

@@ -138,6 +138,40 @@ GB_TEST(shared_history, the_loser_of_concurrent_writes_is_shared_before_a_leave)
     expect_old_values_to_stay_deleted(w, &old);
 }
 
+GB_TEST(shared_history, a_full_summary_does_not_replace_a_later_edition_of_a_report)
+{
+    world *w = open_cluster(t, 2, 3);
+    set(w, 1, "other", "1");
+    set(w, 1, "other", "2");
+    world_run(w, 3 * WORLD_S);
+    w->nodes[1].part = 1;
+    separate_parts(w);
+    force_purge(w, 0);
+    set(w, 1, "k", "unseen");
+    directory old = save(w, 1);
+    set(w, 1, "k", NULL);
+    directory writer = save(w, 1);
+    directory purger = save(w, 0);
+    world_kill(w, 0);
+    world_kill(w, 1);
+    start(w, 2, 2, (start_options){.stored = &purger});
+    for (uint32_t i = 0; i < writer.count; i++) {
+        const gb_record *r = writer.records[i];
+        const gb_delta delta = {.type = r->type,
+                                .group = gb_record_group(r),
+                                .key = gb_record_key(r),
+                                .value = gb_record_value(r)};
+        expect_ok(gb_engine_restore_shared(engine(w, 2), w->now, &delta, false));
+    }
+    force_purge(w, 2);
+    join(w, 0, 2, (start_options){.stored = &old});
+    expect_slice(get(w, 0, "k"), TEXT("not set"));
+    discard(&old);
+    discard(&writer);
+    discard(&purger);
+    world_close(w);
+}
+
 GB_TEST(shared_history, writes_that_no_other_node_sees_leave_no_growing_history)
 {
     world *w = open_cluster(t, 3, 3);
@@ -442,7 +476,8 @@ static void add_summary(directory *d, gb_summary *summary, gb_write_id id)
     gb_summary_encode(summary, &bytes);
     add_write(
         d, NULL,
-        (gb_write){.stamp = 1, .type = GB_WRITE_SUMMARY, .id = id, .value = gb_buf_slice(&bytes)});
+        (gb_write){
+            .stamp = id.number, .type = GB_WRITE_SUMMARY, .id = id, .value = gb_buf_slice(&bytes)});
     gb_buf_deinit(&bytes);
     gb_summary_deinit(summary);
 }
