@@ -2,25 +2,25 @@
 /* rules.pml: the rules of shared values. Each WITHOUT_ flag removes one rule or condition. */
 #include "state.pml"
 
-hidden int candidates, covered, blocked, named;
+hidden int candidates, covered, blocked, named, redundant;
 
 /* ---- R7, clock: a node forgets a tombstone only when its next write will beat it ---- */
 
-/* The records that the node may remove or refuse once they are obsolete. */
+/* The writes that the node may remove or refuse once they are obsolete. */
 #define CLOCK_ALLOWS(n) (~TOMBSTONES | nodes[n].passed)
 
 #ifdef WITHOUT_CLOCK_AT_DROP
-#define REMOVABLE(n) nodes[n].obsolete
+#define REMOVABLE(n) (nodes[n].obsolete & ALL_WRITES)
 #else
-#define REMOVABLE(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
+#define REMOVABLE(n) (nodes[n].obsolete & ALL_WRITES & CLOCK_ALLOWS(n))
 #endif
 
 #if defined(WITHOUT_REFUSAL)
-#define REFUSED(n) (nodes[n].obsolete & ~ALL_WRITES)
+#define REFUSED(n) 0
 #elif defined(WITHOUT_CLOCK_AT_MERGE)
-#define REFUSED(n) nodes[n].obsolete
+#define REFUSED(n) (nodes[n].obsolete & ALL_WRITES)
 #else
-#define REFUSED(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
+#define REFUSED(n) (nodes[n].obsolete & ALL_WRITES & CLOCK_ALLOWS(n))
 #endif
 
 /* An obsolete value that is dated ahead of the clock stays as a tombstone with the same id. */
@@ -42,6 +42,28 @@ inline keep_stamp(n)
 #else
 #define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].passed)
 #endif
+
+/* ---- Summaries that a node has no use for ---- */
+
+/* The editions of a report have one id, for which the bit of the first edition stands. */
+#define ID_OF_SUMMARY(index) (SUMMARY(index).first_edition -> SUMMARY(index).first_edition : BIT(index))
+
+/* A full summary that names a report may know only an earlier edition. So a report also stays until all that it names is obsolete. */
+#ifdef WITHOUT_LATER_EDITIONS
+#define HAS_NO_UPDATES(n, index) true
+#else
+#define HAS_NO_UPDATES(n, index) (index >= FIRST_FULL || (SUMMARY(index).obsolete & ~nodes[n].obsolete) == 0)
+#endif
+
+inline find_redundant(n)
+{
+    redundant = 0;
+    for (j : FIRST_NOTE .. RECORDS - 1) {
+        redundant = redundant | ((ID_OF_SUMMARY(j) & nodes[n].obsolete) && HAS_NO_UPDATES(n, j) -> BIT(j) : 0);
+        redundant = redundant | (nodes[n].table & BIT(j) -> SUMMARY(j).follows : 0)
+    }
+    skip
+}
 
 /* ---- R1, merge: an obsolete write is refused; otherwise the greater rank wins, and the loser is obsolete ---- */
 
@@ -65,14 +87,13 @@ inline merge_write(n, record)
     fi
 }
 
-/* A report takes the place of the earlier ones of its process, whether or not it can be adopted. */
+/* A report takes the place of its earlier editions, whether or not it can be adopted. */
 inline merge_summary(n, index)
 {
+    find_redundant(n);
     if
-    :: BIT(index) & REFUSED(n)
-    :: else ->
-        nodes[n].table = nodes[n].table & ~SUMMARY(index).follows | BIT(index);
-        nodes[n].obsolete = nodes[n].obsolete | SUMMARY(index).follows
+    :: BIT(index) & redundant
+    :: else -> nodes[n].table = nodes[n].table & ~SUMMARY(index).follows | BIT(index)
     fi
 }
 
@@ -85,8 +106,9 @@ inline report(n, index, replaced_entry)
         if
         :: BIT(i) == nodes[n].own_report ->
             SUMMARY(NOTE_OF(index)).obsolete = SUMMARY(i).obsolete;
-            SUMMARY(NOTE_OF(index)).relies_on = SUMMARY(i).relies_on & ~KEY_OF(BIT(index));
-            SUMMARY(NOTE_OF(index)).follows = SUMMARY(i).follows | BIT(i)
+            SUMMARY(NOTE_OF(index)).relies_on = SUMMARY(i).relies_on & ~IDS(replaced_entry);
+            SUMMARY(NOTE_OF(index)).follows = SUMMARY(i).follows | BIT(i);
+            SUMMARY(NOTE_OF(index)).first_edition = ID_OF_SUMMARY(i)
         :: else
         fi
     }
@@ -184,6 +206,8 @@ inline drop(n)
     keep_stamp(n);
     nodes[n].table = nodes[n].table & ~REMOVABLE(n);
 #endif
+    find_redundant(n);
+    nodes[n].table = nodes[n].table & ~redundant;
     nodes[n].adopted = nodes[n].adopted & nodes[n].table;
     nodes[n].own_report = nodes[n].own_report & nodes[n].table
 }
@@ -193,7 +217,11 @@ inline drop(n)
 /* It replaces the summaries that the node has adopted. */
 inline publish_full_summary(n)
 {
-    SUMMARY(NEXT_FULL).obsolete = nodes[n].obsolete | nodes[n].adopted;
+    found = nodes[n].obsolete;
+    for (i : FIRST_NOTE .. RECORDS - 1) {
+        found = found | (nodes[n].adopted & BIT(i) -> ID_OF_SUMMARY(i) : 0)
+    }
+    SUMMARY(NEXT_FULL).obsolete = found;
 #ifndef WITHOUT_L_IN_FULL_SUMMARY
     SUMMARY(NEXT_FULL).relies_on = IDS(nodes[n].table) & ~nodes[n].obsolete;
 #endif
@@ -269,7 +297,8 @@ inline find_wanted(n)
 #else
     found = found & (nodes[n].obsolete | IDS(nodes[n].table));
 #endif
-    wanted[n] = ~(nodes[n].table | REFUSED(n) | found)
+    find_redundant(n);
+    wanted[n] = ~(nodes[n].table | REFUSED(n) | found | redundant)
 }
 
 #include "environment.pml"
