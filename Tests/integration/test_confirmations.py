@@ -7,7 +7,7 @@ import signal
 import unittest
 
 from http_support import HTTP, READER, WRITER, fetch, token_arguments
-from support import wait_until
+from support import GOFER, Node, wait_until
 from test_shared import SharedCase, lines_of
 
 SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
@@ -83,6 +83,39 @@ class BatchTests(SharedCase):
             self.assert_exit(node.ask(*kind, "delete", "g", "k2"), 0)
             (warning,) = node.ask(*kind, "set", "--batch", data=batch(100)).error.splitlines()
             self.assertIn("from int to string in 1 line, first in line 2; from bool to string in 97 lines, first in line 4", warning)
+
+
+class EarlyTests(SharedCase):
+    def launch_behind_frozen_seed(self) -> tuple[Node, Node]:
+        seed = self.place.found("seed")
+        seed.send(signal.SIGSTOP)
+        node = self.place.launch("late", "--node-port", "0", "--seed", seed.address)
+        node.expect("node listens")
+        return seed, node
+
+    def test_nothing_is_confirmed_before_the_join(self) -> None:
+        _, node = self.launch_behind_frozen_seed()
+        wait = ("--wait", "all", "--timeout", "200ms")
+        for kind in KINDS:
+            self.assert_exit(node.ask(*kind, "set", "g", "k", "v", *wait), 1, "not confirmed", "has not joined")
+            self.assert_exit(node.ask(*kind, "delete", "g", "k", *wait), 1, "not confirmed", "has not joined")
+            self.assert_exit(node.ask(*kind, "set", "--batch", *wait, data=batch(3)), 1, "has not joined", "3 lines failed")
+
+    def test_a_batch_waits_only_once_for_the_join(self) -> None:
+        _, node = self.launch_behind_frozen_seed()
+        done = node.ask("set", "--batch", "--wait", "all", "--timeout", "200ms", data=batch(200))
+        self.assert_exit(done, 1, "has not joined", "64 lines failed")
+        self.assertEqual((len(done.error.splitlines()), count_of(node)), (2, 200))
+
+    def test_the_members_are_selected_after_the_join(self) -> None:
+        seed, node = self.launch_behind_frozen_seed()
+        words = ("set", "g", "k", "v", "--wait", "all", "--timeout", "30s", "--node", node.socket)
+        commands = [self.place.run([GOFER, *kind, *words]) for kind in KINDS]
+        wait_until(lambda: [count_of(node, *kind) for kind in KINDS] == [1, 1], "both writes are made")
+        seed.send(signal.SIGCONT)
+        for command in commands:
+            self.assertEqual(command.end(), 0, command.text)
+            self.assertIn("confirmed by 1 member: seed", command.text)
 
 
 class DeletionTests(SharedCase):

@@ -189,8 +189,11 @@ package struct CallOutcome: Sendable {
             self.result = .success(event.payload.bytes)
         } else if event.code == GB_EHANDLER.rawValue, event.payload.len > 0 {
             self.result = .failure(GoferBrokeError(handlerMessage: event.payload.text))
+        } else if event.code == GB_EAGAIN.rawValue {
+            // A shared write that was made before the first sync has lost.
+            self.result = .failure(GoferBrokeError(code: .notSynced, operation: "", reason: event.payload.text))
         } else {
-            // The timeout of a wait for the first sync says what is missing.
+            // The timeout of a wait for the first sync, or of a receipt before it, says what is missing.
             let reason = event.code == GB_ETIMEDOUT.rawValue ? event.payload.text : ""
             self.result = .failure(GoferBrokeError(code: event.code, operation: "", reason: reason))
         }

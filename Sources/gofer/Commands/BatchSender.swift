@@ -48,7 +48,9 @@ struct BatchSender {
             let answer: Answer = try NodeSession.decode(payload)
             self.receipt = answer.receipt.combined(with: self.receipt)
         }
-        if self.receipt?.complete == false {
+        // A node that cannot join or catch up answers with an error instead of a receipt.
+        let hasTimedOut = answers.contains { NodeSession.refusal(in: $0)?.code == ClientFailure.Code.timedOut }
+        if hasTimedOut || self.receipt?.complete == false {
             // The batch has failed already, and a silent member would cost the whole timeout again and again.
             self.options["wait"] = nil
             self.options["timeout_ms"] = nil

@@ -168,7 +168,7 @@ struct SetBatch {
     private mutating func report(_ failure: ClientFailure, line: Int) {
         self.failedCount += 1
         // A program that reads JSON may wait for the outcome of each line.
-        if !self.isJSON, Self.summarizedCodes.contains(failure.code.rawValue) {
+        if !self.isJSON, failure.code == .timedOut || Self.summarizedCodes.contains(failure.code.rawValue) {
             let earlier = self.repeats[failure.code]
             self.repeats[failure.code] = (earlier?.first ?? line, line, (earlier?.count ?? 0) + 1)
             if earlier != nil { return }

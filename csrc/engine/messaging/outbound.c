@@ -8,6 +8,7 @@
 #include "engine/messaging/sync.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
+#include "platform/assert.h"
 #include "platform/hash.h"
 #include "state/record.h"
 
@@ -47,6 +48,10 @@ static void call_free(gb_engine *e, gb_outbound *call)
 {
     blob_release(e, call->payload);
     gb_free(e->allocator, call->relays);
+    gb_free(e->allocator, call->early_filter);
+    if (call->targets != call->first_targets) {
+        gb_free(e->allocator, call->targets);
+    }
     gb_free(e->allocator, call);
 }
 
@@ -61,6 +66,7 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     gb_list_push_back(&m->finished, &call->node);
     m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
     m->paced_count -= call->is_paced ? 1 : 0;
+    m->early_count -= call->early_filter != NULL ? 1 : 0;
     m->reserved_open_count -= is_reserved(e, call->id) ? 1 : 0;
 
     gb_event event = event_make(e, GB_EVENT_CALL_DONE);
@@ -154,6 +160,91 @@ void outbound_deinit(gb_engine *e)
     gb_hash_map_deinit(&m->calls);
 }
 
+/* ---- Receipts -------------------------------------------------------------------------------- */
+
+/* The least version that includes the present change of a key; 0: it was never written. */
+static uint64_t receipt_version(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
+{
+    if (is_shared) {
+        return gb_values_receipt_version(e, group, key);
+    }
+    if (gb_map_waiting_get(e->map, GB_LANE_USER, group, key) != NULL) {
+        return gb_map_version(e->self, GB_LANE_USER) + 1;
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, group, key);
+    return record == NULL ? 0 : record->version;
+}
+
+static void set_version(gb_engine *e, gb_outbound *call, uint64_t version)
+{
+    GB_ASSERT(!call->is_paced);
+    call->message.version = version;
+    call->is_paced = !call->is_shared && version > gb_map_version(e->self, GB_LANE_USER);
+    e->calls.state->paced_count += call->is_paced ? 1 : 0;
+}
+
+/* A receipt is early while "all members" could mean only those that this node happens to know. */
+static bool is_early(const gb_engine *e, gb_sync_stage stage, bool is_shared, uint32_t needed)
+{
+    if (is_shared) {
+        return stage < SYNC_CAUGHT_UP; /* the write may yet lose against one that is arriving */
+    }
+    /* A count does not depend on the members that are still unknown. */
+    bool has_enough = needed > 0 && e->members.member_counts[GB_STATUS_ALIVE] > needed;
+    return stage < (has_enough ? SYNC_JOINED : SYNC_KNOWS_MEMBERS);
+}
+
+static gb_err select_late(gb_engine *e, gb_outbound *call)
+{
+    GB_ASSERT(call->target_count == 0);
+    const gb_call request = {.kind = GB_CALL_RECEIPT, .filter = *call->early_filter};
+    gb_selection_list list;
+    gb_err err = selection_make(e, &request, &list) ? GB_OK : GB_ENOMEM;
+    if (err == GB_OK && list.count > 0) {
+        gb_target *targets = gb_alloc(e->allocator, gb_selection_size(&list));
+        if (targets == NULL) {
+            err = GB_ENOMEM;
+        } else {
+            gb_selection_store(&list, targets);
+            call->targets = targets;
+            call->target_count = list.count;
+            call->open_count = list.count;
+        }
+    }
+    selection_free(e, &list);
+    return err;
+}
+
+/* The join may have given this node another generation, and its values other versions. */
+static void start_early_receipt(gb_engine *e, gb_outbound *call)
+{
+    gb_call_message *message = &call->message;
+    uint64_t version = receipt_version(e, call->is_shared, message->topic, message->context);
+    gb_err err = version == 0 ? GB_ENOTFOUND : select_late(e, call);
+    if (err != GB_OK) {
+        finish(e, call, err, gb_slice_make(NULL, 0));
+        return;
+    }
+    gb_free(e->allocator, call->early_filter);
+    call->early_filter = NULL;
+    e->calls.state->early_count--;
+    message->generation = e->self->generation;
+    set_version(e, call, version);
+    finish_if_complete(e, call);
+}
+
+static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage stage)
+{
+    char text[SYNC_TEXT_SIZE];
+    if (!is_early(e, stage, call->is_shared, call->needed)) {
+        start_early_receipt(e, call);
+    } else if (e->now >= call->deadline) {
+        finish(e, call, GB_ETIMEDOUT, sync_explain(e, text));
+    } else {
+        messaging_wake_at(e, call->deadline);
+    }
+}
+
 /* ---- Progress -------------------------------------------------------------------------------- */
 
 /* A member that has only just left may have sent its answer or its refusal on a slower path than
@@ -241,6 +332,9 @@ static void look_at_targets(gb_engine *e, gb_outbound *call)
 
 static void advance(gb_engine *e, gb_outbound *call)
 {
+    if (call->is_finished || call->early_filter != NULL) {
+        return;
+    }
     if (call->message.kind == GB_CALL_SYNC) {
         char text[SYNC_TEXT_SIZE];
         if (sync_check(e)) {
@@ -263,8 +357,12 @@ static void advance(gb_engine *e, gb_outbound *call)
 
 void outbound_work(gb_engine *e)
 {
+    gb_sync_stage stage = e->calls.state->early_count > 0 ? gb_sync_stage_of(e) : SYNC_JOINING;
     GB_LIST_EACH_SAFE(node, next, &e->calls.state->open)
     {
+        if (call_of(node)->early_filter != NULL) {
+            advance_early_receipt(e, call_of(node), stage);
+        }
         advance(e, call_of(node));
     }
 }
@@ -304,16 +402,6 @@ void outbound_link_lost(gb_engine *e, const gb_link *link)
 
 /* ---- Starting -------------------------------------------------------------------------------- */
 
-/* The least version that includes the present change of a key; 0: it was never written. */
-static uint64_t receipt_version(const gb_engine *e, const gb_call *call)
-{
-    if (gb_map_waiting_get(e->map, GB_LANE_USER, call->group, call->key) != NULL) {
-        return gb_map_version(e->self, GB_LANE_USER) + 1;
-    }
-    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, call->group, call->key);
-    return record == NULL ? 0 : record->version;
-}
-
 static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list)
 {
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
@@ -321,21 +409,17 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
-    size_t size = sizeof(gb_outbound) + list->count * sizeof(gb_target) + topic.len + context.len;
-    for (uint32_t i = 0; i < list->count; i++) {
-        size += list->targets[i].name.len;
-    }
+    size_t targets_size = gb_selection_size(list);
+    size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
     gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
     gb_blob *payload = call == NULL ? NULL : blob_make(e, has_payload ? request->payload : none);
     if (payload == NULL) {
         gb_free(e->allocator, call);
         return NULL;
     }
-    uint8_t *at = (uint8_t *)&call->targets[list->count];
-    for (uint32_t i = 0; i < list->count; i++) {
-        call->targets[i] = list->targets[i];
-        call->targets[i].name = slice_move(list->targets[i].name, &at);
-    }
+    call->targets = call->first_targets;
+    gb_selection_store(list, call->targets);
+    uint8_t *at = (uint8_t *)call->targets + targets_size;
     call->message.type = GB_MESSAGE_CALL;
     call->message.kind = request->kind;
     call->message.instance = e->instance;
@@ -355,20 +439,42 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     return call;
 }
 
-/* `version` is that of a receipt. */
-static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, uint64_t version)
+static gb_outbound *call_make_selected(gb_engine *e, const gb_call *request)
+{
+    gb_selection_list list;
+    gb_outbound *call = selection_make(e, request, &list) ? call_make(e, request, &list) : NULL;
+    selection_free(e, &list);
+    return call;
+}
+
+static gb_outbound *call_make_early(gb_engine *e, const gb_call *request)
+{
+    const gb_selection_list nobody = {0};
+    gb_member_filter *filter = gb_selection_copy_filter(e, &request->filter);
+    gb_outbound *call = filter == NULL ? NULL : call_make(e, request, &nobody);
+    if (call == NULL) {
+        gb_free(e->allocator, filter);
+        return NULL;
+    }
+    call->early_filter = filter;
+    return call;
+}
+
+/* The group of a shared receipt is that of its delta. */
+static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_shared)
 {
     gb_messaging *m = e->calls.state;
-    if (request->kind == GB_CALL_RECEIPT && version == 0) {
+    bool is_receipt = request->kind == GB_CALL_RECEIPT;
+    uint64_t version = is_receipt ? receipt_version(e, is_shared, request->group, request->key) : 0;
+    if (is_receipt && version == 0) {
         return GB_ENOTFOUND;
     }
     if ((!is_reserved(e, id) && m->calls.count - m->reserved_open_count >= GB_CALLS_MAX) ||
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
-    gb_selection_list list;
-    gb_outbound *call = selection_make(e, request, &list) ? call_make(e, request, &list) : NULL;
-    selection_free(e, &list);
+    bool must_wait = is_receipt && is_early(e, gb_sync_stage_of(e), is_shared, request->needed);
+    gb_outbound *call = must_wait ? call_make_early(e, request) : call_make_selected(e, request);
     if (call == NULL) {
         return GB_ENOMEM;
     }
@@ -378,32 +484,30 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, uint64_t 
     }
     call->id = id;
     m->reserved_open_count += is_reserved(e, id) ? 1 : 0;
-    call->message.version = version;
-    call->is_paced =
-        version < GB_SHARED_RECEIPT_BIT && version > gb_map_version(e->self, GB_LANE_USER);
-    m->paced_count += call->is_paced ? 1 : 0;
+    call->is_shared = is_shared;
     gb_list_push_back(&m->open, &call->node);
     if (request->kind == GB_CALL_SYNC) {
         m->sync_count++;
+    } else if (must_wait) {
+        m->early_count++;
+        messaging_wake_at(e, e->now);
     } else {
+        set_version(e, call, version);
         finish_if_complete(e, call);
     }
-    if (!call->is_finished) {
-        advance(e, call);
-    }
+    advance(e, call);
     return GB_OK;
 }
 
 gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 {
     if (request->kind != GB_CALL_SHARED_RECEIPT) {
-        return start(e, id, request,
-                     request->kind == GB_CALL_RECEIPT ? receipt_version(e, request) : 0);
+        return start(e, id, request, false);
     }
     /* On the wire it is an ordinary receipt, so that members of release 0.2 forward it. */
     uint8_t group[GB_GROUP_SIZE_MAX];
     gb_call receipt = *request;
     receipt.kind = GB_CALL_RECEIPT;
     receipt.group = gb_shared_group(request->group, group);
-    return start(e, id, &receipt, gb_values_receipt_version(e, receipt.group, receipt.key));
+    return start(e, id, &receipt, true);
 }

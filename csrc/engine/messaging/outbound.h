@@ -23,7 +23,10 @@ typedef struct gb_outbound {
     gb_blob *payload;
     gb_time_us started_at;
     gb_time_us deadline;
+    /* Owned. Only an early receipt has it, until the node knows enough to select the members. */
+    gb_member_filter *early_filter;
     bool is_finished;
+    bool is_shared; /* a receipt for a shared value */
     bool is_paced;  /* a receipt whose write has no version yet; message.version is the least one */
     uint64_t epoch; /* e->calls.epoch when the targets were last looked at */
     gb_time_us look_at; /* when they must be looked at in any case */
@@ -45,7 +48,8 @@ typedef struct gb_outbound {
     gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
 
     uint32_t target_count;
-    gb_target targets[];
+    gb_target *targets; /* first_targets, or an allocation if they were selected later */
+    gb_target first_targets[];
 } gb_outbound;
 
 void outbound_init(gb_engine *e, gb_messaging *m);

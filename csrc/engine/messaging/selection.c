@@ -107,3 +107,50 @@ void selection_free(const gb_engine *e, gb_selection_list *list)
         gb_free(e->allocator, list->targets);
     }
 }
+
+size_t gb_selection_size(const gb_selection_list *list)
+{
+    size_t size = list->count * sizeof(gb_target);
+    for (uint32_t i = 0; i < list->count; i++) {
+        size += list->targets[i].name.len;
+    }
+    return size;
+}
+
+void gb_selection_store(const gb_selection_list *list, gb_target *memory)
+{
+    uint8_t *at = (uint8_t *)&memory[list->count];
+    for (uint32_t i = 0; i < list->count; i++) {
+        memory[i] = list->targets[i];
+        memory[i].name = slice_move(list->targets[i].name, &at);
+    }
+}
+
+gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_filter *filter)
+{
+    size_t size = sizeof *filter;
+    for (uint32_t i = 0; i < filter->name_count; i++) {
+        size += sizeof(gb_slice) + filter->names[i].len;
+    }
+    for (uint32_t i = 0; i < filter->tag_count; i++) {
+        size += sizeof(gb_tag) + filter->tags[i].key.len + filter->tags[i].value.len;
+    }
+    gb_member_filter *copy = gb_alloc(e->allocator, size);
+    if (copy == NULL) {
+        return NULL;
+    }
+    gb_slice *names = (gb_slice *)(void *)(copy + 1);
+    gb_tag *tags = (gb_tag *)(void *)(names + filter->name_count);
+    uint8_t *at = (uint8_t *)(tags + filter->tag_count);
+    for (uint32_t i = 0; i < filter->name_count; i++) {
+        names[i] = slice_move(filter->names[i], &at);
+    }
+    for (uint32_t i = 0; i < filter->tag_count; i++) {
+        tags[i].key = slice_move(filter->tags[i].key, &at);
+        tags[i].value = slice_move(filter->tags[i].value, &at);
+    }
+    *copy = *filter;
+    copy->names = names;
+    copy->tags = tags;
+    return copy;
+}

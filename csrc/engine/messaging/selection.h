@@ -15,5 +15,11 @@ typedef struct gb_selection_list {
 /* Returns false without memory. selection_free is needed in any case. */
 bool selection_make(const gb_engine *e, const gb_call *call, gb_selection_list *out);
 void selection_free(const gb_engine *e, gb_selection_list *list);
+/* The bytes that gb_selection_store needs. */
+size_t gb_selection_size(const gb_selection_list *list);
+/* Copies the targets and their names into `memory`. */
+void gb_selection_store(const gb_selection_list *list, gb_target *memory);
+/* Copies a filter into one allocation. NULL without memory. */
+gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_filter *filter);
 
 #endif

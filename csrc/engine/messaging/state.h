@@ -41,6 +41,7 @@ typedef struct gb_messaging {
     uint32_t sync_count;
     uint32_t reserved_open_count; /* of `calls`, the driver's own */
     uint32_t paced_count;         /* receipts whose write has no version yet */
+    uint32_t early_count;         /* receipts that have not selected their members yet */
 
     /* inbound.c */
     gb_hash_map inbounds; /* by id; those in `active` and in `history` */

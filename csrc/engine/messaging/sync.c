@@ -241,6 +241,21 @@ bool sync_check(gb_engine *e)
     return true;
 }
 
+gb_sync_stage gb_sync_stage_of(gb_engine *e)
+{
+    if (sync_check(e)) {
+        return SYNC_CAUGHT_UP;
+    }
+    if (!e->join.is_joined) {
+        return SYNC_JOINING;
+    }
+    if (awaits_minimum(e) || e->now < e->sync.former_until) {
+        return SYNC_JOINED;
+    }
+    bool knows_members = gb_sync_has_lanes(e, GB_LANE_MEMBERSHIP) && !awaits_member(e);
+    return knows_members ? SYNC_KNOWS_MEMBERS : SYNC_JOINED;
+}
+
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 {
     if (!e->join.is_joined) {

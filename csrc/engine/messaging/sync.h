@@ -8,6 +8,15 @@
 
 #define SYNC_TEXT_SIZE 80
 
+/* How far a node has come on its way to the first sync, in rising order. */
+typedef enum gb_sync_stage {
+    SYNC_JOINING,
+    SYNC_JOINED,        /* it may know only some of the members */
+    SYNC_KNOWS_MEMBERS, /* and their tags, but values are still arriving */
+    SYNC_CAUGHT_UP,
+} gb_sync_stage;
+
+gb_sync_stage gb_sync_stage_of(gb_engine *e);
 /* Each flush calls it until e->sync.is_synced is set. Once it is true for a node that has met
  * another member, it stays true. */
 bool sync_check(gb_engine *e);

@@ -110,7 +110,7 @@ extension ClusterNode {
         try call.check()
         _ = try self.requireMessenger(call.operation)
         try await self.set(key, to: value, expiresAfter: time)
-        let receipt = try await self.open(call).receipt()
+        let receipt = try await self.confirm(call)
         guard receipt.isComplete else { throw GoferBrokeError(notVisible: receipt, on: visibility, operation: "set \(key)") }
         return receipt
     }
@@ -119,15 +119,15 @@ extension ClusterNode {
     ///
     /// Members that did not confirm within the timeout (at most 24 hours) are in the receipt; they are not an error.
     ///
-    /// - Throws: ``GoferBrokeError``: `notFound` if this node has not written the key, `invalidArgument`, `overloaded`, `closed`,
-    ///   `cancelled`.
+    /// - Throws: ``GoferBrokeError``: `notFound` if this node has not written the key, `timedOut` if it does not know its cluster's
+    ///   members within the timeout, `invalidArgument`, `overloaded`, `closed`, `cancelled`.
     public func receipt(
         group: DeltaLabel,
         key: DeltaLabel,
         visibleOn visibility: Visibility = .all,
         timeout: Duration = .seconds(10)
     ) async throws(GoferBrokeError) -> Receipt {
-        try await self.open(Call(.receipt, for: group, key, visibility, timeout: timeout)).receipt()
+        try await self.confirm(Call(.receipt, for: group, key, visibility, timeout: timeout))
     }
 
     /// Waits until this node has joined, has seen `MinimumMembers`, and holds everything that its linked members held then.
@@ -140,6 +140,13 @@ extension ClusterNode {
     }
 
     // MARK: Starting a call
+
+    /// Runs a receipt to its end.
+    func confirm(_ call: Call) async throws(GoferBrokeError) -> Receipt {
+        // `open` selects the members of a service by itself, so the core cannot put that off until they are known.
+        if call.filter.service != nil { try await self.waitUntilSynced(timeout: call.timeout) }
+        return try await self.open(call).receipt()
+    }
 
     func open(_ call: Call) throws(GoferBrokeError) -> OpenCall {
         guard !Task.isCancelled else {

@@ -106,7 +106,8 @@ public struct SharedValues: Sendable {
     ///
     /// Members that did not confirm within the timeout (at most 24 hours) are in the receipt; they are not an error.
     ///
-    /// - Throws: ``GoferBrokeError``: `notFound` if this node knows no write of the key, `invalidArgument`, `overloaded`, `cancelled`.
+    /// - Throws: ``GoferBrokeError``: `notFound` if this node knows no write of the key, `timedOut` if it is not synced within the
+    ///   timeout, `notSynced` if the write was made before the sync and has lost, `invalidArgument`, `overloaded`, `cancelled`.
     public func receipt(
         group: DeltaLabel,
         key: DeltaLabel,
@@ -114,7 +115,7 @@ public struct SharedValues: Sendable {
         timeout: Duration = .seconds(10)
     ) async throws(GoferBrokeError) -> Receipt {
         let call = try Call(.sharedReceipt, for: group, key, visibility, timeout: timeout)
-        return try await self.node(call.operation).open(call).receipt()
+        return try await self.node(call.operation).confirm(call)
     }
 
     /// Waits until all shared values and deletions that this node has are on its disk. It does not wait for other members.
@@ -139,7 +140,7 @@ public struct SharedValues: Sendable {
         let call = try Call(.sharedReceipt, for: write.name.group, write.name.key, visibility, timeout: timeout)
         try call.check()
         try await self.write(write, sync: sync)
-        let receipt = try await self.node(call.operation).open(call).receipt()
+        let receipt = try await self.node(call.operation).confirm(call)
         guard receipt.isComplete else { throw GoferBrokeError(notVisible: receipt, on: visibility, operation: write.operation) }
         return receipt
     }

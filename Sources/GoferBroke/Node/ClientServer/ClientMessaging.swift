@@ -120,6 +120,8 @@ package struct ClientMessaging: Sendable {
                 guard verb == .delete else { throw ClientFailure(.notFound, "the key was deleted before any member received its value") }
                 return ReceiptAnswer(complete: true)
             }
+            // The change has lost against another one, so it is not in effect.
+            if error.code == .notSynced { throw ClientFailure(error) }
             throw ClientFailure(ClientFailure.Code(error.code), "the change is in effect but is not confirmed: \(error.description)")
         }
     }
