@@ -378,7 +378,12 @@ void gb_engine_received(gb_engine *e, gb_time_us now, uint64_t id, gb_slice byte
     e->stats.bytes_received += link->role == GB_ROLE_CLIENT ? 0 : bytes.len;
     e->rounds.busy_at = bytes.len > ENGINE_BUSY_BYTES ? e->now : e->rounds.busy_at;
     link->heard_at = e->now;
-    receive_bytes(e, link, bytes);
+    if (link_is_member(link)) {
+        gb_retention_note_contact(e);
+    }
+    if (!link->is_doomed) {
+        receive_bytes(e, link, bytes);
+    }
     engine_settle(e);
 }
 

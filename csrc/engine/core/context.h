@@ -255,6 +255,7 @@ struct gb_engine {
         gb_time_us
             unheard_look_at;       /* names that were never heard of make room again from then on */
         gb_time_us eldest_look_at; /* those who departed longest ago do */
+        gb_time_us heard_at;       /* when any member was last heard; 0: never */
     } retention;
 
     /* core/link_table.c */

@@ -52,8 +52,9 @@ typedef struct gb_peer {
     bool was_dialled_to_leave : 1;
     bool is_passed_over : 1; /* it cannot be reached, so the next member takes its place */
     uint16_t slot;
-    uint16_t accuser_count;      /* standing accusations against this life */
-    uint16_t verdict_count : 15; /* those of them with GB_ACCUSE_VERDICT */
+    uint16_t accuser_count : 15; /* standing accusations against this life */
+    bool is_unconfirmed : 1;     /* known only from before a long absence; see retention.c */
+    uint16_t verdict_count : 15; /* those accusations with GB_ACCUSE_VERDICT */
     bool holds_shared : 1;       /* as holds_config */
     uint16_t news_ms;            /* when its parent link brought the last; tree.h's short clock */
     uint8_t dial_failures : 6;

@@ -327,17 +327,20 @@ bool know_define(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_t co
     gb_index_entry entries[ENGINE_LIST_ENTRIES];
     uint32_t entry_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const gb_participant *p = gb_map_at(e->map, slots[i]);
         const gb_peer *peer = peer_at(e, slots[i]);
-        if (p == NULL || peer == NULL) {
+        if (peer == NULL || peer->is_unconfirmed) {
             return false;
         }
+    }
+    for (uint32_t i = 0; i < count; i++) {
         if (!define_slot(e, link, slots[i])) {
             if (link->is_doomed) {
                 return false;
             }
             continue;
         }
+        const gb_peer *peer = peer_at(e, slots[i]);
+        const gb_participant *p = peer_participant(e, peer);
         entries[entry_count] = (gb_index_entry){.index = slots[i],
                                                 .name = gb_participant_name(p),
                                                 .generation = p->generation,

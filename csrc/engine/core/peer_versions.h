@@ -140,7 +140,8 @@ void know_deinit(gb_engine *e, gb_link *link);
  * have refused the one before for a grave. */
 void know_redefine(gb_engine *e, uint32_t slot);
 void know_redefine_on(gb_link *link, uint32_t slot);
-/* Make sure that our indexes of these slots are defined on the link, in one INDEX frame. */
+/* Make sure that our indexes of these slots are defined on the link, in one INDEX frame.
+ * Returns false if the frame that needs them must not be sent. */
 bool know_define(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_t count);
 void raise_known(gb_engine *e, gb_link *link, uint32_t slot, gb_lane lane, uint64_t version);
 

@@ -89,7 +89,7 @@ void recount_accusations(gb_engine *e, gb_peer *peer)
 {
     bool was_accused = peer->accuser_count > 0;
     gb_accused found = look_for_accusers(e, peer);
-    peer->accuser_count = found.accusers;
+    peer->accuser_count = found.accusers & 0x7fffu;
     peer->verdict_count = found.verdicts & 0x7fffu;
     peer->accused_most = found.most;
     note_proof(e, peer, found.is_proved);
@@ -141,7 +141,7 @@ static void count_accuser(gb_engine *e, gb_peer *peer, const gb_record *before,
     if (accusation_stands(peer, after, &accusation)) {
         gb_accused accused = {peer->accuser_count, peer->verdict_count, peer->accused_most, false};
         accused_by_one_more(&accused, &accusation);
-        peer->accuser_count = accused.accusers;
+        peer->accuser_count = accused.accusers & 0x7fffu;
         peer->verdict_count = accused.verdicts & 0x7fffu;
         peer->accused_most = accused.most;
         note_proof(e, peer, accused.is_proved);

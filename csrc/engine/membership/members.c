@@ -44,6 +44,7 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;
     peer->awaits_refutation = false;
+    peer->is_unconfirmed = false;
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     peer_put_status(e, peer, GB_STATUS_ALIVE);
     peer->departed_at = GB_NO_TIME;

@@ -241,6 +241,7 @@ static void note_answer(gb_engine *e, const gb_probe_op *op)
     if (peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME; /* whoever held it for dead is wrong */
     }
+    peer->is_unconfirmed = false;
     if (op->kind == PROBE_LOCAL) {
         visit_who_answered(e, peer);
     }

@@ -2,6 +2,7 @@
 /* retention.c: removing dead and departed members, and keeping their tombstones. */
 #include "engine/membership/retention.h"
 
+#include "codec/frame.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -31,6 +32,8 @@
 /* Graves last for twice the retention, and this: who missed an end, and hears of that life from
  * another who did, holds it for as long as it suspects it and for the retention. */
 #define ENGINE_GRAVE_MORE (60 * ENGINE_S)
+/* After an absence, the first exchanges have this long to confirm members. */
+#define ENGINE_CONFIRMATION_TIME ENGINE_S
 
 /* Take it out of everything; the participant goes too. */
 static void peer_remove(gb_engine *e, gb_peer *peer)
@@ -279,10 +282,13 @@ void peer_note_departed(gb_engine *e, gb_peer *peer, const gb_link *link,
     if (is_later && link->peer == peer && peer->departed_at != GB_NO_TIME) {
         peer->departed_at = e->now;
     }
+    uint64_t most = e->settings.departed_retention_us;
+    if (entry->departed <= most / ENGINE_MS) {
+        peer->is_unconfirmed = false;
+    }
     if (entry->departed == 0 || peer_is_self(e, peer)) {
         return;
     }
-    uint64_t most = e->settings.departed_retention_us;
     bool is_over = entry->departed - 1 >= most / ENGINE_MS;
     /* A tombstone of a member that is still live here, or only just departed, may come from a
      * request that this node missed. Its peers may have missed that too, and are told of a
@@ -318,6 +324,106 @@ void peer_note_departed(gb_engine *e, gb_peer *peer, const gb_link *link,
     }
 }
 
+/* ---- Absence ---------------------------------------------------------------------------------
+ *
+ * A node that has heard no member for the retention time may list members that the cluster has
+ * reaped, and whose tombstones have ended. Others would take them for new ones. So the node names a
+ * member only after a peer has named it, or the member itself has answered. */
+
+static void return_from_absence(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && !peer_is_self(e, peer)) {
+            peer->is_unconfirmed = true;
+        }
+    }
+    /* What is waiting on these links was sent before the absence, and confirms nothing. */
+    const gb_notice notice = {.text = gb_slice_from_str("silent for too long")};
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link_is_member(link)) {
+            (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice); /* best effort */
+            link_doom(link, GB_CLOSE_BY_US);
+        }
+    }
+    e->retention.departed_check_at = e->now;
+}
+
+void gb_retention_note_contact(gb_engine *e)
+{
+    uint64_t silence = e->now - e->retention.heard_at;
+    /* A retention time can be shorter than the pauses of a healthy link. */
+    if (silence > e->settings.departed_retention_us && silence > e->settings.link_timeout_us &&
+        e->retention.heard_at != 0) {
+        return_from_absence(e);
+    }
+    e->retention.heard_at = e->now;
+}
+
+/* A HELLO alone may have waited in the listener's queue since before the absence. */
+static bool has_spoken(const gb_link *link)
+{
+    return link != NULL && link_is_member(link) && link->heard_at > link->established_at;
+}
+
+/* A link whose peer has had the time to name its members, or NULL. One whose peer has never held
+ * the same state as this node is preferred. Lowers `next` to when another link will be old enough.
+ */
+static const gb_link *find_witness(const gb_engine *e, gb_time_us *next)
+{
+    const gb_link *witness = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        gb_time_us ready_at = link->established_at + ENGINE_CONFIRMATION_TIME;
+        if (e->now < ready_at) {
+            *next = earlier(*next, ready_at);
+        } else if (has_spoken(link) && link->exchange.was_exchanged &&
+                   (witness == NULL || witness->versions.is_agreed)) {
+            witness = link;
+        }
+    }
+    return witness;
+}
+
+static void check_unconfirmed(gb_engine *e, gb_peer *peer, const gb_link *witness)
+{
+    if (peer->link != NULL) {
+        peer->is_unconfirmed = !has_spoken(peer->link);
+        return;
+    }
+    /* A peer that agrees may have been absent too. Then a dead member's address is still needed,
+     * because the rest of the cluster has reaped both nodes and dials neither. */
+    if (!witness->versions.is_agreed) {
+        peer->departed_at = e->now - e->settings.departed_retention_us;
+    }
+    if (peer_is_live(peer) && peer->has_record) {
+        leave_to_us(e, peer, peer_name(e, witness->peer));
+    }
+}
+
+/* Returns when to look again. */
+static gb_time_us check_all_unconfirmed(gb_engine *e)
+{
+    bool is_any = false;
+    gb_time_us next = e->now + ENGINE_CONFIRMATION_TIME;
+    const gb_link *witness = find_witness(e, &next);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || !peer->is_unconfirmed) {
+            continue;
+        }
+        is_any = true;
+        if (witness != NULL) {
+            check_unconfirmed(e, peer, witness);
+        }
+    }
+    return is_any ? next : GB_NO_TIME;
+}
+
+/* ---- Reaping --------------------------------------------------------------------------------- */
+
 /* Here, or as others have it who named it: when they have forgotten it, its record will never come,
  * whatever else of it did. */
 static bool has_departed(const gb_peer *peer)
@@ -330,6 +436,7 @@ gb_time_us peer_forget_departed(gb_engine *e)
 {
     /* Graves end at times of their own. */
     gb_time_us next = earlier(retract_outdated(e), e->now + e->settings.departed_retention_us);
+    next = earlier(next, check_all_unconfirmed(e));
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer_is_self(e, peer)) {

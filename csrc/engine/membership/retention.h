@@ -10,6 +10,9 @@
 
 /* Forget whose time as dead or left is over. Returns when to look again. */
 gb_time_us peer_forget_departed(gb_engine *e);
+/* Call when bytes arrive from a member, and before a member's link opens. After a long absence it
+ * dooms the open links to members. */
+void gb_retention_note_contact(gb_engine *e);
 /* Does an INDEX name a life that is forgotten, to somebody who does not know it (any more)? Then
  * nothing is to be learned but what the other's grave knows, that ours opens for no less. */
 bool peer_is_over(gb_engine *e, const gb_index_entry *entry);

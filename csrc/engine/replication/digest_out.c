@@ -110,8 +110,23 @@ static bool are_names_due(const gb_link *link)
     return link->exchange.comparison_count % 4 == 2;
 }
 
+/* Removes the unconfirmed members from the first `count` slots of scratch. Returns the new count.
+ */
+static uint32_t omit_unconfirmed(gb_engine *e, uint32_t count)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const gb_peer *peer = peer_at(e, e->scratch[i]);
+        if (peer == NULL || !peer->is_unconfirmed) {
+            e->scratch[kept++] = e->scratch[i];
+        }
+    }
+    return kept;
+}
+
 bool gossip_send(gb_engine *e, gb_link *link, const gb_digest_plan *plan, uint32_t count)
 {
+    count = omit_unconfirmed(e, count);
     for (uint32_t i = 0; are_names_due(link) && i < count; i++) {
         know_redefine_on(link, e->scratch[i]);
     }

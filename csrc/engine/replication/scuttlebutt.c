@@ -58,7 +58,7 @@ static uint32_t list_items(gb_engine *e, gb_link *link, gb_lane lane, paper_item
             continue;
         }
         uint64_t known = known_version(link, p, lane);
-        if (known >= gb_map_version(p, lane)) {
+        if (known >= gb_map_version(p, lane) || peer_at(e, slot)->is_unconfirmed) {
             continue;
         }
         uint32_t available = gb_map_count_after(p, lane, known, PAPER_COUNT_MAX);

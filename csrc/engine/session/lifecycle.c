@@ -13,6 +13,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/probe.h"
+#include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
 #include "engine/messaging/messaging.h"
@@ -272,6 +273,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     if (!e->own.is_introduced && self_introduce(e) != GB_OK) {
         link_doom(link, GB_CLOSE_BY_US);
     }
+    gb_retention_note_contact(e);
     gb_catalog_mark(e, peer->slot, false); /* the link may show that it runs on this host */
     gb_link *old = peer->link;
     link->state = LINK_OPEN;
