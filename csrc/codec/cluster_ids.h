@@ -14,6 +14,15 @@ typedef struct gb_cluster_ids {
     uint32_t count;
 } gb_cluster_ids;
 
+/* How firmly a data directory ties a node to the cluster of its ids, in rising order. */
+typedef enum gb_tie {
+    GB_TIE_NONE,
+    /* The ids come from a data directory, and the node has seen no values of their cluster. */
+    GB_TIE_TENTATIVE,
+    /* The node, or a member that it has met, restored ids and has shared values. */
+    GB_TIE_GUARDED,
+} gb_tie;
+
 /* Adds `other` to `ids` and keeps the lowest GB_CLUSTER_IDS_MAX, so that the result does not depend
  * on the order of merges. Returns whether `ids` changed. */
 bool gb_cluster_ids_merge(gb_cluster_ids *ids, const gb_cluster_ids *other);

@@ -159,15 +159,15 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
     gb_slice ids = gb_cluster_ids_encode(&identity->ids, memory);
     size_t size = 1 + gb_writer_slice_size(ids.len) + gb_writer_slice_size(identity->expected.len);
-    bool has_former = (identity->is_guarded || identity->is_tentative) && identity->is_to_seed;
+    bool has_former = gb_identity_offers_directory(identity);
     size += has_former ? gb_writer_slice_size(identity->former.len) : 0;
-    unsigned flags =
-        (identity->is_guarded ? IDENTITY_GUARDED : 0) | (identity->is_new ? IDENTITY_NEW : 0);
-    flags |= identity->is_tentative ? IDENTITY_TENTATIVE : 0;
+    unsigned flags = identity->is_new ? IDENTITY_NEW : 0;
+    flags |= identity->tie == GB_TIE_GUARDED ? IDENTITY_GUARDED : 0;
+    flags |= identity->tie == GB_TIE_TENTATIVE ? IDENTITY_TENTATIVE : 0;
     flags |= identity->has_moved ? IDENTITY_MOVED : 0;
-    if (identity->is_to_seed) {
+    if (gb_identity_is_to_seed(identity)) {
         flags |= has_former ? IDENTITY_GUARDED_TO_SEED : IDENTITY_TO_SEED;
-        flags |= identity->is_to_known_seed ? IDENTITY_TO_KNOWN_SEED : 0;
+        flags |= identity->dialled == GB_DIALLED_KNOWN_SEED ? IDENTITY_TO_KNOWN_SEED : 0;
     }
     gb_err err = gb_out_reserve(out, size);
     if (err != GB_OK) {
@@ -185,6 +185,23 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     return gb_out_frame_finish(out, start, frame_type, 0);
 }
 
+static gb_dialled dialled_of(uint8_t flags)
+{
+    if ((flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) == 0) {
+        return GB_DIALLED_ADDRESS;
+    }
+    return (flags & IDENTITY_TO_KNOWN_SEED) != 0 ? GB_DIALLED_KNOWN_SEED : GB_DIALLED_SEED;
+}
+
+/* No release sets both bits. */
+static gb_tie tie_of(uint8_t flags)
+{
+    if ((flags & IDENTITY_GUARDED) != 0) {
+        return GB_TIE_GUARDED;
+    }
+    return (flags & IDENTITY_TENTATIVE) != 0 ? GB_TIE_TENTATIVE : GB_TIE_NONE;
+}
+
 gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
 {
     *out = (gb_identity){0};
@@ -199,10 +216,8 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
     gb_reader_init(&reader, rest);
     gb_identity result = {.is_present = true};
     uint8_t flags = gb_reader_u8(&reader);
-    result.is_to_seed = (flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) != 0;
-    result.is_to_known_seed = (flags & IDENTITY_TO_KNOWN_SEED) != 0;
-    result.is_guarded = (flags & IDENTITY_GUARDED) != 0;
-    result.is_tentative = (flags & IDENTITY_TENTATIVE) != 0;
+    result.dialled = dialled_of(flags);
+    result.tie = tie_of(flags);
     result.has_moved = (flags & IDENTITY_MOVED) != 0;
     result.is_new = (flags & IDENTITY_NEW) != 0;
     gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);

@@ -14,20 +14,34 @@
 
 #define GB_IDENTITY_FORMER_SIZE_MAX 512u
 
+/* What the sender of a HELLO has dialled. */
+typedef enum gb_dialled {
+    GB_DIALLED_ADDRESS,    /* one that it remembers; also in each WELCOME */
+    GB_DIALLED_SEED,       /* a configured seed */
+    GB_DIALLED_KNOWN_SEED, /* one that has led it to its cluster before */
+} gb_dialled;
+
 typedef struct gb_identity {
     bool is_present; /* set by decoding: the frame has these fields */
-    bool is_to_seed; /* HELLO: the sender dialled a configured seed, not a remembered address */
-    bool is_to_known_seed; /* that seed has led the sender to its cluster before */
-    /* The sender, or a member that it has met, restored ids and has shared values. */
-    bool is_guarded;
-    /* The sender's ids come from a data directory, and it has seen no values of their cluster. */
-    bool is_tentative;
-    bool has_moved; /* the sender has replaced such ids with those of another cluster */
+    gb_dialled dialled;
+    gb_tie tie;
+    bool has_moved; /* the sender has replaced tentative ids with those of another cluster */
     bool is_new;    /* the sender's cluster is just forming, or has no shared values */
     gb_cluster_ids ids;
     gb_slice expected; /* HELLO: the name of the member that the sender looks for; may be empty */
-    gb_slice former;   /* if guarded or tentative, and to a seed: be32 hashes of former members */
+    gb_slice former;   /* if it has a tie and dials a seed: be32 hashes of former members */
 } gb_identity;
+
+static inline bool gb_identity_is_to_seed(const gb_identity *identity)
+{
+    return identity->dialled != GB_DIALLED_ADDRESS;
+}
+
+/* Whether the sender would bring a data directory's cluster to a seed, and so sends `former`. */
+static inline bool gb_identity_offers_directory(const gb_identity *identity)
+{
+    return identity->tie != GB_TIE_NONE && gb_identity_is_to_seed(identity);
+}
 
 /* Appends the fields to the HELLO or WELCOME that starts at offset `start` of `out` and ends it.
  * Errors: GB_ENOMEM. */

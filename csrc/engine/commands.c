@@ -142,8 +142,6 @@ void gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
                                 const gb_address *addresses, uint32_t count)
 {
     e->identity.ids = *ids;
-    e->identity.was_restored = ids->count > 0;
-    e->identity.has_directory = true;
     gb_guard_restore(e, addresses, count);
 }
 

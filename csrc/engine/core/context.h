@@ -122,6 +122,21 @@ typedef struct gb_stall_streak {
     bool is_reported; /* the host knows this count */
 } gb_stall_streak;
 
+/* What the data directory held when the node started. */
+typedef enum gb_directory_content {
+    DIRECTORY_NONE, /* the node has no data directory */
+    DIRECTORY_EMPTY,
+    DIRECTORY_VALUES_ONLY, /* shared values without cluster ids: an operator asks for a merge */
+    DIRECTORY_IDS,         /* cluster ids, with or without shared values */
+} gb_directory_content;
+
+/* Where this node first met a cluster that had shared values. They may still be on their way. */
+typedef enum gb_values_met {
+    VALUES_NOT_MET,
+    VALUES_MET_AT_JOIN, /* in the cluster that gave this node its first ids */
+    VALUES_MET_LATER,
+} gb_values_met;
+
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
@@ -188,14 +203,10 @@ struct gb_engine {
         gb_cluster_ids ids;
         gb_cluster_ids abandoned; /* the former ids of members that have moved here */
         gb_time_us stays_until;   /* until then the node waits for its former cluster's values */
-        bool was_restored;        /* the data directory had ids */
-        bool has_old_ids;         /* it had, or the first ids came from a tentative member */
-        bool has_moved;           /* see gb_identity */
-        bool has_directory;
-        bool has_stored_values; /* it had shared values, with or without ids */
-        bool is_guarded;        /* by stored values or by a member; see gb_guard_is_on */
-        bool has_met_values; /* a member's cluster had shared values, which may still be coming */
-        bool has_joined_values; /* so had the cluster that gave this node its first ids */
+        gb_directory_content directory;
+        gb_tie tie; /* at least; values can raise it, so read it with gb_guard_tie */
+        gb_values_met values_met;
+        bool has_moved; /* see gb_identity */
         uint32_t former_count;
         uint32_t former[ENGINE_FORMER_MAX]; /* hashes of the stored addresses */
         char refused[GB_NAME_SIZE_MAX + 1]; /* see gb_engine_take_foreign_peer */

@@ -33,9 +33,13 @@ static uint32_t hash_of(gb_slice text, uint16_t port)
 
 void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 {
-    e->identity.has_old_ids = e->identity.was_restored;
-    e->identity.has_stored_values = has_values(e);
-    e->identity.is_guarded = has_values(e) && e->identity.was_restored;
+    if (e->identity.ids.count > 0) {
+        e->identity.directory = DIRECTORY_IDS;
+        e->identity.tie = has_values(e) ? GB_TIE_GUARDED : GB_TIE_TENTATIVE;
+    } else {
+        e->identity.directory = has_values(e) ? DIRECTORY_VALUES_ONLY : DIRECTORY_EMPTY;
+        e->identity.tie = GB_TIE_NONE;
+    }
     e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {
@@ -52,59 +56,76 @@ bool gb_guard_is_cluster_of_one(const gb_engine *e)
 
 bool gb_guard_is_new(const gb_engine *e)
 {
-    return !e->identity.has_met_values && !(is_formed(e) && has_values(e));
+    return e->identity.values_met == VALUES_NOT_MET && !(is_formed(e) && has_values(e));
 }
 
-bool gb_guard_is_on(const gb_engine *e)
+gb_tie gb_guard_tie(const gb_engine *e)
 {
-    return e->identity.is_guarded ||
-           (e->identity.has_old_ids && e->join.has_met_member && has_values(e));
-}
-
-bool gb_guard_is_tentative(const gb_engine *e)
-{
-    return e->identity.has_old_ids && !gb_guard_is_on(e);
+    bool has_cluster_values =
+        e->identity.tie == GB_TIE_TENTATIVE && e->join.has_met_member && has_values(e);
+    return has_cluster_values ? GB_TIE_GUARDED : e->identity.tie;
 }
 
 /* Members of earlier releases always seem to have values, so only their arrival guards a node. */
 static bool awaits_values(const gb_engine *e)
 {
-    return gb_guard_is_tentative(e) && e->identity.has_met_values &&
+    return gb_guard_tie(e) == GB_TIE_TENTATIVE && e->identity.values_met != VALUES_NOT_MET &&
            (!e->sync.is_synced || e->now < e->identity.stays_until);
 }
 
 bool gb_guard_may_move(const gb_engine *e)
 {
-    return gb_guard_is_tentative(e) && e->now >= e->identity.stays_until && !awaits_values(e);
+    return gb_guard_tie(e) == GB_TIE_TENTATIVE && e->now >= e->identity.stays_until &&
+           !awaits_values(e);
 }
 
 bool gb_guard_may_follow(const gb_engine *e)
 {
-    return !e->identity.has_moved && !gb_guard_is_on(e) &&
-           (e->identity.has_old_ids ? !awaits_values(e) : gb_guard_is_new(e));
+    if (e->identity.has_moved) {
+        return false;
+    }
+    switch (gb_guard_tie(e)) {
+    case GB_TIE_NONE:
+        return gb_guard_is_new(e);
+    case GB_TIE_TENTATIVE:
+        return !awaits_values(e);
+    case GB_TIE_GUARDED:
+        break;
+    }
+    return false;
 }
 
 bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs)
 {
     /* A group without values that dials this node joins this node's cluster instead. */
-    bool joins_us =
-        theirs->is_to_seed && theirs->is_new && !theirs->is_guarded && !theirs->has_moved;
-    return gb_guard_is_tentative(e) && !e->identity.has_moved && !joins_us &&
+    bool joins_us = gb_identity_is_to_seed(theirs) && theirs->is_new &&
+                    theirs->tie != GB_TIE_GUARDED && !theirs->has_moved;
+    return gb_guard_tie(e) == GB_TIE_TENTATIVE && !e->identity.has_moved && !joins_us &&
            theirs->ids.count > 0 && !gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids);
 }
 
-void gb_guard_meet(gb_engine *e, const gb_identity *theirs)
+static void raise_tie(gb_engine *e, gb_tie tie)
 {
-    if (e->identity.ids.count == 0 && theirs->is_tentative) {
-        e->identity.has_old_ids = true;
+    e->identity.tie = tie > e->identity.tie ? tie : e->identity.tie;
+}
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs, bool is_first)
+{
+    if (e->identity.ids.count == 0 && theirs->tie == GB_TIE_TENTATIVE) {
+        raise_tie(e, GB_TIE_TENTATIVE);
         e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;
     }
-    if (!theirs->is_new) {
-        e->identity.has_met_values = true;
-        e->identity.stays_until = e->now + FORMER_VALUES_WAIT;
-    }
     /* Otherwise a new member would carry the values to the cluster of its next seed. */
-    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
+    if (theirs->tie == GB_TIE_GUARDED) {
+        raise_tie(e, GB_TIE_GUARDED);
+    }
+    if (theirs->is_new) {
+        return;
+    }
+    e->identity.stays_until = e->now + FORMER_VALUES_WAIT;
+    if (e->identity.values_met == VALUES_NOT_MET) {
+        e->identity.values_met = is_first ? VALUES_MET_AT_JOIN : VALUES_MET_LATER;
+    }
 }
 
 gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX])
@@ -153,34 +174,49 @@ static bool has_address(gb_slice former, const gb_address *addresses, uint8_t co
     return false;
 }
 
-bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
+/* A seed that has or awaits its cluster's values takes no other directory, and no other values. */
+static bool guarded_seed_refuses(const gb_engine *e, const gb_hello *hello,
+                                 const gb_identity *theirs)
 {
-    bool has_directory = theirs->is_guarded || theirs->is_tentative;
-    if ((has_directory || !theirs->is_new) &&
-        gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids)) {
+    if (theirs->tie != GB_TIE_NONE) {
         return true;
     }
-    if (theirs->is_tentative && gb_guard_is_tentative(e)) {
-        return true;
-    }
-    if (gb_guard_is_on(e) || awaits_values(e)) {
-        uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX];
-        return has_directory ||
-               !(theirs->is_new || has_address(gb_guard_former_members(e, memory), hello->addresses,
-                                               hello->address_count));
-    }
+    uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX];
+    return !theirs->is_new &&
+           !has_address(gb_guard_former_members(e, memory), hello->addresses, hello->address_count);
+}
+
+static bool unguarded_seed_refuses(const gb_engine *e, const gb_identity *theirs)
+{
     /* This node was the caller's seed, and has been emptied and moved to another cluster. */
-    if (theirs->is_to_known_seed && !theirs->is_new && e->identity.has_joined_values) {
+    if (theirs->dialled == GB_DIALLED_KNOWN_SEED && !theirs->is_new &&
+        e->identity.values_met == VALUES_MET_AT_JOIN) {
         return true;
     }
-    if (!has_directory || has_address(theirs->former, e->addresses, e->address_count)) {
+    if (theirs->tie == GB_TIE_NONE || has_address(theirs->former, e->addresses, e->address_count)) {
         return false;
     }
     if (e->identity.ids.count > 0) {
         return is_formed(e);
     }
-    /* Values that were stored without ids are how an operator asks for the merge. Two clusters
-     * often have the same names, so a name counts only here, for a seed with a new address. */
-    return gb_guard_is_cluster_of_one(e) && !e->identity.has_stored_values &&
+    /* Two clusters often have the same names, so a name counts only here, for a seed with a new
+     * address. */
+    return gb_guard_is_cluster_of_one(e) && e->identity.directory != DIRECTORY_VALUES_ONLY &&
            !has_hash(theirs->former, hash_of(engine_name(e), 0));
+}
+
+bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
+{
+    bool may_bring_values = theirs->tie != GB_TIE_NONE || !theirs->is_new;
+    if (may_bring_values && gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids)) {
+        return true;
+    }
+    gb_tie tie = gb_guard_tie(e);
+    if (tie == GB_TIE_TENTATIVE && theirs->tie == GB_TIE_TENTATIVE) {
+        return true;
+    }
+    if (tie == GB_TIE_GUARDED || awaits_values(e)) {
+        return guarded_seed_refuses(e, hello, theirs);
+    }
+    return unguarded_seed_refuses(e, theirs);
 }

@@ -45,7 +45,8 @@ static gb_seed *dialled_seed(const gb_engine *e, const gb_link *link)
         }
         /* Nodes that restart with addresses stored by an older release create several ids at
          * once, and may have no seed through which to merge them. */
-        bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0 &&
+        bool is_from_older_release = e->identity.directory != DIRECTORY_IDS &&
+                                     seed->met_generation == 0 &&
                                      e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
         if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
             return seed;
@@ -59,6 +60,38 @@ static bool leads_to_seed(const gb_engine *e, const gb_link *link)
     return dialled_seed(e, link) != NULL;
 }
 
+/* Adds what only a HELLO says. `former` is the memory for that field. */
+static void describe_dial(const gb_engine *e, const gb_link *link, gb_identity *ours,
+                          uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX])
+{
+    const gb_peer *expected = link->dial.expected_slot == UINT64_MAX
+                                  ? NULL
+                                  : peer_at(e, (uint32_t)link->dial.expected_slot);
+    if (expected != NULL) {
+        ours->expected = peer_name(e, expected);
+    }
+    const gb_seed *seed = dialled_seed(e, link);
+    if (seed == NULL) {
+        return;
+    }
+    if (seed->met_generation != 0) {
+        /* Such a seed shows that this node's directory was not moved. */
+        ours->dialled = GB_DIALLED_KNOWN_SEED;
+        ours->tie = GB_TIE_NONE;
+        return;
+    }
+    ours->dialled = GB_DIALLED_SEED;
+    if (seed->is_foreign && gb_guard_may_move(e)) {
+        /* A node moves without its ids, so that the two clusters never share one. */
+        ours->tie = GB_TIE_NONE;
+        ours->ids.count = 0;
+    }
+    /* After a move, the members that it misses may be those of its former cluster. */
+    if (ours->tie != GB_TIE_NONE && !ours->has_moved) {
+        ours->former = gb_guard_former_members(e, former);
+    }
+}
+
 gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, const gb_hello *hello)
 {
     size_t start = link->out.len;
@@ -67,33 +100,12 @@ gb_err identity_encode(const gb_engine *e, gb_link *link, uint8_t frame_type, co
         return err;
     }
     gb_identity ours = {.ids = e->identity.ids,
-                        .is_guarded = gb_guard_is_on(e),
-                        .is_tentative = gb_guard_is_tentative(e),
+                        .tie = gb_guard_tie(e),
                         .has_moved = e->identity.has_moved,
                         .is_new = gb_guard_is_new(e)};
     uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
-        const gb_seed *seed = dialled_seed(e, link);
-        ours.is_to_seed = seed != NULL;
-        ours.is_to_known_seed = seed != NULL && seed->met_generation != 0;
-        /* Such a seed shows that this node's directory was not moved. */
-        ours.is_guarded = ours.is_guarded && !ours.is_to_known_seed;
-        ours.is_tentative = ours.is_tentative && !ours.is_to_known_seed;
-        if (ours.is_tentative && seed != NULL && seed->is_foreign && gb_guard_may_move(e)) {
-            /* A node moves without its ids, so that the two clusters never share one. */
-            ours.is_tentative = false;
-            ours.ids.count = 0;
-        }
-        /* After a move, the members that it misses may be those of its former cluster. */
-        if (ours.is_to_seed && !ours.has_moved && (ours.is_guarded || ours.is_tentative)) {
-            ours.former = gb_guard_former_members(e, former);
-        }
-        const gb_peer *expected = link->dial.expected_slot == UINT64_MAX
-                                      ? NULL
-                                      : peer_at(e, (uint32_t)link->dial.expected_slot);
-        if (expected != NULL) {
-            ours.expected = peer_name(e, expected);
-        }
+        describe_dial(e, link, &ours, former);
     }
     err = gb_hello_append_identity(&link->out, start, frame_type, &ours);
     if (err != GB_OK) {
@@ -133,8 +145,9 @@ static bool stays_apart(const gb_engine *e, const gb_identity *theirs)
     if (theirs->has_moved) {
         return !gb_guard_may_follow(e);
     }
-    return is_left_behind(e, theirs) &&
-           (theirs->is_guarded || !(theirs->is_new || theirs->is_tentative));
+    bool has_values =
+        theirs->tie == GB_TIE_GUARDED || (theirs->tie == GB_TIE_NONE && !theirs->is_new);
+    return has_values && is_left_behind(e, theirs);
 }
 
 /* A process whose node record we hold is a member, even if a merge of ids has not reached it.
@@ -149,9 +162,7 @@ static bool is_foreign(const gb_engine *e, const gb_hello *hello, const gb_ident
         return true;
     }
     /* Those records may reach a seed before the abandoned ids do. */
-    bool offers_directory =
-        theirs->is_to_seed && !theirs->has_moved && (theirs->is_guarded || theirs->is_tentative);
-    return offers_directory || stays_apart(e, theirs);
+    return (gb_identity_offers_directory(theirs) && !theirs->has_moved) || stays_apart(e, theirs);
 }
 
 /* A node that is still joining belongs to the cluster of its seeds, unless they have gone. */
@@ -171,7 +182,7 @@ static bool waits_for_seeds(const gb_engine *e)
 
 bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    if (theirs->is_to_seed || theirs->ids.count == 0) {
+    if (gb_identity_is_to_seed(theirs) || theirs->ids.count == 0) {
         return false;
     }
     if (e->identity.ids.count > 0 || e->join.has_met_member) {
@@ -191,10 +202,10 @@ static void note_refusal(gb_engine *e, gb_slice peer)
 
 bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    bool is_refused = theirs->is_to_seed &&
+    bool is_refused = gb_identity_is_to_seed(theirs) &&
                       (e->identity.ids.count == 0 || is_foreign(e, hello, theirs)) &&
                       gb_guard_refuses(e, hello, theirs);
-    if (is_refused && !theirs->is_tentative) {
+    if (is_refused && theirs->tie != GB_TIE_TENTATIVE) {
         note_refusal(e, hello->name);
     }
     return is_refused;
@@ -204,14 +215,14 @@ void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice)
 {
     gb_seed *seed = dialled_seed(e, link);
     /* Earlier releases take a guarded node's dial of a seed for that of a remembered address. */
-    if ((e->identity.is_guarded || e->identity.has_old_ids) && seed != NULL &&
+    if (gb_guard_tie(e) != GB_TIE_NONE && seed != NULL &&
         gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_CLUSTER_TEXT))) {
         notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_TEXT);
     }
     if (!gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
         return;
     }
-    if (seed != NULL && seed->met_generation == 0 && gb_guard_is_tentative(e)) {
+    if (seed != NULL && seed->met_generation == 0 && gb_guard_tie(e) == GB_TIE_TENTATIVE) {
         if (!seed->is_foreign && e->join.is_joined) {
             seed->is_new = true; /* `gofer join` waits for the next dial */
             e->join.has_new_seeds = true;
@@ -234,12 +245,12 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_
         return false;
     }
     if (link->purpose != PURPOSE_PROBE) {
-        if (gb_guard_is_tentative(e)) {
+        if (gb_guard_tie(e) == GB_TIE_TENTATIVE) {
             return !leads_to_seed(e, link) || !gb_guard_may_move(e);
         }
         /* This node got its ids after its HELLO, so the acceptor must decide on the next dial. */
-        return !leads_to_seed(e, link) || gb_guard_is_on(e) ||
-               ((theirs->is_guarded || theirs->is_tentative) && !gb_guard_is_new(e));
+        return !leads_to_seed(e, link) || gb_guard_tie(e) == GB_TIE_GUARDED ||
+               (theirs->tie != GB_TIE_NONE && !gb_guard_is_new(e));
     }
     /* A refusal is evidence of a crash, so a member whose record is still to come is accepted. */
     const gb_peer *peer = peer_named(e, hello->name);
@@ -295,8 +306,7 @@ void identity_merge(gb_engine *e, const gb_link *link, const gb_identity *theirs
     if (gb_guard_is_move(e, theirs)) {
         abandon_cluster(e, link);
     }
-    gb_guard_meet(e, theirs);
-    e->identity.has_joined_values = had_ids ? e->identity.has_joined_values : !theirs->is_new;
+    gb_guard_meet(e, theirs, !had_ids);
     if (!had_ids && theirs->ids.count == 0) {
         *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1}; /* the instance is random */
     } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids) {

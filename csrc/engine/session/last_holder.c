@@ -65,7 +65,7 @@ gb_time_us gb_leave_begins_at(const gb_engine *e)
 bool gb_last_holder_loses_data(const gb_engine *e)
 {
     const gb_shared_values *v = gb_values_of(e);
-    bool loses_values = v != NULL && v->key_count > 0 && !e->identity.has_directory;
+    bool loses_values = v != NULL && v->key_count > 0 && e->identity.directory == DIRECTORY_NONE;
     if (e->drain.seeds_dialled_at != GB_NO_TIME) {
         return loses_values || has_changed_config(e);
     }

@@ -315,7 +315,8 @@ GB_TEST(identity, truncated_or_unordered_identity_fields_are_malformed)
                       .name = gb_slice_from_str("a"),
                       .generation = 1};
     for (uint64_t first = 1; first <= 2; first++) {
-        gb_identity sent = {.is_to_seed = true, .ids = {{first, 2}, 2}, .expected = hello.name};
+        gb_identity sent = {
+            .dialled = GB_DIALLED_SEED, .ids = {{first, 2}, 2}, .expected = hello.name};
         gb_out out;
         gb_out_init(&out, t->allocator);
         expect_ok(gb_hello_encode(&out, GB_FRAME_HELLO, 0, &hello));
@@ -328,8 +329,9 @@ GB_TEST(identity, truncated_or_unordered_identity_fields_are_malformed)
         expect_ok(gb_parser_next(parser, &bytes, &frame));
         gb_identity got;
         expect_int(gb_hello_identity(frame.payload, &got), first == 1 ? GB_OK : GB_EMALFORMED);
-        expect_true(first != 1 || (got.is_to_seed && got.ids.count == 2 && got.ids.ids[1] == 2 &&
-                                   gb_slice_equal(got.expected, hello.name)));
+        expect_true(first != 1 ||
+                    (got.dialled == GB_DIALLED_SEED && got.ids.count == 2 && got.ids.ids[1] == 2 &&
+                     gb_slice_equal(got.expected, hello.name)));
         for (size_t cut = 1; cut <= out.len - plain_size; cut++) {
             gb_slice part = gb_slice_make(frame.payload.base, frame.payload.len - cut);
             expect_int(gb_hello_identity(part, &got), GB_EMALFORMED);
