@@ -14,6 +14,9 @@
 
 /* How often a call checks whether it still waits for a member that has left. */
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
+#define LOST_WRITE_TEXT                                                                            \
+    "the write was made before the node was synced, and may have lost against an earlier one; "    \
+    "write it again"
 
 static bool has_number(void *user, const void *item, const void *key)
 {
@@ -219,6 +222,11 @@ static gb_err select_late(gb_engine *e, gb_outbound *call)
 static void start_early_receipt(gb_engine *e, gb_outbound *call)
 {
     gb_call_message *message = &call->message;
+    /* Members would acknowledge the write that has won. */
+    if (call->is_shared && gb_values_lost_blind_write(e, message->topic, message->context)) {
+        finish(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
+        return;
+    }
     uint64_t version = receipt_version(e, call->is_shared, message->topic, message->context);
     gb_err err = version == 0 ? GB_ENOTFOUND : select_late(e, call);
     if (err != GB_OK) {
@@ -473,7 +481,10 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
-    bool must_wait = is_receipt && is_early(e, gb_sync_stage_of(e), is_shared, request->needed);
+    /* The receipt of a lost write takes the same path, so that an event can carry the cause. */
+    bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
+    bool must_wait =
+        is_lost || (is_receipt && is_early(e, gb_sync_stage_of(e), is_shared, request->needed));
     gb_outbound *call = must_wait ? call_make_early(e, request) : call_make_selected(e, request);
     if (call == NULL) {
         return GB_ENOMEM;

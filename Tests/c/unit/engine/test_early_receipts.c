@@ -227,3 +227,80 @@ GB_TEST(early_receipts, of_own_values_do_not_wait_for_the_values_of_others)
     expect_false(engine(w, 2)->sync.is_synced);
     world_close(w);
 }
+
+/* The clock of node 0 is ahead, and both members have its write of the key. NULL deletes. */
+static world *open_after_a_write_from_ahead(gb_test *t, outcome *o, const char *value)
+{
+    world *w = open_pair(t, o, (start_options){.clock_us = 30 * (int64_t)WORLD_S});
+    set(w, 0, "k", "first");
+    set(w, 0, "k", value);
+    return w;
+}
+
+static void expect_loss_and_write_again(world *w)
+{
+    gb_test *t = w->test;
+    const outcome *o = w->options.on_event_user;
+    expect_err(await(w), GB_EAGAIN);
+    expect_true(strstr(o->text, "write it again") != NULL);
+    write_and_ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+    expect_ok(await(w));
+    expect_everywhere(w, "k", "new");
+    world_close(w);
+}
+
+GB_TEST(early_receipts, fail_if_the_write_loses_against_an_earlier_write_or_deletion)
+{
+    const char *const values[] = {"old", NULL};
+    for (uint32_t i = 0; i < 4; i++) {
+        outcome o;
+        world *w = open_after_a_write_from_ahead(t, &o, values[i / 2]);
+        start(w, 2, 0, (start_options){0});
+        write_and_ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT, .needed = i % 2});
+        expect_loss_and_write_again(w);
+    }
+}
+
+GB_TEST(early_receipts, fail_if_the_write_is_dated_below_a_purged_deletion)
+{
+    outcome o;
+    world *w = open_after_a_write_from_ahead(t, &o, NULL);
+    force_purge(w, 0);
+    start(w, 2, 0, (start_options){0});
+    write_and_ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+    expect_loss_and_write_again(w);
+}
+
+GB_TEST(early_receipts, fail_if_a_deletion_loses)
+{
+    outcome o;
+    world *w = open_after_a_write_from_ahead(t, &o, "old");
+    start(w, 2, 0, (start_options){0});
+    expect_ok(try_set(w, 2, "k", NULL, 0, NULL));
+    ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+    expect_loss_and_write_again(w);
+}
+
+GB_TEST(early_receipts, a_lost_write_also_fails_a_receipt_that_starts_after_the_sync)
+{
+    outcome o;
+    world *w = open_after_a_write_from_ahead(t, &o, "old");
+    start(w, 2, 0, (start_options){0});
+    expect_ok(try_set(w, 2, "k", "new", 0, NULL));
+    world_run(w, 5 * WORLD_S);
+    expect_true(engine(w, 2)->sync.is_synced);
+    ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+    expect_loss_and_write_again(w);
+}
+
+GB_TEST(early_receipts, succeed_if_the_write_wins)
+{
+    outcome o;
+    world *w = open_pair(t, &o, (start_options){0});
+    set(w, 0, "k", "old");
+    start(w, 2, 0, (start_options){0});
+    write_and_ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+    expect_ok(await(w));
+    expect_everywhere(w, "k", "new");
+    world_close(w);
+}
