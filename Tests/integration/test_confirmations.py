@@ -99,13 +99,17 @@ class EarlyTests(SharedCase):
         for kind in KINDS:
             self.assert_exit(node.ask(*kind, "set", "g", "k", "v", *wait), 1, "not confirmed", "has not joined")
             self.assert_exit(node.ask(*kind, "delete", "g", "k", *wait), 1, "not confirmed", "has not joined")
-            self.assert_exit(node.ask(*kind, "set", "--batch", *wait, data=batch(3)), 1, "has not joined", "3 lines failed")
+            done = node.ask(*kind, "set", "--batch", *wait, data=batch(3))
+            self.assertEqual(done.code, 1)
+            self.assertRegex(done.error, "(?s)line 1: .*has not joined.*3 lines failed")
 
     def test_a_batch_waits_only_once_for_the_join(self) -> None:
         _, node = self.launch_behind_frozen_seed()
         done = node.ask("set", "--batch", "--wait", "all", "--timeout", "200ms", data=batch(200))
-        self.assert_exit(done, 1, "has not joined", "64 lines failed")
-        self.assertEqual((len(done.error.splitlines()), count_of(node)), (2, 200))
+        cause, summary = done.error.splitlines()
+        self.assertRegex(cause, "line 1: the change is in effect.*has not joined")
+        self.assertRegex(summary, "set 136 values.*64 lines failed")
+        self.assertEqual((done.code, count_of(node)), (1, 200))
 
     def test_the_members_are_selected_after_the_join(self) -> None:
         seed, node = self.launch_behind_frozen_seed()
