@@ -50,6 +50,10 @@ final class CallRecord {
 
     /// The members that the caller's view selected when the call began.
     var expected: Set<String> = []
+    /// Whether it is a receipt that began before its node was synced, and so may select its members later.
+    var isEarly = false
+    /// The members that changed in the caller's view while an early receipt had no outcome. It may or may not select them.
+    var undecided: Set<String> = []
     /// The members whose handler ran, or that got the event.
     private(set) var reached: Set<String> = []
     var answers: [String: CallReply] = [:]
@@ -86,7 +90,9 @@ final class CallRecord {
 
     func noteOutcome(_ outcome: MemberOutcome, of member: String, result: Result<[UInt8], GoferBrokeError>) -> String? {
         guard !self.isDone else { return "got an outcome for \(member) after its end" }
-        guard self.expected.contains(member) else { return "got an outcome for \(member), which it did not select" }
+        guard self.expected.contains(member) || self.undecided.contains(member) else {
+            return "got an outcome for \(member), which it did not select"
+        }
         guard self.outcomes.updateValue(outcome, forKey: member) == nil else { return "got two outcomes for \(member)" }
         if outcome.promisesNoRun, self.reached.contains(member) {
             return "got the outcome \(outcome.rawValue) for \(member), but was delivered there"
@@ -104,10 +110,16 @@ final class CallRecord {
         }
     }
 
+    /// For a receipt that ended without selecting its members. `now` is by the caller's clock.
+    func checkTimeout(now: UInt64) -> String? {
+        guard self.isEarly, self.outcomes.isEmpty else { return "timed out as a whole, although its node knew the members" }
+        return now < self.deadline ? "timed out early" : nil
+    }
+
     /// For a query, an event or a receipt that was neither cancelled nor closed.
     func checkEnd(isSuccess: Bool) -> String? {
         let hasEnough = self.needed > 0 && self.successCount >= self.needed
-        if !hasEnough, let missing = self.expected.subtracting(self.outcomes.keys).min() {
+        if !hasEnough, let missing = self.expected.subtracting(self.undecided).subtracting(self.outcomes.keys).min() {
             return "ended without an outcome for \(missing)"
         }
         let isComplete = hasEnough || (self.needed == 0 && self.outcomes.values.allSatisfy { $0 == .ok || $0 == .tooOld })

@@ -22,6 +22,8 @@ final class CallWorkload {
     private(set) var counts = CallCounts()
     /// The call with id n is at n - 1.
     private var calls: [CallRecord] = []
+    /// The early receipts without a filter that may not have selected their members yet.
+    private var earlyReceipts: [CallRecord] = []
     /// By name.
     private var oldGenerations: [String: Set<UInt64>] = [:]
     /// By name: the reroutes of the present process that are already counted.
@@ -110,6 +112,10 @@ final class CallWorkload {
             record.expected = Set(record.names ?? engine.members.filter { $0.status <= .suspect }.map(\.name))
             if record.kind == .receipt { record.expected.remove(place.name) }
         }
+        if record.kind == .receipt, (try? engine.sharedStatistics())?.isSynced != true {
+            record.isEarly = true
+            if record.names == nil { self.earlyReceipts.append(record) }
+        }
         let now = place.clock(self.simulation.now)
         record.deadline = now + record.timeout.positiveMicros
         self.simulation.tell {
@@ -188,9 +194,17 @@ final class CallWorkload {
         case .call(.done(let outcome, _)):
             if let call = self.call(outcome.id, at: place) { self.noteEnd(outcome, of: call) }
         case .delta(let news) where news.lane == .user && news.participant != place.name: self.note(news, at: place)
+        case .member(let member, _, _) where !member.isSelf: self.noteChange(of: member.name, at: place)
         case .seedAnswered(_, let member) where self.syncs[place.name]?.firstPeer == nil: self.syncs[place.name]?.firstPeer = member
         case .generation(let generation) where self.profile.isTooOld(place): self.oldGenerations[place.name]?.insert(generation)
         default: break
+        }
+    }
+
+    private func noteChange(of member: String, at place: NodePlace) {
+        self.earlyReceipts.removeAll { !$0.isOpen || !$0.outcomes.isEmpty }
+        for receipt in self.earlyReceipts where receipt.caller.name == place.name {
+            receipt.undecided.insert(member)
         }
     }
 
@@ -263,6 +277,10 @@ final class CallWorkload {
             if !self.writes.wasDeleted(write, of: place.name) { self.report("did not find a key that exists", of: call, as: .write) }
         } else if call.kind == .request {
             self.note(event, of: call)
+        } else if call.kind == .receipt, code == .timedOut {
+            self.report(call.checkTimeout(now: place.clock(self.simulation.now)), of: call)
+        } else if call.kind == .receipt, !place.isJoined {
+            self.report("selected its members before its node had joined", of: call, as: .write)
         } else if call.kind != .sync {
             self.report(call.checkEnd(isSuccess: code == nil), of: call)
         } else if code != nil {
