@@ -2,13 +2,17 @@
 """Upgrades nodes in turn, under writes.
 
 UPGRADE_FROM_GOFER names a `gofer` of release 0.2 (commit 6a68d4a), and SHARED_VALUES_GOFER one of release 0.3 (commit 5a3caa1).
+RELEASE_0_4_GOFER names one of release 0.4 (commit 764f594).
 """
 
+import contextlib
 import json
 import os
 import re
 import signal
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from client import Client
 from dns_support import dig, serving
@@ -18,8 +22,11 @@ from support import GOFER, Case, interrupt, wait_until
 
 UPGRADE_FROM_GOFER = os.environ.get("UPGRADE_FROM_GOFER", "")
 SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
+RELEASE_0_4_GOFER = os.environ.get("RELEASE_0_4_GOFER", "")
 HOUR_MS = 3_600_000
 TOMBSTONES_MAX = 8
+LOAD_KEYS = 500
+LOAD_WRITES_MAX = 5000
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
@@ -49,11 +56,9 @@ class RollingUpgradeTests(RollingCase):
         self.upgrade(reversed(NAMES))
 
 
-@unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
-class SharedValueUpgradeTests(Case):
+class SharedValueUpgrade:
     """The first member by name purges first, so the order of the upgrade decides which release purges in the mixed cluster."""
 
-    released = os.path.abspath(SHARED_VALUES_GOFER)
     names = NAMES[:3]
 
     def setUp(self):
@@ -117,13 +122,57 @@ class SharedValueUpgradeTests(Case):
         wait_until(lambda: min(self.purged_until()) > before, lambda: f"every node has a purge after {before}: {self.purged_until()}")
         self.expect_values()
 
+    @contextlib.contextmanager
+    def writing(self, absent):
+        """Meanwhile, one of the other nodes keeps replacing and deleting values."""
+        self.round += 1
+        others = [node for name, node in self.nodes.items() if name != absent]
+        writer, is_done = others[self.round // 2 % len(others)], threading.Event()
+
+        def write():
+            with Client(writer.socket) as client:
+                for number in range(LOAD_WRITES_MAX):
+                    key, value = f"load/{number % LOAD_KEYS}", f"{self.round}/{number}"
+                    if (number + self.round) % 7 == 0:
+                        self.assertNotIn("error", client.ask(verb="shared_delete", group="g", key=key))
+                        self.expected.pop(key, None)
+                    else:
+                        self.assertNotIn("error", client.ask(verb="shared_set", group="g", key=key, value=value))
+                        self.expected[key] = (value, False)
+                    if is_done.wait(0.001) and number >= LOAD_KEYS:
+                        return
+
+        with ThreadPoolExecutor(1) as pool:
+            written = pool.submit(write)
+            try:
+                yield
+            finally:
+                is_done.set()
+        written.result()
+
     def roll(self, order, executable):
         for name in order:
-            self.stop(name)
-            self.write_and_purge()
-            self.start(name, executable)
+            with self.writing(absent=name):
+                self.stop(name)
             self.expect_values()
             self.write_and_purge()
+            if executable == self.released:
+                self.prepare_downgrade(name)
+            with self.writing(absent=name):
+                self.start(name, executable)
+            self.expect_values()
+            self.write_and_purge()
+
+    def open_alone(self, name, executable):
+        self.start(name, executable)
+        self.expect_values()
+        self.stop(name)
+
+    def open_with_release(self, name):
+        self.open_alone(name, self.released)
+
+    def prepare_downgrade(self, name):
+        """The steps of docs/COMPATIBILITY.md for a stopped node."""
 
     def upgrade(self, order, stored):
         self.stored = stored
@@ -142,15 +191,37 @@ class SharedValueUpgradeTests(Case):
         self.upgrade(reversed(self.names), stored=self.names)
         for name in self.names:
             self.stop(name)
-        for executable in (GOFER, self.released, GOFER):
-            self.start("n3", executable)
-            self.expect_values()
-            self.stop("n3")
+        self.open_alone("n3", GOFER)
+        self.open_with_release("n3")
+        self.open_alone("n3", GOFER)
 
     def test_with_directories_through_a_rollback_and_a_second_upgrade(self):
         self.upgrade(self.names, stored=self.names)
         self.roll(self.names, self.released)
         self.roll(self.names, GOFER)
+
+
+@unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class SharedValuesFrom03Tests(SharedValueUpgrade, Case):
+    released = os.path.abspath(SHARED_VALUES_GOFER)
+
+    def open_with_release(self, name):
+        """It refuses a file with summaries, and must leave it alone."""
+        folder = self.place.folder / name
+        before = (folder / "shared").read_bytes()
+        node = self.place.launch(name, "--node-port", "0", "--data-directory", str(folder), executable=self.released)
+        self.assertNotEqual(node.end(), 0)
+        node.expect("shared: cannot restore a value")
+        self.assertEqual((folder / "shared").read_bytes(), before)
+
+    def prepare_downgrade(self, name):
+        for file in ("shared", "has-shared"):
+            (self.place.folder / name / file).unlink()
+
+
+@unittest.skipUnless(RELEASE_0_4_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class SharedValuesFrom04Tests(SharedValueUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_4_GOFER)
 
 
 @unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")

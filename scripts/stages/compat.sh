@@ -209,7 +209,10 @@ stage_mixed-releases() {
     done
     export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
     export RELEASE_0_4_GOFER=$releases/0.4/gofer
-    integration_tests test_rolling_upgrade || status=1
+    # Each of these waits for dozens of purges, so it gets a time limit of its own.
+    integration_tests test_rolling_upgrade.SharedValuesFrom03Tests || status=1
+    integration_tests test_rolling_upgrade.SharedValuesFrom04Tests || status=1
+    integration_tests test_rolling_upgrade.{RollingUpgradeTests,MixedDNSTests} || status=1
     integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
         test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection || status=1
