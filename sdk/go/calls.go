@@ -56,7 +56,8 @@ func (n *Node) SendEvent(ctx context.Context, topic string, payload []byte, targ
 }
 
 // WaitReceipt waits until the selected other members have this node's latest change of a key, or a
-// later one. Results are as for Query. It returns ErrNotFound if the key was never written.
+// later one. Results are as for Query. It returns ErrNotFound if the key was never written, and
+// ErrTimeout if this node does not know its cluster's members by the deadline.
 func (n *Node) WaitReceipt(ctx context.Context, group, key string, target Target) ([]Answer, error) {
 	return n.call(ctx, callSpec{op: "receipt", kind: C.GB_CALL_RECEIPT, group: group, key: key, target: target})
 }
