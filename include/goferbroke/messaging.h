@@ -72,7 +72,9 @@ enum {
     GB_CALL_EVENT = 3,
     /* Waits until the other members that match `filter` have this node's present change of `group`
      * and `key` in GB_LANE_USER, or a later one. Uses needed. Members acknowledge it without
-     * application code. */
+     * application code. A node that does not know its cluster's members yet selects them when it
+     * does. If the timeout ends first, the code is GB_ETIMEDOUT, and `payload` says what is
+     * missing. */
     GB_CALL_RECEIPT = 4,
     /* Waits until this node has joined, has seen `minimum_members`, and holds everything that its
      * linked members held then. It sends nothing. Once it has succeeded on a node that has met
@@ -81,7 +83,8 @@ enum {
     GB_CALL_SYNC = 5,
     /* As GB_CALL_RECEIPT, for the shared value `group` and `key` (shared.h). A member that keeps no
      * shared values has the outcome GB_ETOO_OLD. Its GB_EVENT_CALL_DONE has GB_CALL_RECEIPT as
-     * `reason`. */
+     * `reason`. It first waits as GB_CALL_SYNC does. The code is GB_EAGAIN if the write was made
+     * before the sync and may have lost against an earlier one; then write it again. */
     GB_CALL_SHARED_RECEIPT = 6,
 };
 
@@ -120,7 +123,8 @@ typedef struct gb_call {
  * GB_EVENT_CALL_DONE of the other kinds has GB_OK if `needed` members succeeded, or with `needed`
  * 0, if all did except those that are too old. Otherwise it has GB_EINCOMPLETE, or for
  * GB_CALL_SYNC, GB_ETIMEDOUT. Each selected member has had one GB_EVENT_ANSWER by then, unless the
- * call ended early: because `needed` was reached, with GB_ECANCELLED, or with GB_ECLOSED. */
+ * call ended early: because `needed` was reached, with GB_ECANCELLED, or with GB_ECLOSED. A receipt
+ * that ends with GB_ETIMEDOUT or GB_EAGAIN has selected no member. */
 
 /* Checks what can be checked without an engine. `info` (may be NULL) names the cause.
  * Errors: GB_EINVAL, GB_ENAME (topic, `to` or a name of the filter), GB_EVALUE_SIZE, GB_EGROUP,
