@@ -173,6 +173,7 @@ class NodeProcess:
         self.random = random.Random(f"{cluster.seed} {self.label}")
         self.is_up = self.is_ending = self.has_settings = False
         self.generation = None
+        self.synced_since = float("inf")
         self.frozen_at, self.thawed_at, self.following_since = None, 0.0, float("inf")
         self.tasks, self.connections, self.active_steps = [], [], 0
         # By key: the change that the node holds. `unsure` has the keys whose last change was cut short by the node's end.
@@ -225,6 +226,7 @@ class NodeProcess:
     async def wait_synced(self):
         answer = await self.control.ask(verb="wait_synced", timeout_ms=(ANSWER_SECONDS - 5) * 1000)
         assert not answer.code, f"{self} does not become synced: {answer}"
+        self.synced_since = min(self.synced_since, now())
         if not self.cluster.has_faults:
             self.cluster.table.note_synced(self.member)
 

@@ -100,6 +100,8 @@ async def settle(cluster):
         return False
     cluster.report.say(f"converged after {now() - begin:.1f} s")
     cluster.report.counts["rounds"] += 1
+    for process in cluster.running:
+        await process.wait_synced()
     await cluster.table.confirm_seen(cluster)
 
     first = cluster.running[0]

@@ -146,6 +146,10 @@ def check_answer(process, step, answer, sent):
         if "wait" in request or request.get("sync"):
             process.unsure.add(key)
         return
+    # A node that does not know its members yet makes the change, but cannot give a receipt.
+    if answer.code == "timed_out" and "wait" in request and sent < process.synced_since:
+        process.own[key] = change if is_set else None
+        return
     # A set that waits can find its key deleted by a later request, while flow control delays it.
     may_be_missing = not is_set or "wait" in request
     if answer.code and not (answer.code == "not_found" and may_be_missing):
