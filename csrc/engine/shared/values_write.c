@@ -205,8 +205,13 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     }
     err = publish(e, full_group, key, write, ttl_ms);
     if (err == GB_OK && held != NULL) {
-        entry->has_lost_blind_write = false;
         gb_report_add(&v->report, held->id, write->id);
+    }
+    bool may_have_lost =
+        write->stamp <= v->history.purged_until && !atomic_load(&e->shared.is_synced);
+    entry = may_have_lost ? gb_shared_find(&v->table, full_group, key) : entry;
+    if (err == GB_OK && entry != NULL) {
+        entry->has_lost_blind_write = may_have_lost;
     }
     if (err == GB_EKEYS) {
         v->refused++;

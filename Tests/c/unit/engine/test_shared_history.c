@@ -331,6 +331,20 @@ GB_TEST(shared_history, a_write_before_the_sync_is_known_to_have_lost)
     }
 }
 
+GB_TEST(shared_history, so_is_one_below_a_purge_that_the_directory_knows)
+{
+    world *w = open_cluster(t, 2, 2);
+    set(w, 0, "k", NULL);
+    force_purge(w, 0);
+    directory stored = save(w, 1);
+    leave(w, 1);
+    start(w, 1, 0, (start_options){.stored = &stored, .clock_us = -(int64_t)HOUR});
+    discard(&stored);
+    set(w, 1, "k", "blind");
+    expect_true(gb_values_lost_blind_write(engine(w, 1), TEXT("shared/g"), TEXT("k")));
+    world_close(w);
+}
+
 /* ---- Records that are made by hand ----------------------------------------------------------- */
 
 #define OF_0_4 (GB_PROCESS_RECORDS_ALL | 7)
