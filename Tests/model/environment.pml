@@ -151,9 +151,8 @@ inline lose_any_records()
 }
 
 /* A node that leaves publishes what it has to, and waits until its lane has reached a member. A writer need not publish anything more
- * about its own overwrites, and so may as well crash, unless a full summary has replaced its report. */
-#define REPORTED(n) (nodes[n].table & ALL_FULL -> 0 : nodes[n].replaced)
-#define MAY_LEAVE(n, heir) (heir != n && (nodes[n].table & wanted[heir]) == 0 && (duties[n] & ~REPORTED(n)) == 0)
+ * about its own overwrites, and so may as well crash. */
+#define MAY_LEAVE(n, heir) (heir != n && (nodes[n].table & wanted[heir]) == 0 && (duties[n] & ~nodes[n].replaced) == 0)
 
 inline replace_in_order(n, heir)
 {
@@ -287,19 +286,13 @@ inline forget_what_cannot_matter()
 #if !defined(LATE_COPIES) && !defined(OLD_DIRECTORIES) && !defined(IS_NEXT_IN_LANE)
     held = held | ALL_WRITES;
     made = made & held;
-    /* A later edition keeps the id of the first in use. */
-    known = held;
-    for (a : FIRST_NOTE .. RECORDS - 1) {
-        known = known | (held & BIT(a) -> SUMMARY(a).first_edition : 0)
-    }
     for (a : 0 .. NODES - 1) {
-        nodes[a].obsolete = nodes[a].obsolete & known
+        nodes[a].obsolete = nodes[a].obsolete & held
     }
     for (a : FIRST_NOTE .. RECORDS - 1) {
-        SUMMARY(a).obsolete = (held & BIT(a) -> SUMMARY(a).obsolete & known : 0);
+        SUMMARY(a).obsolete = (held & BIT(a) -> SUMMARY(a).obsolete & held : 0);
         SUMMARY(a).relies_on = (held & BIT(a) -> SUMMARY(a).relies_on : 0);
-        SUMMARY(a).follows = (held & BIT(a) -> SUMMARY(a).follows & held : 0);
-        SUMMARY(a).first_edition = (held & BIT(a) -> SUMMARY(a).first_edition : 0)
+        SUMMARY(a).follows = (held & BIT(a) -> SUMMARY(a).follows & held : 0)
     }
 #endif
     skip

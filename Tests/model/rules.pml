@@ -2,25 +2,25 @@
 /* rules.pml: the rules of shared values. Each WITHOUT_ flag removes one rule or condition. */
 #include "state.pml"
 
-hidden int candidates, covered, blocked, named, redundant;
+hidden int candidates, covered, blocked, named;
 
 /* ---- R7, clock: a node forgets a tombstone only when its next write will beat it ---- */
 
-/* The writes that the node may remove or refuse once they are obsolete. */
+/* The records that the node may remove or refuse once they are obsolete. */
 #define CLOCK_ALLOWS(n) (~TOMBSTONES | nodes[n].passed)
 
 #ifdef WITHOUT_CLOCK_AT_DROP
-#define REMOVABLE(n) (nodes[n].obsolete & ALL_WRITES)
+#define REMOVABLE(n) nodes[n].obsolete
 #else
-#define REMOVABLE(n) (nodes[n].obsolete & ALL_WRITES & CLOCK_ALLOWS(n))
+#define REMOVABLE(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
 #endif
 
 #if defined(WITHOUT_REFUSAL)
-#define REFUSED(n) 0
+#define REFUSED(n) (nodes[n].obsolete & ~ALL_WRITES)
 #elif defined(WITHOUT_CLOCK_AT_MERGE)
-#define REFUSED(n) (nodes[n].obsolete & ALL_WRITES)
+#define REFUSED(n) nodes[n].obsolete
 #else
-#define REFUSED(n) (nodes[n].obsolete & ALL_WRITES & CLOCK_ALLOWS(n))
+#define REFUSED(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
 #endif
 
 /* An obsolete value that is dated ahead of the clock stays as a tombstone with the same id. */
@@ -42,28 +42,6 @@ inline keep_stamp(n)
 #else
 #define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].passed)
 #endif
-
-/* ---- Summaries that a node has no use for ---- */
-
-/* The editions of a report have one id, for which the bit of the first edition stands. */
-#define ID_OF_SUMMARY(index) (SUMMARY(index).first_edition -> SUMMARY(index).first_edition : BIT(index))
-
-/* A full summary that names a report may know only an earlier edition. So a report also stays until all that it names is obsolete. */
-#ifdef WITHOUT_LATER_EDITIONS
-#define HAS_NO_UPDATES(n, index) true
-#else
-#define HAS_NO_UPDATES(n, index) (index >= FIRST_FULL || (SUMMARY(index).obsolete & ~nodes[n].obsolete) == 0)
-#endif
-
-inline find_redundant(n)
-{
-    redundant = 0;
-    for (j : FIRST_NOTE .. RECORDS - 1) {
-        redundant = redundant | ((ID_OF_SUMMARY(j) & nodes[n].obsolete) && HAS_NO_UPDATES(n, j) -> BIT(j) : 0);
-        redundant = redundant | (nodes[n].table & BIT(j) -> SUMMARY(j).follows : 0)
-    }
-    skip
-}
 
 /* ---- R1, merge: an obsolete write is refused; otherwise the greater rank wins, and the loser is obsolete ---- */
 
@@ -90,14 +68,32 @@ inline merge_write(n, record)
 /* A report takes the place of its earlier editions, whether or not it can be adopted. */
 inline merge_summary(n, index)
 {
-    find_redundant(n);
     if
-    :: BIT(index) & redundant
-    :: else -> nodes[n].table = nodes[n].table & ~SUMMARY(index).follows | BIT(index)
+    :: BIT(index) & REFUSED(n)
+    :: else ->
+        nodes[n].table = nodes[n].table & ~SUMMARY(index).follows | BIT(index);
+        nodes[n].obsolete = nodes[n].obsolete | SUMMARY(index).follows
     fi
 }
 
 /* ---- R2, report: a writer names the writes that it has replaced, and their present replacements ---- */
+
+/* Each edition of a report has a new id. With one id for all, a full summary would also replace editions that its writer never saw. */
+inline name_later_editions()
+{
+#ifdef WITHOUT_EDITION_IDS
+    for (i : FIRST_NOTE .. FIRST_FULL - 1) {
+        for (j : FIRST_FULL .. RECORDS - 1) {
+            found = (SUMMARY(j).obsolete & SUMMARY(i).follows -> BIT(i) : 0);
+            SUMMARY(j).obsolete = SUMMARY(j).obsolete | found;
+            for (k : 0 .. NODES - 1) {
+                nodes[k].obsolete = nodes[k].obsolete | (nodes[k].adopted & BIT(j) -> found : 0)
+            }
+        }
+    }
+#endif
+    skip
+}
 
 inline report(n, index, replaced_entry)
 {
@@ -105,10 +101,9 @@ inline report(n, index, replaced_entry)
     for (i : FIRST_NOTE .. FIRST_FULL - 1) {
         if
         :: BIT(i) == nodes[n].own_report ->
-            SUMMARY(NOTE_OF(index)).obsolete = SUMMARY(i).obsolete;
+            SUMMARY(NOTE_OF(index)).obsolete = SUMMARY(i).obsolete | BIT(i);
             SUMMARY(NOTE_OF(index)).relies_on = SUMMARY(i).relies_on & ~IDS(replaced_entry);
-            SUMMARY(NOTE_OF(index)).follows = SUMMARY(i).follows | BIT(i);
-            SUMMARY(NOTE_OF(index)).first_edition = ID_OF_SUMMARY(i)
+            SUMMARY(NOTE_OF(index)).follows = SUMMARY(i).follows | BIT(i)
         :: else
         fi
     }
@@ -120,6 +115,7 @@ inline report(n, index, replaced_entry)
     made = made | BIT(i);
     merge_summary(n, i);
     nodes[n].own_report = BIT(i);
+    name_later_editions();
 #endif
     skip
 }
@@ -206,8 +202,6 @@ inline drop(n)
     keep_stamp(n);
     nodes[n].table = nodes[n].table & ~REMOVABLE(n);
 #endif
-    find_redundant(n);
-    nodes[n].table = nodes[n].table & ~redundant;
     nodes[n].adopted = nodes[n].adopted & nodes[n].table;
     nodes[n].own_report = nodes[n].own_report & nodes[n].table
 }
@@ -217,14 +211,11 @@ inline drop(n)
 /* It replaces the summaries that the node has adopted. */
 inline publish_full_summary(n)
 {
-    found = nodes[n].obsolete;
-    for (i : FIRST_NOTE .. RECORDS - 1) {
-        found = found | (nodes[n].adopted & BIT(i) -> ID_OF_SUMMARY(i) : 0)
-    }
-    SUMMARY(NEXT_FULL).obsolete = found;
+    SUMMARY(NEXT_FULL).obsolete = nodes[n].obsolete | nodes[n].adopted;
 #ifndef WITHOUT_L_IN_FULL_SUMMARY
     SUMMARY(NEXT_FULL).relies_on = IDS(nodes[n].table) & ~nodes[n].obsolete;
 #endif
+    name_later_editions();
     publish(n, NEXT_FULL);
     TELL(n, "publishes", BIT(NEXT_FULL));
     full_count++
@@ -297,8 +288,7 @@ inline find_wanted(n)
 #else
     found = found & (nodes[n].obsolete | IDS(nodes[n].table));
 #endif
-    find_redundant(n);
-    wanted[n] = ~(nodes[n].table | REFUSED(n) | found | redundant)
+    wanted[n] = ~(nodes[n].table | REFUSED(n) | found)
 }
 
 #include "environment.pml"

@@ -53,10 +53,9 @@ short second_key; /* the ids of the writes of the second key */
 
 /* What never changes once a note or summary is made. */
 typedef Summary {
-    short obsolete;     /* S */
-    short relies_on;    /* L */
-    short follows;      /* a report: its earlier editions; a mark: the writes that are before it in the lane */
-    short first_edition /* 0: this is the first */
+    short obsolete;  /* S */
+    short relies_on; /* L */
+    short follows    /* a report: its earlier editions; a mark: the writes that are before it in the lane */
 }
 Summary summaries[WRITES + SUMMARIES];
 #define SUMMARY(index) summaries[(index) - FIRST_NOTE]
