@@ -114,6 +114,8 @@ final class Simulation {
     var dialsOfEnded: [String: UInt64] = [:]
     /// Microseconds of CPU time that each end spends on a new connection.
     var handshakeTime: UInt64 = 0
+    /// A crash loses the changes of shared values in this last time, as it does on a real node.
+    var sharedSaveDelay = Duration.milliseconds(100)
     /// When the two cores that all nodes share have finished their handshakes.
     private var coresFreeAt: (first: UInt64, second: UInt64) = (0, 0)
 

@@ -55,36 +55,31 @@ import Testing
                 self.checker.checkCalm()
             case .loss:
                 self.cutOff(2)
-                try self.process(0).handedOver.raise(to: try self.write(at: 2))
+                let write = try self.write("other", at: 2)
+                try self.process(0).handOver(write)
                 self.simulation.kill(self.simulation.places[2])
                 self.checker.checkCalm()
             case .receipt:
                 let second = try #require(self.checker.write("k", size: 16, at: try self.process(0)))
                 self.simulation.onTurn = nil
-                self.workload.askForReceipt(of: second, at: try self.process(0))
+                self.simulation.onSharedSave = nil
+                self.workload.receipts.ask(for: second, at: try self.process(0))
                 self.simulation.settle(self.simulation.places[0])
                 self.simulation.run(for: .seconds(1))
-            case .undeletion, .order:
-                self.cutOff(2)
-                try self.process(2).knowledge.floors.raise(to: try self.write(size: check == .order ? 16 : nil, at: 0))
-                try self.write("other", at: 2)
+            case .undeletion:
+                try self.process(1).lost.insert(first.number + 1)
+                try self.write(at: 0)
+            case .order:
+                try self.process(1).raiseFloor(to: Self.unbeatable(like: first))
+                try self.write(at: 0)
             case .watch:
                 try self.process(1).place.engine?.watch(.nothing)
-                try self.write(at: 0)
+                try self.write("other", at: 0)
             case .causality:
-                let rank = SharedRank(stamp: .max, writer: "n9", process: 0)
-                let later = SharedWriteFacts(
-                    number: first.number,
-                    key: "k",
-                    rank: rank,
-                    isDeletion: true,
-                    predecessors: [],
-                    earliestEnd: nil
-                )
-                try self.process(1).knowledge.floors.raise(to: later)
+                try self.process(1).raiseFloor(to: Self.unbeatable(like: first))
                 try self.write(at: 1)
             case .copies:
-                let engines = self.simulation.places.compactMap { place in place.engine.map { (place, $0) } }
+                let engines = self.simulation.running.compactMap { place in place.engine.map { (place, $0) } }
                 let bystander = try #require(engines.first { $0.1.sharedCopies(of: $0.0.name).isEmpty })
                 for place in self.simulation.places {
                     place.configuredTags["zone"] = place === bystander.0 ? "a" : "b"
@@ -111,13 +106,24 @@ import Testing
             }
         }
 
+        private static func unbeatable(like write: SharedWriteFacts) -> SharedWriteFacts {
+            let rank = SharedRank(stamp: .max, writer: "n9", process: 0)
+            return SharedWriteFacts(number: write.number, key: write.key, keyIndex: write.keyIndex, rank: rank, isDeletion: false)
+        }
+
+        func calmDown() {
+            self.simulation.beginCalm()
+            _ = self.simulation.run(within: .seconds(60), step: .milliseconds(250)) { self.simulation.isAgreed() }
+            self.workload.checkCalm(self.clusterOperator)
+        }
+
         /// Deletes "k" through n0, and then enough other keys for a purge.
         func deleteAndPurge() throws {
             for key: DeltaLabel in ["k", "a", "b", "c"] {
                 try self.write(key, size: nil, at: 0)
             }
             let purger = try self.process(0)
-            try #require(self.simulation.run(within: .seconds(60)) { !purger.knowledge.purges.isEmpty })
+            try #require(self.simulation.run(within: .seconds(60)) { purger.statistics.purgedUntil > 0 })
         }
     }
 
@@ -128,17 +134,15 @@ import Testing
         #expect(text.hasPrefix("shared \(check.rawValue): "), "\(text)")
     }
 
-    @Test(arguments: [false, true]) func onlyAWriteThatThePurgeHadNotSeenMaySurviveADeletion(wasSeen: Bool) throws {
+    @Test(arguments: [false, true]) func onlyAWriteThatNoNodeSawLoseMaySurviveADeletion(wasSeen: Bool) throws {
         let cluster = try Cluster("tombstones 2")
         cluster.cutOff(2)
         let write = try cluster.write(at: 2)
-        if wasSeen { try cluster.process(0).knowledge.held.insert(write.number) }
+        if wasSeen { try cluster.process(0).lost.insert(write.number) }
         try cluster.deleteAndPurge()
-        cluster.simulation.beginCalm()
-        _ = cluster.simulation.run(within: .seconds(60), step: .milliseconds(250)) { cluster.simulation.isAgreed() }
-        cluster.checker.checkCalm()
+        cluster.calmDown()
         #expect(cluster.simulation.violations.map(\.kind) == (wasSeen ? [.resurrection] : []))
-        #expect(cluster.checker.counts["exempt_concurrent_with_a_purged_deletion"] == (wasSeen ? nil : 1))
+        #expect(cluster.checker.counts["exempt_below_a_purged_deletion"] == (wasSeen ? nil : 1))
     }
 
     @Test func anOldDirectoryThatStartsFirstBringsNothingBack() throws {
@@ -149,12 +153,48 @@ import Testing
         try cluster.deleteAndPurge()
         cluster.clusterOperator.perform(.init(kind: .forget, nodes: [0, 1]))
         cluster.clusterOperator.perform(.init(kind: .coldStart, nodes: [2, 0, 1], time: .seconds(8), keepsData: true))
-        cluster.simulation.beginCalm()
-        _ = cluster.simulation.run(within: .seconds(60), step: .milliseconds(250)) { cluster.simulation.isAgreed() }
-        cluster.checker.checkCalm()
+        cluster.calmDown()
         #expect(cluster.simulation.violations == [])
-        #expect(cluster.checker.counts["seeds_with_old_directory_first"] == 1)
-        #expect(cluster.checker.running.map { $0.shown.values.map(\.number) } == [[kept.number], [kept.number], [kept.number]])
+        let shown = cluster.checker.running.map { $0.keys.compactMap(\.shown?.number) }
+        #expect(shown == Array(repeating: [kept.number], count: 4))
+    }
+
+    @Test func aValueThatWasReplacedWithAReceiptFromAllMustNotEndAsTheWinner() throws {
+        let cluster = try Cluster()
+        let first = try cluster.write(at: 0)
+        let second = try cluster.write(at: 1)
+        cluster.workload.receipts.ask(for: second, at: try cluster.process(1))
+        cluster.simulation.settle(cluster.simulation.places[1])
+        cluster.simulation.run(for: .seconds(1))
+        #expect(cluster.checker.running.map(\.overruled) == Array(repeating: [first.number], count: 3))
+        try cluster.process(2).overruled.insert(second.number)
+        cluster.checker.checkCalm()
+        #expect(cluster.simulation.violations.map(\.kind) == [.resurrection])
+    }
+
+    @Test func aLargeTableSurvivesCrashesOfItsWriter() throws {
+        let scenario = try FaultScenario(
+            """
+            seed 2
+            nodes 3
+            bandwidth 200000
+            founders 3
+            checks
+            operation 1s rewrite 2 30s
+            operation 0s rewrite 2 0s
+            operation 0.1s crash 2 1s
+            operation 5s erase 0 0s
+            operation 0s crash-loop 1 4s with-data
+            operation 0s fail 2 0s
+            shared tombstones 20 table 300 100
+            0s calm
+            """
+        )
+        let outcome = scenario.run()
+        #expect(outcome.violations == [])
+        #expect(outcome.operations["shared_sets"] == 600)
+        #expect(outcome.operations["shared_receipts_from_all"] == 1)
+        #expect(outcome.operations["seeds_with_purges"] == 1)
     }
 
     @Test func aScenarioPassesAndRepeatsItself() throws {
@@ -186,7 +226,9 @@ import Testing
         }
     }
 
-    @Test(arguments: ["shared tombstones 1", "shared released 3", "shared write-every 0.001s", "shared backups 2", "shared fast"])
+    @Test(arguments: [
+        "shared tombstones 1", "shared released 3", "shared write-every 0.001s", "shared backups 2", "shared table 0 9", "shared fast",
+    ])
     func aWrongLineIsRefused(_ line: String) {
         #expect(throws: FaultScenarioError.self) { try FaultScenario("seed 1\nnodes 3\nfounders 3\n\(line)\n0s calm") }
     }

@@ -141,8 +141,8 @@ extension Simulation {
             }
             liveHere += record.isTombstone ? 0 : 1
         }
-        guard isWhole else { return }
         let before = old?.versions[number] ?? 0
+        guard isWhole else { return self.noteSkipped(records, after: before, of: known, in: lane, truth) }
         let coming =
             isPlain && liveHere == live
             ? [] : self.comingLater(records, except: stale, version: version, before: before, old?.coming[lane] ?? [], truth)
@@ -163,6 +163,24 @@ extension Simulation {
             self.tellLane(subject, records, version: version, old?.versions[number] ?? 0, truth)
             self.violate(liveHere > live ? .resurrection : .scuttlebutt, at: place, "\(subject): \(liveHere) keys, its owner had \(live)")
         }
+    }
+
+    /// A piece of a long lane lacks the records that its sender has replaced. A later comparison of the whole lane must know them.
+    private func noteSkipped(
+        _ records: [KnownRecord],
+        after before: UInt64,
+        of known: KnownParticipant,
+        in lane: DeltaLane,
+        _ truth: LaneHistory
+    ) {
+        let version = known.versions[Int(lane.rawValue)]
+        guard before + UInt64(records.count) < version else { return }
+        let here = Set(records.map(\.version))
+        let skipped = (before + 1...version).filter { number in
+            let next = truth.deeds[Int(number - 1)].nextVersion
+            return !here.contains(number) && next > version && next <= truth.version
+        }
+        if !skipped.isEmpty { self.history.noteMissing(Set(skipped), of: known, in: lane) }
     }
 
     /// What the owner had at that version, and what is here.

@@ -10,6 +10,11 @@ struct SharedDirectory {
     var savedAt: UInt64 = 0
     /// Only a directory of another cluster has them.
     var clusterIDs: [UInt8]?
+
+    /// In milliseconds, by a wall clock that reads `wall`.
+    func age(at wall: UInt64) -> UInt64 {
+        wall > self.savedAt ? (wall - self.savedAt) / 1_000 : 0
+    }
 }
 
 /// What a place has for shared values.
@@ -59,9 +64,6 @@ extension SharedPlace {
 }
 
 extension Simulation {
-    /// A crash loses the changes of this last time, as it does on a real node.
-    static let sharedSaveDelay = Duration.milliseconds(100)
-
     /// The node's time of day, in microseconds since 1970.
     func wallClock(of place: NodePlace) -> UInt64 {
         UInt64(clamping: Int64(Self.timeOfDay * 1_000 + self.now) + place.timeOfDayAhead * 1_000)
@@ -76,8 +78,8 @@ extension Simulation {
         guard place.shared.isKept else { return }
         engine.keepShared()
         self.setWallClock(of: place)
-        let (wall, directory) = (self.wallClock(of: place), place.shared.directory)
-        let age = wall > directory.savedAt ? (wall - directory.savedAt) / 1_000 : 0
+        let directory = place.shared.directory
+        let age = directory.age(at: self.wallClock(of: place))
         for record in directory.records {
             try engine.restoreShared(record, age: age, now: place.clock(self.now))
         }
@@ -90,7 +92,7 @@ extension Simulation {
         place.shared.changeNumber = engine.changeNumber
         guard let held = try? engine.sharedStatistics(), held.keyCount + held.tombstoneCount > 0 || held.purgedUntil > 0 else { return }
         place.shared.isSaveDue = true
-        self.schedule(after: Self.sharedSaveDelay) { [life = place.life] simulation in
+        self.schedule(after: self.sharedSaveDelay) { [life = place.life] simulation in
             guard place.life == life, place.isRunning else { return }
             place.shared.isSaveDue = false
             if place.isFrozen { place.shared.changeNumber = 0 } else { simulation.saveShared(at: place) }

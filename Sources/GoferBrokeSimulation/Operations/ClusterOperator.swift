@@ -9,6 +9,8 @@ internal import GoferBrokeMembership
 final class ClusterOperator {
     let application: Application
     let simulation: Simulation
+    /// It carries out the operations on shared values.
+    weak var shared: SharedWorkload?
     private let scenario: FaultScenario
     private var random: SimulationRandom
     /// The nodes that should run, oldest first.
@@ -93,6 +95,21 @@ final class ClusterOperator {
         case .coldStart: self.startCold(members, operation)
         case .sick where operation.sicknesses.contains(.foreign): self.runForeign(newcomers, for: operation.time)
         case .sick: self.runSick(members, operation)
+        case .crash: self.crash(members, downFor: operation.time, operation)
+        case .crashLoop: self.runCrashLoop(members, operation)
+        case .fail:
+            for place in members {
+                self.fleet.removeAll { $0 === place }
+                self.simulation.kill(place)
+            }
+        case .rewrite:
+            for place in members {
+                self.shared?.rewriteTable(at: place, timeout: operation.time)
+            }
+        case .erase:
+            for place in members {
+                self.shared?.eraseFromTable(at: place)
+            }
         case .forget:
             for place in members where !place.isFrozen && !place.isLeaving {
                 self.simulation.forgetDepartedMembers(at: place)

@@ -26,6 +26,16 @@ struct ClusterOperation: Sendable, Hashable {
         case coldStart = "cold-start"
         /// The nodes restart with their `sicknesses`, run apart from the others for `time`, and return.
         case sick
+        /// The nodes are killed, are down for `time`, and start.
+        case crash
+        /// The nodes are killed and start again every second or two, for `time`.
+        case crashLoop = "crash-loop"
+        /// The nodes are killed, and nothing replaces them.
+        case fail
+        /// The nodes set every key of the table of shared values, and wait up to `time` for a receipt.
+        case rewrite
+        /// The nodes delete enough keys of that table for a purge.
+        case erase
     }
 
     var pause = Duration.zero

@@ -1,29 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks every read, event, write and receipt of shared values against the ground truth.
+// Checks every read, event and write of shared values against the ground truth.
+//
+// It judges only what applications see, and users' writes in tables and lanes. A turn costs as much as its events.
 
 internal import GoferBroke
 
 /// The guarantees of shared values. docs/CHECKS.md states them and their exemptions.
 enum SharedCheck: String, Sendable, CaseIterable {
-    /// All nodes end with the same table.
+    /// All nodes end synced, with the same values.
     case convergence
-    /// A write that a surviving node or directory had, or that a member handed over, is lost only to a later one.
+    /// A process loses or lacks a value only for a greater write, or for a deletion or expiry that was really made.
     case loss
-    /// A member that confirms a write has it.
+    /// A member that confirms a write has it, and a receipt does not hide that the write has lost.
     case receipt
-    /// A deleted or expired value does not return.
+    /// A replaced, deleted or expired value does not return.
     case undeletion
-    /// No get or watch shows an older value, or no value without a cause.
+    /// No get or watch shows a lower value than the process has had.
     case order
-    /// A watcher's copy equals what a get returns.
+    /// A watcher's copy equals what a get, a list and the statistics say.
     case watch
-    /// A write beats every write of its key that its node has had.
+    /// A write beats every write of its key that its process has had.
     case causality
     /// Each entry ends with two copies, in two zones if there are two.
     case copies
     /// Deletions beyond the limit are purged.
     case purge
-    /// Once the cluster has settled, no node keeps the copies of a departed member.
+    /// The engine's own records stay bounded, and no node keeps the copies of a departed member.
     case cost
     /// A wrong clock does not reach the stamps of other keys.
     case clock
@@ -40,23 +42,37 @@ enum SharedCheck: String, Sendable, CaseIterable {
     }
 }
 
+/// The cases in which a lower write may follow a greater one. None excuses a missing value.
+enum SharedExemption: String {
+    /// A process gets a value for the first time after the deletion that beats it was purged.
+    case belowPurgedDeletion = "below_a_purged_deletion"
+    /// A write does not beat a purged deletion, because the clock was set back to over five minutes before that.
+    case clockSetBack = "clock_set_back"
+}
+
 final class SharedChecker {
     static let group: DeltaLabel = "swarm"
+    /// A hybrid clock follows stamps that are at most this far ahead, in microseconds.
+    static let clockLeadMax: UInt64 = 300_000_000
+    /// Each hop may round the time that a value has left by a millisecond.
+    private static let expiryAllowance: UInt64 = 20_000
+    /// The lanes are read along with a table of at most so many records.
+    private static let smallTableSize = 200
 
     unowned let simulation: Simulation
     /// The limit in the cluster's configuration file.
     var tombstoneLimit: Int
     /// Write n is at n - 1.
     private(set) var writes: [SharedWriteFacts] = []
+    var keys: [SharedKeyFacts] = []
     /// By name, oldest first. Processes that play a released version are not among them.
     var processes: [String: [SharedProcess]] = [:]
+    private var keyIndices: [DeltaLabel: Int] = [:]
     private var byOrigin: [SharedRecord.Origin: SharedWriteFacts] = [:]
-    /// By the key of its record: what the purging member knew.
-    private var purges: [DeltaLabel: SharedKnowledge] = [:]
     private var seedCounts: Set<String> = []
     private var totals: [String: Int] = [:]
     /// By exemption, the writes that it was made for.
-    private var exempted: [String: Set<Int>] = [:]
+    private var exempted: [SharedExemption: Set<Int>] = [:]
 
     init(_ simulation: Simulation) {
         self.simulation = simulation
@@ -81,23 +97,26 @@ final class SharedChecker {
         self.seedCounts.insert(name)
     }
 
-    func count(_ name: String) {
-        self.totals["shared_\(name)", default: 0] += 1
+    func count(_ name: String, _ amount: Int = 1) {
+        self.totals[name, default: 0] += amount
     }
 
-    func exempt(_ write: SharedWriteFacts, as name: String) {
-        guard self.exempted[name, default: []].insert(write.number).inserted else { return }
-        self.simulation.tell { "exempt as \(name): \(write)" }
+    private func exempt(_ write: SharedWriteFacts, as exemption: SharedExemption) {
+        guard self.exempted[exemption, default: []].insert(write.number).inserted else { return }
+        self.simulation.tell { "exempt as \(exemption.rawValue): \(write)" }
     }
 
     /// The names that begin with `seeds_with_` count once for each run.
     var counts: [String: Int] {
-        var counts = self.totals
+        var counts: [String: Int] = [:]
+        for (name, total) in self.totals {
+            counts["shared_\(name)"] = total
+        }
         for name in self.seedCounts {
             counts["seeds_with_\(name)"] = 1
         }
-        for (name, writes) in self.exempted {
-            counts["exempt_\(name)"] = writes.count
+        for (exemption, writes) in self.exempted {
+            counts["exempt_\(exemption.rawValue)"] = writes.count
         }
         return counts
     }
@@ -107,53 +126,105 @@ final class SharedChecker {
     /// Makes a write through a running process, and enters it into the ledger. The caller settles the place.
     func write(_ key: DeltaLabel, size: Int?, timeToLive: Duration? = nil, at process: SharedProcess) -> SharedWriteFacts? {
         guard let engine = process.place.engine else { return nil }
-        let (number, now) = (self.writes.count + 1, process.place.clock(self.simulation.now))
+        let number = self.writes.count + 1
         let value = size.map { (DeltaValueType.bytes, [UInt8](number: UInt64(number), size: $0)) }
-        let replaced = engine.sharedTable(now: now).first { $0.key == key }
+        let request = SharedWrite(SharedName(group: Self.group, key: key), value: value, timeToLive: timeToLive)
         do {
-            try engine.writeShared(SharedWrite(SharedName(group: Self.group, key: key), value: value, timeToLive: timeToLive), now: now)
+            try engine.writeShared(request, now: process.place.clock(self.simulation.now))
         } catch {
             self.report(.loss, at: process, "a write within the limits was refused: \(error)")
             return nil
         }
-        guard let record = engine.sharedTable(now: now).first(where: { $0.key == key && self.byOrigin[$0.origin] == nil }) else {
-            self.report(.causality, at: process, "does not have its own write \(number) of \(key)")
+        guard let copy = engine.delta(lane: .system, group: SharedRecord.group, key: key, from: process.place.name),
+            let record = SharedRecord(group: copy.group.bytes, value: copy.bytes), self.byOrigin[record.origin] == nil
+        else {
+            self.report(.causality, at: process, "does not publish its own write \(number) of \(key)")
             return nil
         }
-        let earlier = process.knowledge.held.map { self.writes[$0 - 1] }.filter { $0.key == key }
-        // Each hop may round the time that is left by a millisecond.
-        let end = timeToLive.map { self.simulation.now + $0.positiveMicros - min($0.positiveMicros, 20_000) }
-        let predecessors = earlier.reduce(into: Set(earlier.map(\.number))) { $0.formUnion($1.predecessors) }
-        let write = SharedWriteFacts(
-            number: number,
-            key: key,
-            rank: record.rank,
-            isDeletion: size == nil,
-            predecessors: predecessors,
-            earliestEnd: end
-        )
-        write.purgedUntil = (try? engine.sharedStatistics())?.purgedUntil ?? 0
-        self.writes.append(write)
-        self.byOrigin[record.origin] = write
+        let write = SharedWriteFacts(number: number, key: key, keyIndex: self.index(of: key), rank: record.rank, isDeletion: size == nil)
+        write.earliestEnd = timeToLive.map { self.earliestEnd(after: $0.positiveMicros) }
+        write.replaced = process[write.keyIndex].entry
         self.simulation.tell { "\(process.place.name) makes \(write)\(timeToLive.map { ", for \($0.text)" } ?? "")" }
         self.count(write.isDeletion ? "deletions" : timeToLive == nil ? "sets" : "sets_with_ttl")
-        if let floor = process.knowledge.floors[key], write.rank <= floor.rank {
-            if replaced?.rank != floor.rank, self.followsPurge(write, of: floor) {
-                process.knowledge.floors[key] = write
-            } else {
-                self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
-            }
-        }
-        if write.rank.stamp > max(self.simulation.wallClock(of: process.place) + 300_000_000, replaced?.rank.stamp ?? 0) + 1 {
+        self.checkStamp(of: write, at: process)
+        self.writes.append(write)
+        self.keys[write.keyIndex].writes.append(write)
+        self.byOrigin[record.origin] = write
+        process.hold(write)
+        return write
+    }
+
+    private func index(of key: DeltaLabel) -> Int {
+        if let index = self.keyIndices[key] { return index }
+        self.keyIndices[key] = self.keys.count
+        self.keys.append(SharedKeyFacts())
+        return self.keys.count - 1
+    }
+
+    private func earliestEnd(after micros: UInt64) -> UInt64 {
+        self.simulation.now + micros - min(micros, Self.expiryAllowance)
+    }
+
+    private func checkStamp(of write: SharedWriteFacts, at process: SharedProcess) {
+        let credible = self.simulation.wallClock(of: process.place) + Self.clockLeadMax
+        if write.rank.stamp > credible + 1, !self.keys[write.keyIndex].writes.contains(where: { $0.rank.stamp + 1 == write.rank.stamp }) {
             self.report(.clock, at: process, "\(write) is more than five minutes ahead of its writer's clock")
         }
-        return write
+        guard let floor = process[write.keyIndex].floor, !write.beats(floor) else { return }
+        let wasSetBack = floor.rank.stamp > credible && floor.rank.stamp <= process.highestWallClock + Self.clockLeadMax
+        guard wasSetBack, self.mayBePurged(floor, at: process) else {
+            return self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
+        }
+        self.exempt(write, as: .clockSetBack)
+        process[write.keyIndex].floor = write
     }
 
     /// A monotonic clock that jumps ahead on any node can end a value early for all.
     func noteClockJump(by time: Duration) {
         for write in self.writes {
             write.earliestEnd = write.earliestEnd.map { $0 - min($0, time.positiveMicros) }
+            write.earliestStoredEnd = write.earliestStoredEnd.map { $0 - min($0, time.positiveMicros) }
+        }
+    }
+
+    // MARK: Tables
+
+    /// Nil, after a report, if no node made that write.
+    func write(of record: SharedRecord, at process: SharedProcess) -> SharedWriteFacts? {
+        let write = self.byOrigin[record.origin]
+        if write == nil { self.report(.order, at: process, "has a write by \(record.rank.writer) that no node made") }
+        return write
+    }
+
+    /// Call it before the process starts. It has had all that its directory holds.
+    func noteRestore(of directory: SharedDirectory, at process: SharedProcess) {
+        let age = directory.age(at: self.simulation.wallClock(of: process.place))
+        for stored in directory.records {
+            guard let record = SharedRecord(group: stored.group, value: stored.value), let write = self.write(of: record, at: process)
+            else { continue }
+            process.hold(write)
+            guard stored.timeToLive > 0 else { continue }
+            let end = self.earliestEnd(after: (stored.timeToLive - min(stored.timeToLive, age)) * 1_000)
+            write.earliestStoredEnd = min(write.earliestStoredEnd ?? end, end)
+        }
+    }
+
+    /// Learns what no event tells: the tombstones, and the writes that lost as they arrived. Call it after ``observe(_:_:)``.
+    func inspect(_ table: [StoredShared], of process: SharedProcess, _ engine: EngineHandle) {
+        for stored in table {
+            guard let record = SharedRecord(group: stored.group, value: stored.value), let write = self.write(of: record, at: process)
+            else { continue }
+            process.hold(write)
+            if stored.timeToLive > 0, stored.longestTimeToLive <= stored.timeToLive { process.timed.insert(write.number) }
+            guard record.isTombstone, !write.isDeletion else { continue }
+            process.lost.insert(write.number)
+            // A dropped value that is dated ahead leaves a tombstone too.
+            if self.firstDeletion(from: write) == nil { self.report(.loss, at: process, "\(write) has expired early") }
+        }
+        guard table.count <= Self.smallTableSize else { return }
+        let winners = Set(table.compactMap { SharedRecord(group: $0.group, value: $0.value)?.origin })
+        for copy in engine.members.flatMap({ engine.sharedCopies(of: $0.name) }) where !winners.contains(copy.origin) {
+            if let write = self.byOrigin[copy.origin] { process.lost.insert(write.number) }
         }
     }
 
@@ -161,95 +232,49 @@ final class SharedChecker {
 
     /// Reads a process as an application can between any two turns.
     func observe(_ process: SharedProcess, _ engine: EngineHandle) {
-        // A purge record that has waited changes the table, but not the map.
-        let statistics = try? engine.sharedStatistics()
-        guard engine.changeNumber != process.changeNumber || statistics != process.statistics || !process.changes.isEmpty else { return }
-        (process.changeNumber, process.statistics) = (engine.changeNumber, statistics)
-        let now = process.place.clock(self.simulation.now)
-        let table = engine.sharedTable(now: now)
-        guard table != process.table || !process.changes.isEmpty || process.watched == nil else { return }
-        let before = process.knowledge
-        self.learn(table, at: process, engine)
-        process.shown = [:]
-        for entry in engine.listShared(group: nil, now: now).entries {
-            process.shown[entry.key] = self.write(of: entry, at: process)
+        do {
+            process.statistics = try engine.sharedStatistics()
+        } catch {
+            return self.report(.watch, at: process, "has no statistics: \(error)")
         }
-        let shown = Set(process.shown.values.map(\.number))
-        process.kept = before.purges == process.knowledge.purges ? process.kept.intersection(shown) : shown
-        self.checkEvents(at: process, since: before)
-        for floor in process.knowledge.floors.all {
-            self.checkGet(of: floor.key, at: process, engine)
-            self.require(floor, at: process, .order, "had")
+        process.highestWallClock = max(process.highestWallClock, self.simulation.wallClock(of: process.place))
+        if !process.isWatching { self.startWatching(process, engine) }
+        if !process.changes.isEmpty {
+            let changes = process.changes
+            process.changes = []
+            for change in changes {
+                self.apply(change, at: process)
+            }
+            for change in changes {
+                self.checkGet(of: change.key, at: process, engine)
+            }
+            self.count("checked_events", changes.count)
+        }
+        if process.statistics.keyCount != process.shownCount {
+            self.report(.watch, at: process, "counts \(process.statistics.keyCount) values, but a watcher has \(process.shownCount)")
         }
     }
 
-    private func learn(_ table: [SharedRecord], at process: SharedProcess, _ engine: EngineHandle) {
-        var knowledge = process.knowledge
-        var present: Set<Int> = []
-        let estimates = engine.sharedEstimates(now: process.place.clock(self.simulation.now))
-        process.estimated = []
-        for record in table where record.isWrite {
-            guard let write = self.byOrigin[record.origin], write.rank == record.rank, write.key == record.key else {
-                return self.report(.order, at: process, "has a write of \(record.key) that no node made")
-            }
-            present.insert(write.number)
-            if estimates.contains(write.key) { process.estimated.insert(write.number) } else { process.timed.insert(write.number) }
-            if knowledge.held.insert(write.number).inserted { self.simulation.tell { "\(process.place.name) has \(write)" } }
-            knowledge.floors.raise(to: write)
-            guard record.kind == .deletion, !write.isDeletion else { continue }
-            knowledge.expired.insert(write.number)
-            if !write.mayBeGone(at: self.simulation.now) { self.report(.loss, at: process, "\(write) has expired early") }
+    private func startWatching(_ process: SharedProcess, _ engine: EngineHandle) {
+        process.isWatching = true
+        process.changes = []
+        for write in self.list(at: process, engine) {
+            process[write.keyIndex].shown = write
         }
-        let removed = knowledge.floors.all.filter { !present.contains($0.number) && $0.mayBeGone(at: self.simulation.now) }
-        let new = table.filter { $0.kind == .purge && !knowledge.purges.contains($0.key) }.map(\.key).sorted()
-        // Of several purges in one turn, the one that names a deletion has removed it.
-        let named = Set(new.compactMap { self.purges[$0] }.flatMap(\.purged.keys))
-        for key in new {
-            let purge = self.purges[key] ?? self.notePurge(key, by: process, knowing: knowledge, removing: removed, engine)
-            self.simulation.tell { "\(process.place.name) has \(key)" }
-            knowledge.purges.insert(key)
-            knowledge.floorsOfPurgers.raise(to: purge.floorsOfPurgers)
-            for write in removed where knowledge.purged[write.number] == nil && purge.purged[write.number] == nil {
-                guard !named.contains(write.number) else { continue }
-                knowledge.purged[write.number] = purge.held
-            }
-            for (number, seen) in purge.purged {
-                if knowledge.purged[number] == nil { knowledge.floors.raise(to: self.writes[number - 1]) }
-                knowledge.purged[number, default: []].formUnion(seen)
-            }
+        for floor in process.keys.compactMap(\.floor) {
+            guard let text = self.shortfall(from: floor, at: process) else { continue }
+            self.report(.loss, at: process, "\(text), which its directory has")
         }
-        (process.knowledge, process.table) = (knowledge, table)
     }
 
-    /// The first process that has a purge record has written it in this turn.
-    private func notePurge(
-        _ key: DeltaLabel,
-        by process: SharedProcess,
-        knowing knowledge: SharedKnowledge,
-        removing removed: [SharedWriteFacts],
-        _ engine: EngineHandle
-    ) -> SharedKnowledge {
-        var purge = knowledge
-        // It has also seen the writes in its map that lost at once.
-        for record in engine.members.flatMap({ engine.sharedCopies(of: $0.name) }) where record.isWrite {
-            if let write = self.byOrigin[record.origin] { purge.held.insert(write.number) }
-        }
-        for write in removed where purge.purged[write.number] == nil {
-            purge.purged[write.number] = purge.held
-        }
-        purge.floorsOfPurgers.raise(to: knowledge.floors)
-        self.purges[key] = purge
-        self.note("purges")
-        if !process.place.shared.sicknesses.isEmpty { self.note("purges_by_a_sick_node") }
-        self.count("purges")
-        self.simulation.tell { "\(process.place.name) purges; the deletions \(removed.map(\.number)) are gone" }
-        return purge
+    func list(at process: SharedProcess, _ engine: EngineHandle) -> [SharedWriteFacts] {
+        engine.listShared(group: nil, now: process.place.clock(self.simulation.now)).entries.compactMap { self.write(of: $0, at: process) }
     }
 
     private func write(of entry: SharedEntry, at process: SharedProcess) -> SharedWriteFacts? {
         let number = Int(clamping: entry.bytes.leadingNumber)
         guard self.writes.indices.contains(number - 1), case let write = self.writes[number - 1], write.key == entry.key,
-            write.rank.stamp == entry.stamp, write.rank.writer == DeltaLabel(entry.writer)
+            write.rank.stamp == entry.stamp, write.rank.writer.bytes.elementsEqual(entry.writer.utf8)
         else {
             self.report(.order, at: process, "shows a value of \(entry.key) that no node wrote")
             return nil
@@ -257,111 +282,76 @@ final class SharedChecker {
         return write
     }
 
+    private func apply(_ change: SharedChange, at process: SharedProcess) {
+        guard let index = self.keyIndices[change.key] else {
+            return self.report(.order, at: process, "reports a change of \(change.key), which no node wrote")
+        }
+        let before = process[index]
+        let new = change.entry.flatMap { self.write(of: $0, at: process) }
+        process[index].shown = new
+        self.simulation.tell { "\(process.place.name) shows \(new?.description ?? "no value of \(change.key)")" }
+        guard let new else {
+            guard let old = before.shown else { return }
+            if !self.mayLack(old, at: process) { self.report(.loss, at: process, "drops \(old), but no node deleted it") }
+            if !self.hasStoredExpiry(old, at: process) { process.lost.insert(old.number) }
+            return
+        }
+        if process.lost.contains(new.number) {
+            self.report(.undeletion, at: process, "shows \(new), which it had seen lose or expire")
+        } else if let old = before.shown, old.beats(new) {
+            self.report(.order, at: process, "shows \(new) after \(old)")
+        } else if let floor = before.floor, let text = self.shortfall(from: floor, at: process) {
+            self.report(.order, at: process, "\(text), which it had")
+        }
+        process.hold(new)
+    }
+
     private func checkGet(of key: DeltaLabel, at process: SharedProcess, _ engine: EngineHandle) {
         let entry = try? engine.readShared(SharedName(group: Self.group, key: key), now: process.place.clock(self.simulation.now))
-        let (got, watched) = (entry.flatMap { self.write(of: $0, at: process) }, process.watched?[key])
-        if got !== process.shown[key] { self.report(.order, at: process, "a get and a list of \(key) differ") }
-        if let got, process.knowledge.expired.contains(got.number) {
-            self.report(.undeletion, at: process, "shows \(got), which had expired")
-        }
+        let got = entry.flatMap { self.write(of: $0, at: process) }
+        let watched = self.keyIndices[key].flatMap { process[$0].shown }
+        if got === watched { return }
         // A get hides an expired value before the engine's timer reports it.
-        if got !== watched, got != nil || watched.map({ $0.mayBeGone(at: self.simulation.now) || self.isHidden($0, at: process) }) != true {
-            self.report(
-                .watch,
-                at: process,
-                "a get of \(key) has \(got?.description ?? "nothing"), but a watcher \(watched?.description ?? "nothing")"
-            )
-        }
-    }
-
-    /// The events of one turn can show values that are gone at its end.
-    private func checkEvents(at process: SharedProcess, since before: SharedKnowledge) {
-        defer { process.changes = [] }
-        guard process.watched != nil else { return process.watched = process.shown }
-        var floors = before.floors
-        for change in process.changes {
-            let (old, new) = (process.watched?[change.key], change.entry.flatMap { self.write(of: $0, at: process) })
-            process.watched?[change.key] = new
-            self.count("checked_events")
-            guard let new else {
-                guard let old, !self.mayBeDeleted(old), !self.isHidden(process.knowledge.floors[old.key] ?? old, at: process) else {
-                    continue
-                }
-                return self.report(.order, at: process, "a watcher is told that \(old) is deleted, but no node deleted it")
-            }
-            if before.expired.contains(new.number) { self.report(.undeletion, at: process, "a watcher gets \(new), which had expired") }
-            if let floor = floors[change.key], new.rank < floor.rank, !self.isUndecidable(new, below: floor, at: process) {
-                self.report(floor.isDeletion ? .undeletion : .order, at: process, "a watcher gets \(new) after \(floor)")
-            }
-            floors[change.key] = new
-        }
-    }
-
-    private func mayBeDeleted(_ write: SharedWriteFacts) -> Bool {
-        self.writes.contains { $0.key == write.key && $0.rank >= write.rank && $0.mayBeGone(at: self.simulation.now) }
+        if got == nil, let watched, watched.mayBeGone(at: self.simulation.now) || self.hasStoredExpiry(watched, at: process) { return }
+        self.report(
+            .watch,
+            at: process,
+            "a get of \(key) has \(got?.description ?? "nothing"), but a watcher \(watched?.description ?? "nothing")"
+        )
     }
 
     // MARK: Rules
 
-    /// Requires that a process shows `write` or what came after it. `cause` completes "which it …".
-    func require(_ write: SharedWriteFacts, at process: SharedProcess, _ check: SharedCheck, _ cause: String) {
-        let floor = process.knowledge.floors[write.key]
-        guard let shown = process.shown[write.key] else {
-            if write.mayBeGone(at: self.simulation.now) || floor.map({ $0.rank > write.rank }) == true { return }
-            if self.isHidden(write, at: process) || self.isReplaced(write, at: process) { return }
-            return self.report(check, at: process, "has no value instead of \(write), which it \(cause)")
+    /// What the process shows, unless that is `write` or something that may come after it.
+    func shortfall(from write: SharedWriteFacts, at process: SharedProcess) -> String? {
+        guard let shown = process[write.keyIndex].shown else {
+            return self.mayLack(write, at: process) ? nil : "has no value instead of \(write)"
         }
-        guard shown.rank < write.rank else { return }
-        if check == .order, process.kept.contains(shown.number), !process.knowledge.held.contains(write.number) {
-            return self.exempt(shown, as: "shown_until_a_transfer_ends")
-        }
-        guard self.isUndecidable(shown, below: write, at: process) else {
-            let isUndone = write.isDeletion && check != .receipt
-            return self.report(isUndone ? .undeletion : check, at: process, "shows \(shown) instead of \(write), which it \(cause)")
-        }
-        // From now on this value counts as the later one.
-        if floor === write { process.knowledge.floors[write.key] = shown }
+        guard write.beats(shown) else { return nil }
+        guard self.mayBePurged(write, at: process) else { return "shows \(shown) instead of \(write)" }
+        self.exempt(shown, as: .belowPurgedDeletion)
+        return nil
     }
 
-    /// Whether the wall clock may hide the value, because the process has never had a running member's copy of it.
-    private func isHidden(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
-        guard process.estimated.contains(write.number), !process.timed.contains(write.number) else { return false }
-        self.exempt(write, as: "hidden_by_a_stored_expiry")
-        return true
-    }
-
-    /// Whether a purge has told the process that the write is obsolete, because the purging member had a later one.
-    ///
-    /// That excuses a missing value only if a deletion or an expiry can have followed the write.
-    private func isReplaced(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
-        guard let later = process.knowledge.floorsOfPurgers[write.key], later.rank > write.rank else { return false }
-        return self.mayBeDeleted(write)
-    }
-
-    /// Whether the write came later although its stamp is lower, because its node did not follow a purge that was dated far ahead.
-    private func followsPurge(_ write: SharedWriteFacts, of earlier: SharedWriteFacts) -> Bool {
-        guard earlier.number < write.number, earlier.rank.stamp <= write.purgedUntil, self.mayBeDeleted(earlier) else { return false }
-        self.exempt(write, as: "stamped_below_a_purged_deletion")
-        return true
-    }
-
-    /// An exemption from the order: every deletion that beats the value is purged, is concurrent with it, and was purged by
-    /// members that had not seen the value. Nothing is left that could tell it from a later write.
-    private func isUndecidable(_ value: SharedWriteFacts, below floor: SharedWriteFacts, at process: SharedProcess) -> Bool {
-        if self.followsPurge(value, of: floor) { return true }
-        let purged = process.knowledge.purged.map { (deletion: self.writes[$0.key - 1], seen: $0.value) }
-        let later = purged.filter { $0.deletion.key == value.key && $0.deletion.rank > value.rank }
-        guard later.contains(where: { $0.deletion.rank >= floor.rank }) else { return false }
-        let isConcurrent = !later.contains { $0.deletion.predecessors.contains(value.number) }
-        let seen = later.filter { $0.seen.contains(value.number) && !self.followsPurge(value, of: $0.deletion) }
-        guard seen.isEmpty else {
-            // The purging member could not tell whether the value's writer had known the deletion to be purged, so it kept the value.
-            guard isConcurrent, seen.allSatisfy({ $0.deletion.rank.stamp <= value.purgedUntil }) else { return false }
-            self.exempt(value, as: "concurrent_below_a_purge")
-            return true
+    /// Whether this write or a greater one of its key is a deletion or has expired.
+    private func mayLack(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
+        self.keys[write.keyIndex].writes.contains {
+            ($0.mayBeGone(at: self.simulation.now) || self.hasStoredExpiry($0, at: process)) && !write.beats($0)
         }
-        guard isConcurrent || process.knowledge.wasIncomplete else { return false }
-        self.exempt(value, as: isConcurrent ? "concurrent_with_a_purged_deletion" : "shown_again_by_an_incomplete_node")
-        return true
+    }
+
+    /// The lowest stamp of a deletion or an expired value that is at least as great as the write.
+    private func firstDeletion(from write: SharedWriteFacts) -> UInt64? {
+        self.keys[write.keyIndex].writes.lazy.filter { $0.mayBeGone(at: self.simulation.now) && !write.beats($0) }.map(\.rank.stamp).min()
+    }
+
+    /// Whether the process knows of a purge that can have removed such a deletion or expiry.
+    private func mayBePurged(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
+        self.firstDeletion(from: write).map { $0 <= process.statistics.purgedUntil } == true
+    }
+
+    /// Whether a wall clock says that the time to live has ended, and no running member has overruled that for this process.
+    private func hasStoredExpiry(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
+        write.earliestStoredEnd.map { $0 <= self.simulation.now } == true && !process.timed.contains(write.number)
     }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ground truth of shared values: every write, and what each process and directory has held.
+// The ground truth of shared values: every write, and what each process has had.
 
 internal import GoferBroke
 
@@ -7,23 +7,23 @@ internal import GoferBroke
 final class SharedWriteFacts: CustomStringConvertible {
     let number: Int
     let key: DeltaLabel
+    /// Its place in the checker's `keys`.
+    let keyIndex: Int
     let rank: SharedRank
     let isDeletion: Bool
-    /// The writes of the key that came before this one by cause: those that its writer had held, and their predecessors.
-    let predecessors: Set<Int>
     /// The earliest time at which it may expire, by the simulation's clock; nil if it has no time to live.
     var earliestEnd: UInt64?
-    /// The stamp of the latest purged deletion that its writer knew.
-    var purgedUntil: UInt64 = 0
-    var hasReceipt = false
+    /// The same, by the wall clock of any node that has read it from a directory.
+    var earliestStoredEnd: UInt64?
+    /// The write that it replaced in its writer's table.
+    var replaced: SharedWriteFacts?
 
-    init(number: Int, key: DeltaLabel, rank: SharedRank, isDeletion: Bool, predecessors: Set<Int>, earliestEnd: UInt64?) {
+    init(number: Int, key: DeltaLabel, keyIndex: Int, rank: SharedRank, isDeletion: Bool) {
         self.number = number
         self.key = key
+        self.keyIndex = keyIndex
         self.rank = rank
         self.isDeletion = isDeletion
-        self.predecessors = predecessors
-        self.earliestEnd = earliestEnd
     }
 
     /// Whether a reader that has this write may find the key not set.
@@ -31,83 +31,86 @@ final class SharedWriteFacts: CustomStringConvertible {
         self.isDeletion || self.earliestEnd.map { $0 <= time } == true
     }
 
+    func beats(_ other: SharedWriteFacts?) -> Bool {
+        other.map { $0 !== self && self.rank > $0.rank } ?? true
+    }
+
     var description: String {
         "\(self.isDeletion ? "deletion" : "write") \(self.number) of \(self.key) by \(self.rank.writer) (stamp \(self.rank.stamp))"
     }
 }
 
-/// The greatest write of each key.
-struct SharedFloors {
-    private var writes: [DeltaLabel: SharedWriteFacts] = [:]
-
-    subscript(key: DeltaLabel) -> SharedWriteFacts? {
-        get { self.writes[key] }
-        set { self.writes[key] = newValue }
-    }
-
-    /// In the order of their numbers.
-    var all: [SharedWriteFacts] { self.writes.values.sorted { $0.number < $1.number } }
-
-    mutating func raise(to write: SharedWriteFacts) {
-        if self.writes[write.key].map({ $0.rank < write.rank }) ?? true { self.writes[write.key] = write }
-    }
-
-    mutating func raise(to other: SharedFloors) {
-        for write in other.writes.values {
-            self.raise(to: write)
-        }
-    }
+/// What has happened to one key.
+struct SharedKeyFacts {
+    var writes: [SharedWriteFacts] = []
+    /// The greatest write that every running process confirmed.
+    var confirmed: SharedWriteFacts?
 }
 
-/// What a process knows, which a data directory passes on to the next one.
-struct SharedKnowledge {
-    /// Whether it began with a part of a table, which may have had a deletion without its marks.
-    var wasIncomplete = false
-    /// No read may return less.
-    var floors = SharedFloors()
-    /// The writes that have been in its table.
-    var held: Set<Int> = []
-    /// The values that it has seen expire.
-    var expired: Set<Int> = []
-    /// The keys of the purge records that it has held.
-    var purges: Set<DeltaLabel> = []
-    /// For each deletion or expiry that those purges removed: the writes that the purging members had seen.
-    var purged: [Int: Set<Int>] = [:]
-    /// The greatest writes that the purging members had held.
-    var floorsOfPurgers = SharedFloors()
+/// One key, as one process has it.
+struct SharedKeyView {
+    /// A watcher's copy.
+    var shown: SharedWriteFacts?
+    /// The write that was last seen in its table, as a value or a tombstone.
+    var entry: SharedWriteFacts?
+    /// It has had this write, or a greater one.
+    var floor: SharedWriteFacts?
+    /// The greatest write of the members that left while this process stayed.
+    var handedOver: SharedWriteFacts?
 }
 
-/// One process of a node that keeps shared values.
+/// One process of a node that keeps shared values. Sets of writes hold their numbers.
 final class SharedProcess {
     let place: NodePlace
     let life: UInt32
     var generations: [UInt64]
-    var knowledge: SharedKnowledge
-    /// Its table after the last turn.
-    var table: [SharedRecord] = []
-    /// What a get returned after the last turn, by key.
-    var shown: [DeltaLabel: SharedWriteFacts] = [:]
-    /// The values in its table whose expiry rests on a stored time.
-    var estimated: Set<Int> = []
-    /// The writes that it has had without that.
+    private(set) var keys: [SharedKeyView] = []
+    private(set) var shownCount = 0
+    /// The writes that it has had, and that then lost, expired or were dropped.
+    var lost: Set<Int> = []
+    /// The writes that were replaced with a receipt from all members, as far as that was passed on to this process without a fault.
+    var overruled: Set<Int> = []
+    /// The values with a time to live that it has had from a running member, so that no wall clock decides their end.
     var timed: Set<Int> = []
-    /// The values that it showed when a purge record arrived, and has shown since.
-    var kept: Set<Int> = []
-    /// A watcher's copy; nil until it has listed the values.
-    var watched: [DeltaLabel: SharedWriteFacts]?
+    /// Whether its watcher has listed the values.
+    var isWatching = false
     /// The events of the present turn.
     var changes: [SharedChange] = []
-    var changeNumber: UInt64?
-    var statistics: SharedStatistics?
-    /// The writes of members that left while this process stayed.
-    var handedOver = SharedFloors()
+    /// After its last turn.
+    var statistics = SharedStatistics()
+    var highestWallClock: UInt64 = 0
 
-    init(_ place: NodePlace, knowledge: SharedKnowledge) {
+    init(_ place: NodePlace) {
         self.place = place
         self.life = place.life
         self.generations = [place.generation]
-        self.knowledge = knowledge
     }
 
     var isRunning: Bool { self.place.isRunning && self.place.life == self.life }
+
+    subscript(keyIndex: Int) -> SharedKeyView {
+        get { keyIndex < self.keys.count ? self.keys[keyIndex] : SharedKeyView() }
+        set {
+            self.keys += repeatElement(SharedKeyView(), count: max(keyIndex + 1 - self.keys.count, 0))
+            self.shownCount += (newValue.shown == nil ? 0 : 1) - (self.keys[keyIndex].shown == nil ? 0 : 1)
+            self.keys[keyIndex] = newValue
+        }
+    }
+
+    /// Notes that the write is in its table.
+    func hold(_ write: SharedWriteFacts) {
+        let former = self[write.keyIndex].entry
+        guard former !== write else { return }
+        if let former { self.lost.insert(former.number) }
+        self[write.keyIndex].entry = write
+        self.raiseFloor(to: write)
+    }
+
+    func raiseFloor(to write: SharedWriteFacts) {
+        if write.beats(self[write.keyIndex].floor) { self[write.keyIndex].floor = write }
+    }
+
+    func handOver(_ write: SharedWriteFacts) {
+        if write.beats(self[write.keyIndex].handedOver) { self[write.keyIndex].handedOver = write }
+    }
 }

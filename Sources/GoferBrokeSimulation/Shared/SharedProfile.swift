@@ -5,7 +5,7 @@ internal import GoferBrokeMembership
 
 /// How the nodes of a scenario use shared values. A scenario file has it in one line:
 ///
-///     shared write-every 0.3s tombstones 4 zones 2 clocks 3600.0s backups 0.3 released 1 released 4 upgraded 2
+///     shared write-every 0.3s tombstones 4 zones 2 clocks 3600.0s backups 0.3 released 1 released 4 upgraded 2 table 3000 200
 struct SharedProfile: Sendable, Hashable {
     /// The mean time between writes in the cluster. Zero means none.
     var writeInterval = Duration.zero
@@ -21,6 +21,9 @@ struct SharedProfile: Sendable, Hashable {
     var released: [Int] = []
     /// Nodes that do so only in their first process.
     var upgraded: [Int] = []
+    /// The keys that a `rewrite` operation sets, and the bytes of each value.
+    var tableKeys = 0
+    var tableValueSize = 0
 
     func zone(of node: Int) -> String? {
         self.zoneCount == 0 || node % 7 == 6 ? nil : "zone-\(node % self.zoneCount)"
@@ -32,6 +35,7 @@ struct SharedProfile: Sendable, Hashable {
             "clocks \(self.clockSpread.text) backups \(self.backupShare)",
         ]
         words += self.released.map { "released \($0)" } + self.upgraded.map { "upgraded \($0)" }
+        if self.tableKeys > 0 { words.append("table \(self.tableKeys) \(self.tableValueSize)") }
         return words.joined(separator: " ")
     }
 }
@@ -55,6 +59,12 @@ extension SharedProfile {
             case "backups":
                 guard let share = words.share() else { return nil }
                 self.backupShare = share
+            case "table":
+                guard let count = words.natural(), let size = words.natural(), (1...50_000).contains(count), size <= 1_000 else {
+                    return nil
+                }
+                self.tableKeys = count
+                self.tableValueSize = size
             case "released", "upgraded":
                 guard let node = words.natural() else { return nil }
                 if word == "released" { self.released.append(node) } else { self.upgraded.append(node) }
@@ -66,7 +76,10 @@ extension SharedProfile {
 
 extension FaultScenario {
     /// A cluster with random operations, and in about half of the seeds random faults, whose nodes all write shared values.
+    ///
+    /// Unless `isSmall` is set, every third seed has a large table instead.
     package static func randomWithSharedValues(seed: UInt64, isSmall: Bool = false) -> FaultScenario {
+        if !isSmall, seed.isMultiple(of: 3) { return Self.randomWithLargeTable(seed: seed) }
         var random = SimulationRandom(seed: seed ^ 0x5a2e_d5a2_ed5a_2ed5)
         var scenario = Self.randomWithOperations(seed: seed, isSmall: random.chance(0.7) || isSmall)
         // The checks of ordinary values and tags have a swarm of their own.
@@ -97,7 +110,7 @@ extension FaultScenario {
     private mutating func addOperationsForSharedValues(_ random: inout SimulationRandom) {
         var operations: [ClusterOperation] = []
         for var operation in self.operations.operations {
-            // A purge needs about five seconds in which the members stay the same.
+            // A purge waits for some seconds.
             if random.chance(0.5) { operation.pause += .seconds(7) }
             operations.append(operation)
             if operation.kind == .replace || operation.kind == .scaleDown, random.chance(0.7) {

@@ -6,35 +6,55 @@ internal import GoferBrokeMembership
 
 /// It adds itself to the simulation's `onStart`, `onEvent` and `onTurn`, and takes over `onSharedSave`.
 final class SharedWorkload {
-    private typealias Backup = (directory: SharedDirectory, knowledge: SharedKnowledge)
+    /// A state of a directory.
+    private struct Backup {
+        var directory: SharedDirectory
+        /// What its process knew to be overruled, if it left without a fault.
+        var overruled: Set<Int> = []
+    }
+
+    /// Beyond so many records in the earlier states of one directory, every second state is dropped.
+    private static let backupRecordsMax = 30_000
+    /// The final state must last this long, because a purge or its effects may come late.
+    private static let restTime = Duration.seconds(10)
 
     let checker: SharedChecker
+    let receipts: SharedReceipts
+    let profile: SharedProfile
+    unowned let simulation: Simulation
+    /// Whether the scenario has random faults.
+    let hasFaults: Bool
     var isWriting = true
-    private unowned let simulation: Simulation
-    private let profile: SharedProfile
-    /// Without faults, a member that leaves must pass on all that it has.
+    var random: SimulationRandom
+    /// Without faults and crashes, a member that leaves must pass on all that it has.
     private let isHandoverCertain: Bool
     private let hasSickNodes: Bool
-    private var random: SimulationRandom
-    /// By name: each state that the directory has had, oldest first.
+    /// It starts empty once the others have settled.
+    private let joiner: NodePlace
+    /// By name: states that the directory has had, oldest first.
     private var backups: [String: [Backup]] = [:]
-    /// By name: the generations that played a released version.
-    private var releasedGenerations: [String: Set<UInt64>] = [:]
 
     /// Call it after the places were added and the operator was made, and before any node starts.
     init(_ simulation: Simulation, scenario: FaultScenario, profile: SharedProfile) {
+        let kinds = Set(scenario.operations.operations.map(\.kind))
         self.simulation = simulation
         self.profile = profile
         self.checker = SharedChecker(simulation)
-        self.hasSickNodes = scenario.operations.operations.contains { $0.kind == .sick }
-        self.isHandoverCertain = scenario.steps.isEmpty && !scenario.isHarsh && !self.hasSickNodes
+        self.hasFaults = !scenario.steps.isEmpty
+        self.hasSickNodes = kinds.contains(.sick)
+        self.isHandoverCertain = scenario.steps.isEmpty && !scenario.isHarsh && kinds.isDisjoint(with: [.sick, .crash, .crashLoop, .fail])
+        self.receipts = SharedReceipts(self.checker, isFaultless: self.isHandoverCertain)
         self.random = SimulationRandom(seed: scenario.seed ^ 0x5a2e_d10a_d5a2_ed10)
+        self.joiner = simulation.addPlace(FaultScenario.name(of: scenario.nodes))
+        // The simulator copies the whole table for each save.
+        if profile.tableKeys > 0 { simulation.sharedSaveDelay = .seconds(1) }
         let half = profile.clockSpread.micros / 2_000
         for place in simulation.places {
             place.timeOfDayAhead = [half, -half, Int64(self.random.below(UInt64(2 * half + 1))) - half][Int(place.slot) % 3]
         }
         if profile.clockSpread >= .seconds(3_600) { self.checker.note("clocks_an_hour_apart") }
-        if !scenario.steps.isEmpty { self.checker.note("faults") }
+        if self.hasFaults { self.checker.note("faults") }
+        if profile.tableKeys > 0 { self.checker.note("a_large_table") }
         simulation.onStart = { [next = simulation.onStart] place, engine, start in
             next?(place, engine, start)
             self.prepare(place, engine, start)
@@ -61,7 +81,28 @@ final class SharedWorkload {
         for name in operations.keys where name.hasPrefix("operation_") {
             self.checker.note(name)
         }
+        if self.checker.processes.values.joined().contains(where: { $0.statistics.purgedUntil > 0 }) { self.checker.note("purges") }
         return self.checker.counts
+    }
+
+    /// Call it once all nodes agree on the members. When their values have settled, an empty node joins. If the profile has
+    /// backups, a node that is down also returns with its old directory.
+    func checkCalm(_ clusterOperator: ClusterOperator) {
+        // A node that has not joined publishes nothing, so there is no cluster to check.
+        let seeds = Array(self.simulation.running.filter(\.isJoined).prefix(3))
+        guard !seeds.isEmpty, !self.checker.running.isEmpty else { return self.checker.note("no_keeper_left") }
+        self.checker.checkCalm()
+        guard self.simulation.violations.isEmpty else { return }
+        self.simulation.tell { "*** an empty node joins" }
+        clusterOperator.start(self.joiner, seeds: seeds, keepsData: false, isMoved: false)
+        let away = self.simulation.places.filter { !$0.isRunning && self.backups[$0.name] != nil }
+        if self.profile.backupShare > 0, let place = self.random.pick(away) {
+            self.checker.note("an_old_directory_at_the_end")
+            clusterOperator.start(place, seeds: seeds, keepsData: true, isMoved: false)
+        }
+        clusterOperator.wait(Self.restTime)
+        self.checker.checkCalm()
+        self.checker.count("checked_final_keys", self.checker.keys.count)
     }
 
     // MARK: Processes
@@ -71,7 +112,7 @@ final class SharedWorkload {
         let node = Int(place.slot)
         guard !self.profile.released.contains(node), place.life > 1 || !self.profile.upgraded.contains(node) else {
             place.shared.isKept = false
-            self.releasedGenerations[place.name, default: []].insert(place.generation)
+            self.receipts.releasedGenerations[place.name, default: []].insert(place.generation)
             return self.checker.note("released_nodes")
         }
         for sickness in place.shared.sicknesses {
@@ -84,86 +125,92 @@ final class SharedWorkload {
         if backups.count > 1, isOld || (share > 0 && (start.seeds.isEmpty || self.random.chance(share))) {
             backups.removeLast(1 + self.random.below(backups.count - 1))
             self.backups[place.name] = backups
+            self.checker.note("an_earlier_directory")
             self.simulation.tell { "\(place.name) gets an earlier state of its directory" }
         }
         if let damaged = self.damagedDirectory(of: place, from: backups.last?.directory ?? SharedDirectory()) {
-            backups.append((damaged, SharedKnowledge(wasIncomplete: true)))
+            backups.append(Backup(directory: damaged))
             self.backups[place.name] = backups
         }
         place.shared.directory = backups.last?.directory ?? SharedDirectory()
-        let process = SharedProcess(place, knowledge: backups.last?.knowledge ?? SharedKnowledge())
-        self.noteAge(of: process, isFirst: start.seeds.isEmpty)
+        let process = SharedProcess(place)
+        process.overruled = backups.last?.overruled ?? []
+        self.checker.noteRestore(of: place.shared.directory, at: process)
         self.checker.processes[place.name, default: []].append(process)
         engine.onSharedChange = { [unowned process] in process.changes.append($0) }
         place.shared.isWatched = true
         place.watch()
+        if self.profile.writeInterval > .zero, self.random.chance(0.3) { self.writeBeforeSync(at: process) }
     }
 
     /// Nil if the directory stays whole.
     private func damagedDirectory(of place: NodePlace, from whole: SharedDirectory) -> SharedDirectory? {
         var directory = whole
         if place.shared.sicknesses.contains(.cutShort) {
-            // The store notices the cut, and the node then leaves out marks and purge records.
-            directory.records = whole.records.prefix(self.random.below(whole.records.count + 1)).filter {
-                $0.group != SharedRecord.groupPrefix
-            }
+            directory.records = Array(whole.records.prefix(self.random.below(whole.records.count + 1)))
         } else if place.shared.sicknesses.contains(.halfDownloaded), let source = self.random.pick(self.checker.running) {
             directory = source.place.shared.directory
             directory.records.removeAll { _ in self.random.chance(0.5) }
         } else {
             return nil
         }
+        // A node that finds a damaged file leaves out the group in which release 0.4 kept its marks and purge records.
+        directory.records.removeAll { $0.group.elementsEqual("shared/".utf8) }
         return directory
-    }
-
-    /// A directory is old if it has a value whose deletion has been purged. The node shows that value until it meets the cluster.
-    private func noteAge(of process: SharedProcess, isFirst: Bool) {
-        var purged = SharedFloors()
-        for other in self.checker.processes.values.compactMap(\.last) {
-            for number in other.knowledge.purged.keys {
-                purged.raise(to: self.checker.writes[number - 1])
-            }
-        }
-        for write in process.knowledge.floors.all where !write.mayBeGone(at: self.simulation.now) {
-            guard let deletion = purged[write.key], deletion.rank > write.rank else { continue }
-            self.checker.note(isFirst ? "old_directory_first" : "old_directory_late")
-            self.checker.exempt(write, as: "shown_by_an_old_directory")
-        }
     }
 
     private func noteSave(at place: NodePlace) {
         guard let process = self.checker.process(at: place), let engine = place.engine else { return }
         // A leave ends the process before its last turn is over.
-        process.changeNumber = nil
         self.checker.observe(process, engine)
-        self.backups[place.name, default: []].append((place.shared.directory, process.knowledge))
+        self.checker.inspect(place.shared.directory.records, of: process, engine)
+        var backups = self.backups.removeValue(forKey: place.name) ?? []
+        if backups.reduce(0, { $0 + $1.directory.records.count }) > Self.backupRecordsMax {
+            backups = stride(from: 0, to: backups.count, by: 2).map { backups[$0] }
+        }
+        backups.append(Backup(directory: place.shared.directory, overruled: place.isLeaving ? process.overruled : []))
+        self.backups[place.name] = backups
     }
 
     private func noteLeave(of process: SharedProcess) {
         guard self.isHandoverCertain else { return }
         for other in self.checker.running where other.place.isJoined && !other.place.isLeaving {
             guard other.place.engine?.member(process.place.name)?.generation == process.generations.last else { continue }
-            other.handedOver.raise(to: process.knowledge.floors)
-            other.handedOver.raise(to: process.handedOver)
+            for write in process.keys.flatMap({ [$0.floor, $0.handedOver] }).compactMap(\.self) {
+                other.handOver(write)
+            }
+            other.overruled.formUnion(process.overruled)
             self.checker.note("checked_handovers")
         }
     }
 
     // MARK: Writes and receipts
 
+    func canWrite(_ process: SharedProcess) -> Bool {
+        process.isRunning && !process.place.isFrozen && !process.place.isLeaving
+    }
+
     private func writeLater() {
         guard self.profile.writeInterval > .zero else { return }
         self.simulation.schedule(after: self.random.time(in: .zero...(self.profile.writeInterval * 2))) { _ in
             guard self.isWriting else { return }
             self.writeLater()
-            guard let process = self.random.pick(self.checker.running.filter { !$0.place.isFrozen && !$0.place.isLeaving }) else { return }
+            guard let process = self.random.pick(self.checker.running.filter(self.canWrite)) else { return }
             self.writeRandomly(at: process)
             // The same key at the same moment elsewhere.
             if self.random.chance(0.1), let key = self.checker.writes.last?.key, let other = self.random.pick(self.checker.running),
-                !other.place.isFrozen, !other.place.isLeaving
+                self.canWrite(other)
             {
                 self.writeRandomly(key, at: other)
             }
+        }
+    }
+
+    /// A sync takes milliseconds, so random writes would hardly ever come before it.
+    private func writeBeforeSync(at process: SharedProcess) {
+        self.simulation.schedule(after: self.random.time(in: .zero ... .milliseconds(3))) { _ in
+            guard self.isWriting, self.canWrite(process) else { return }
+            self.writeRandomly(self.random.pick(self.checker.keys.compactMap(\.confirmed))?.key, at: process)
         }
     }
 
@@ -173,54 +220,28 @@ final class SharedWorkload {
         var size: Int? = self.random.chance(0.03) ? 20_000 : 16
         var timeToLive: Duration?
         switch self.random.below(20) {
-        case 0..<5: (key, size) = (self.random.pick(process.shown.keys.sorted()) ?? key, nil)
+        case 0..<5: (key, size) = (self.random.pick(process.keys.compactMap(\.shown))?.key ?? key, nil)
         case 5: size = nil
         case 6..<9: timeToLive = .milliseconds(50 + self.random.below(10_000))
         case 9..<12 where self.hasSickNodes: timeToLive = .seconds(3_000)
         default: break
         }
         guard let write = self.checker.write(given ?? key, size: size, timeToLive: timeToLive, at: process) else { return }
-        if self.random.chance(0.5) { self.askForReceipt(of: write, at: process) }
+        if self.random.chance(0.5) { self.receipts.ask(for: write, at: process) }
         self.simulation.settle(process.place)
-    }
-
-    /// The id of the call is the number of the write.
-    func askForReceipt(of write: SharedWriteFacts, at process: SharedProcess) {
-        let call = Call(.sharedReceipt, timeout: .seconds(5), group: SharedChecker.group, key: write.key)
-        do {
-            try process.place.engine?.call(call, id: UInt64(write.number), now: process.place.clock(self.simulation.now))
-        } catch {
-            self.checker.report(.receipt, at: process, "the receipt of \(write) was refused: \(error)")
-        }
     }
 
     private func handle(_ event: NodeEvent, at place: NodePlace) {
         guard let process = self.checker.process(at: place) else {
-            if case .generation(let generation) = event { self.releasedGenerations[place.name]?.insert(generation) }
+            if case .generation(let generation) = event { self.receipts.releasedGenerations[place.name]?.insert(generation) }
             return
         }
         switch event {
         case .generation(let generation): process.generations.append(generation)
         case .left: self.noteLeave(of: process)
-        case .call(.answer(let outcome)) where (1..<UInt64(self.checker.writes.count) + 1).contains(outcome.id):
-            self.note(outcome, for: self.checker.writes[Int(outcome.id) - 1], at: process)
+        case .call(.answer(let outcome)): self.receipts.noteAnswer(outcome, at: process)
+        case .call(.done(let outcome, _)): self.receipts.noteEnd(outcome, at: process)
         default: break
-        }
-    }
-
-    private func note(_ outcome: CallOutcome, for write: SharedWriteFacts, at writer: SharedProcess) {
-        let member = self.checker.processes[outcome.member]?.last { $0.generations.contains(outcome.generation) }
-        switch outcome.result {
-        case .success:
-            guard let member else {
-                return self.checker.report(.receipt, at: writer, "\(outcome.member) confirmed \(write), but keeps no shared values")
-            }
-            write.hasReceipt = true
-            self.checker.count("checked_receipts")
-            self.checker.require(write, at: member, .receipt, "confirmed")
-        case .failure(let error):
-            guard error.code == .peerTooOld, self.releasedGenerations[outcome.member]?.contains(outcome.generation) != true else { return }
-            self.checker.report(.receipt, at: writer, "reports \(outcome.member)@\(outcome.generation) as too old, which it is not")
         }
     }
 }

@@ -55,6 +55,7 @@ extension FaultScenario {
         defer { host?.close() }
         let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
         let shared = self.shared.map { SharedWorkload(simulation, scenario: self, profile: $0) }
+        clusterOperator?.shared = shared
         let services =
             self.serviceInterval > .zero ? clusterOperator.map { ServiceWorkload($0.application, interval: self.serviceInterval) } : nil
         for place in simulation.places where clusterOperator == nil {
@@ -103,7 +104,7 @@ extension FaultScenario {
             } else if isAgreed, shared != nil || services != nil {
                 calm = .microseconds(Int64(simulation.now - begin))
                 services?.checker.checkCalm()
-                shared?.checker.checkCalm()
+                if let clusterOperator { shared?.checkCalm(clusterOperator) }
             } else if isAgreed {
                 calm = .microseconds(Int64(simulation.now - begin))
                 // Who was frozen until now has its turn first.

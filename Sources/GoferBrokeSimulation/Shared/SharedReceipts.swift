@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// Asks for receipts of shared values, and checks what they promise.
+
+internal import GoferBroke
+
+/// The id of each call is the number of its write.
+final class SharedReceipts {
+    private struct OpenReceipt {
+        /// The write that all had confirmed before this one began, if this one is lower and its process was not synced.
+        var rival: SharedWriteFacts?
+        /// The writer, and the members that have confirmed.
+        var holders: [SharedProcess]
+    }
+
+    /// By name: the generations that played a released version.
+    var releasedGenerations: [String: Set<UInt64>] = [:]
+    private let checker: SharedChecker
+    /// Without faults, a receipt from all members must keep the replaced value from returning.
+    private let isFaultless: Bool
+    private var open: [UInt64: OpenReceipt] = [:]
+
+    init(_ checker: SharedChecker, isFaultless: Bool) {
+        self.checker = checker
+        self.isFaultless = isFaultless
+    }
+
+    /// Call it in the turn of the write.
+    func ask(for write: SharedWriteFacts, at process: SharedProcess, timeout: Duration = .seconds(5)) {
+        var receipt = OpenReceipt(holders: [process])
+        if !process.statistics.isSynced, let confirmed = self.checker.keys[write.keyIndex].confirmed, confirmed.beats(write) {
+            receipt.rival = confirmed
+            self.checker.count("unsynced_writes_below_a_receipt")
+        }
+        self.open[UInt64(write.number)] = receipt
+        let call = Call(.sharedReceipt, timeout: timeout, group: SharedChecker.group, key: write.key)
+        do {
+            try process.place.engine?.call(call, id: UInt64(write.number), now: process.place.clock(self.checker.simulation.now))
+        } catch {
+            self.checker.report(.receipt, at: process, "the receipt of \(write) was refused: \(error)")
+        }
+    }
+
+    func isOpen(_ write: SharedWriteFacts) -> Bool {
+        self.open[UInt64(write.number)] != nil
+    }
+
+    func noteAnswer(_ outcome: CallOutcome, at writer: SharedProcess) {
+        guard self.open[outcome.id] != nil else { return }
+        let write = self.checker.writes[Int(outcome.id) - 1]
+        if case .failure(let error) = outcome.result {
+            guard error.code == .peerTooOld, self.releasedGenerations[outcome.member]?.contains(outcome.generation) != true else { return }
+            return self.checker.report(.receipt, at: writer, "reports \(outcome.member)@\(outcome.generation) as too old, which it is not")
+        }
+        guard let member = self.checker.processes[outcome.member]?.last(where: { $0.generations.contains(outcome.generation) }) else {
+            return self.checker.report(.receipt, at: writer, "\(outcome.member) confirmed \(write), but keeps no shared values")
+        }
+        // The writer can answer itself before the events of its turn have been read.
+        if member === writer, let engine = writer.place.engine { self.checker.observe(writer, engine) }
+        self.checker.count("checked_receipts")
+        if let text = self.checker.shortfall(from: write, at: member) {
+            self.checker.report(.receipt, at: member, "\(text), which it confirmed")
+        }
+        member.raiseFloor(to: write)
+        self.open[outcome.id]?.holders.append(member)
+    }
+
+    func noteEnd(_ outcome: CallOutcome, at writer: SharedProcess) {
+        guard let receipt = self.open.removeValue(forKey: outcome.id), case .success = outcome.result else { return }
+        let write = self.checker.writes[Int(outcome.id) - 1]
+        if !writer.place.isJoined {
+            return self.checker.report(.receipt, at: writer, "has a receipt for \(write), although it has not joined")
+        }
+        if let rival = receipt.rival, receipt.holders.contains(where: { self.hasLost(write, against: rival, at: $0) }) {
+            return self.checker.report(.receipt, at: writer, "has a receipt for \(write), which lost against the confirmed \(rival)")
+        }
+        let running = self.checker.running
+        guard running.allSatisfy({ process in receipt.holders.contains { $0 === process } }) else { return }
+        self.checker.count("receipts_from_all")
+        if write.beats(self.checker.keys[write.keyIndex].confirmed) { self.checker.keys[write.keyIndex].confirmed = write }
+        guard self.isFaultless, let replaced = write.replaced, write.beats(replaced) else { return }
+        for process in running {
+            process.overruled.insert(replaced.number)
+        }
+    }
+
+    /// Nodes that have founded a cluster of their own have not had the rival, and a write can survive a deletion that is purged.
+    private func hasLost(_ write: SharedWriteFacts, against rival: SharedWriteFacts, at process: SharedProcess) -> Bool {
+        let view = process[write.keyIndex]
+        return !rival.beats(view.floor) && (process.lost.contains(write.number) || view.entry?.beats(write) == true)
+    }
+}
