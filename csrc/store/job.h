@@ -98,7 +98,8 @@ struct gb_store {
     gb_timer timer;
     gb_worker worker;
     gb_buf new_addresses;
-    gb_dropped dropped; /* the values that wait for the next job */
+    uint64_t purged_until; /* the latest purge that has caused a rewrite */
+    gb_dropped dropped;    /* the values that wait for the next job */
     store_drop_job drop_job;
     gb_timer sweep_timer;
     bool is_sweep_due;

@@ -373,15 +373,15 @@ void gb_store_changed(gb_store *store, const gb_record *record)
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 
-/* Whether the record lets the table forget deletions, which only a rewrite removes from the file.
- */
-static bool store_is_purge(const gb_record *record)
+/* The stamp up to which the record lets the table forget deletions; 0 for most records. */
+static uint64_t store_purged_until(const gb_record *record)
 {
     const gb_write write = gb_write_view(record);
     gb_summary head;
-    return write.type == GB_WRITE_PURGE ||
-           (write.type == GB_WRITE_SUMMARY && gb_summary_read_head(write.value, &head) &&
-            head.kind == GB_SUMMARY_FULL);
+    if (write.type == GB_WRITE_SUMMARY && gb_summary_read_head(write.value, &head)) {
+        return head.purged_until;
+    }
+    return write.type == GB_WRITE_PURGE ? write.stamp : 0;
 }
 
 void gb_store_shared_changed(gb_store *store, const gb_record *record)
@@ -392,7 +392,12 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     /* No change may follow one that was left out. */
     journal->is_behind = journal->is_behind || is_first ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
-    journal->should_rewrite = journal->should_rewrite || store_is_purge(record);
+    /* Only a rewrite removes purged deletions from the file. Many summaries purge nothing new. */
+    uint64_t purged_until = store_purged_until(record);
+    if (purged_until > store->purged_until) {
+        store->purged_until = purged_until;
+        journal->should_rewrite = true;
+    }
     journal->change_count++;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }

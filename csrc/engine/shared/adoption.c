@@ -3,11 +3,9 @@
 #include "engine/shared/adoption.h"
 
 #include "engine/shared/legacy.h"
+#include "engine/shared/support.h"
 #include "engine/shared/values.h"
 #include "platform/planted.h"
-
-/* Bounds the work for a long chain of summaries whose last one cannot be adopted. */
-#define ROUNDS_MAX 16u
 
 static bool is_purge_record(const gb_claim *claim)
 {
@@ -63,49 +61,6 @@ static gb_err propose(const gb_engine *e, const gb_adoption *adoption, const gb_
     return claim->missing.err;
 }
 
-/* Withdraws the proposals that miss a write outside `named`. Returns whether there were any. */
-static bool withdraw_unsupported(gb_adoption *adoption, const gb_buf *named)
-{
-    bool has_withdrawn = false;
-    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
-        gb_claim *claim = gb_adoption_at(adoption, i);
-        if (claim->state == GB_CLAIM_ADOPTED_NOW && !gb_id_set_has_all(named, &claim->missing) &&
-            !GB_PLANTED(GB_PLANTED_PURGE_WITHOUT_PROOF)) {
-            claim->state = GB_CLAIM_WAITING;
-            has_withdrawn = true;
-        }
-    }
-    return has_withdrawn;
-}
-
-/* Two summaries can each need a write that the other names as obsolete. Adopting them together is
- * safe: each step from an obsolete write to a needed one goes to a greater write of the same key,
- * so it ends at a deletion or in the table. This finds the largest such group. */
-static gb_err keep_supported(gb_adoption *adoption)
-{
-    gb_buf named;
-    gb_id_set_init(&named, adoption->claims.allocator);
-    bool is_stable = false;
-    for (uint32_t round = 0; round < ROUNDS_MAX && !is_stable; round++) {
-        gb_buf_truncate(&named, 0);
-        for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
-            const gb_claim *claim = gb_adoption_at(adoption, i);
-            if (claim->state == GB_CLAIM_ADOPTED_NOW) {
-                gb_id_set_add_all(&named, &claim->summary.obsolete);
-            }
-        }
-        gb_id_set_normalize(&named);
-        is_stable = !withdraw_unsupported(adoption, &named);
-    }
-    if (!is_stable) {
-        gb_buf_truncate(&named, 0);
-        (void)withdraw_unsupported(adoption, &named);
-    }
-    gb_err err = named.err;
-    gb_buf_deinit(&named);
-    return err;
-}
-
 gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_moment moment,
                         gb_adoption *out)
 {
@@ -124,7 +79,10 @@ gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_mo
         err = err != GB_OK ? err : gb_summary_error(&claim->summary);
     }
     gb_buf_deinit(&marked);
-    return err != GB_OK ? err : keep_supported(out);
+    if (err != GB_OK || GB_PLANTED(GB_PLANTED_PURGE_WITHOUT_PROOF)) {
+        return err;
+    }
+    return gb_support_settle(out);
 }
 
 void gb_adoption_close(gb_adoption *adoption)

@@ -241,10 +241,15 @@ bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table, gb_
     return count >= (table->is_alone ? 1 : HOLDERS_WANTED);
 }
 
-bool gb_holders_is_cut_off(const gb_engine *e)
+bool gb_holders_misses_member(const gb_engine *e)
 {
     const uint32_t *counts = e->members.member_counts;
-    return counts[GB_STATUS_ALIVE] <= 1 && counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD] > 0;
+    return counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD] > 0;
+}
+
+bool gb_holders_is_cut_off(const gb_engine *e)
+{
+    return e->members.member_counts[GB_STATUS_ALIVE] <= 1 && gb_holders_misses_member(e);
 }
 
 /* ---- Publishing ------------------------------------------------------------------------------ */

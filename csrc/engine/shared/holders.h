@@ -26,6 +26,8 @@ uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_s
 /* Whether two live members hold it, or this node if no other member can. */
 bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table,
                            gb_shared_entry *entry);
+/* Whether a member is suspect or dead, and may therefore have writes that this node lacks. */
+bool gb_holders_misses_member(const gb_engine *e);
 /* Whether all other members are suspect or dead. */
 bool gb_holders_is_cut_off(const gb_engine *e);
 /* Errors: as gb_engine_set. */

@@ -2,6 +2,8 @@
 /* legacy.c: see legacy.h. */
 #include "engine/shared/legacy.h"
 
+#include "engine/shared/holders.h"
+#include "engine/shared/values.h"
 #include "platform/bytes.h"
 
 /* Release 0.4 keeps times, and not writes, under the greatest 17 processes. */
@@ -68,6 +70,11 @@ bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set)
         }
     }
     return true;
+}
+
+bool gb_legacy_may_trust_marks(const gb_engine *e)
+{
+    return e->sync.is_synced && !gb_holders_misses_member(e) && !gb_values_is_pulling(e);
 }
 
 /* ---- Purge records --------------------------------------------------------------------------- */

@@ -17,6 +17,9 @@ bool gb_legacy_is_valid(const gb_write *write);
 void gb_legacy_add_marked(const gb_write *mark, gb_buf *set);
 /* Whether the set has every id that a mark names. */
 bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set);
+/* The replacement of a marked write may be lost, and that write the only value of its key. So marks
+ * count only on a node that can be expected to have such a write. */
+bool gb_legacy_may_trust_marks(const gb_engine *e);
 
 /* Reads a purge record into an empty summary. It needs the writes that the record lists as in use.
  * The record may leave out some, so adopt it only on a node that has caught up. */

@@ -82,7 +82,7 @@ static gb_err find_purge_end(const gb_engine *e, uint64_t *end)
 }
 
 /* Fills `full` with the deletions below `end`, the summaries that it replaces, and the writes that
- * stay. `marked` gets what the marks name. */
+ * stay. `marked` gets the writes that marks name. */
 static void read_entries(const gb_engine *e, uint64_t end, gb_summary *full, gb_buf *marked)
 {
     gb_buf waiting;
@@ -97,7 +97,7 @@ static void read_entries(const gb_engine *e, uint64_t end, gb_summary *full, gb_
         } else if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&full->needed, write.id);
         } else if (write.type == GB_WRITE_MARK) {
-            gb_legacy_add_marked(&write, marked);
+            gb_legacy_add_marked(&write, gb_is_lane_mark(&write) ? &full->obsolete : marked);
         } else if (entry->is_adopted) {
             gb_id_set_add(&full->obsolete, write.id);
         } else {
@@ -127,8 +127,7 @@ static gb_err write_full_summary(gb_engine *e)
     gb_id_set_init(&marked, e->allocator);
     full.purged_until = v->history.purged_until;
     read_entries(e, end, &full, &marked);
-    /* A mark does not prove that the replacement is here, so it is trusted as late as possible. */
-    if (is_over_limits(v)) {
+    if (is_over_limits(v) && gb_legacy_may_trust_marks(e)) {
         gb_id_set_subtract(&marked, &full.needed);
         gb_id_set_add_all(&full.obsolete, &marked);
     }

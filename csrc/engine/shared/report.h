@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* report.h: tells other nodes which writes this process has replaced.
+/* report.h: tells other nodes which writes this process has replaced, and which of its own have
+ * lost.
  *
  * A lane keeps only a key's newest record, so other nodes may never see the replaced write. They
  * must still know it, in case it returns from a data directory after the key is deleted. */

@@ -174,8 +174,7 @@ gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
         return (gb_shared_doubts){0};
     }
     /* Otherwise the missing writes are lost, and these values are the latest that exist. */
-    const uint32_t *counts = e->members.member_counts;
-    bool misses_member = counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD] > 0;
+    bool misses_member = gb_holders_misses_member(e);
     const gb_shared_doubts doubts = {
         .outdated_count = misses_member ? v->history.outdated_count : 0,
         .revived_count = v->history.revived_count,

@@ -9,7 +9,7 @@
 #include "engine/shared/id_set.h"
 
 typedef enum gb_summary_kind {
-    GB_SUMMARY_REPORT = 0, /* of the writes that one process has replaced */
+    GB_SUMMARY_REPORT = 0, /* of one process's writes, and those that they replaced */
     GB_SUMMARY_FULL = 1,   /* of all that its writer knew */
 } gb_summary_kind;
 

@@ -53,6 +53,11 @@ static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)
 {
     return gb_hash_mix(gb_hash_mix(a) + b) >> 2;
 }
+/* Whether a mark is that of departed.h, whose process is no real one. */
+static inline bool gb_is_lane_mark(const gb_write *mark)
+{
+    return mark->value.len == 0 && mark->id.process >> 62 == 0;
+}
 static inline bool gb_is_shared_group(gb_slice group)
 {
     return group.len >= GB_SHARED_PREFIX_SIZE &&

@@ -245,6 +245,14 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
     return gb_shared_wins(entry, &stamped);
 }
 
+static gb_err note_loser(gb_engine *e, gb_write_id loser, gb_write_id winner)
+{
+    if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
+        gb_report_add(&gb_values_of(e)->report, loser, winner);
+    }
+    return gb_history_add_loser(e, loser);
+}
+
 static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write *write,
                           gb_lifetime life, gb_shared_entry **entry)
 {
@@ -258,7 +266,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats(record, write, *entry);
     if (!wins) {
-        return has_rival ? gb_history_add_loser(e, write->id) : GB_OK;
+        return has_rival ? note_loser(e, write->id, rival) : GB_OK;
     }
     bool has_own_times = life.hides_at != gb_record_expires_us(record);
     gb_err err =
@@ -272,7 +280,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
         (*entry)->has_lost_blind_write = true;
     }
-    return has_rival ? gb_history_add_loser(e, rival) : GB_OK;
+    return has_rival ? note_loser(e, rival, write->id) : GB_OK;
 }
 
 static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_write *write,
@@ -298,7 +306,7 @@ static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_
     if (head.purged_until > gb_values_of(e)->history.purged_until) {
         gb_purge_postpone(&gb_values_of(e)->plan);
     }
-    if (write->type == GB_WRITE_MARK && write->value.len == 0) {
+    if (write->type == GB_WRITE_MARK && gb_is_lane_mark(write)) {
         gb_departed_note(e);
     }
     if (head.kind == GB_SUMMARY_FULL) {
@@ -398,7 +406,7 @@ static void rescan(gb_engine *e)
     }
 }
 
-static bool is_pulling(const gb_engine *e)
+bool gb_values_is_pulling(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
@@ -411,7 +419,7 @@ static bool is_pulling(const gb_engine *e)
 
 gb_err gb_values_review(gb_engine *e)
 {
-    bool is_caught_up = gb_values_of(e)->has_lanes && !is_pulling(e);
+    bool is_caught_up = gb_values_of(e)->has_lanes && !gb_values_is_pulling(e);
     return gb_history_review(e, is_caught_up ? GB_REVIEW_CAUGHT_UP : GB_REVIEW_CATCHING_UP);
 }
 

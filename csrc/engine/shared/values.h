@@ -16,6 +16,7 @@
  *   history.c       the writes that are obsolete on this node
  *   summary.c       the form in which nodes tell each other about those
  *   adoption.c      which summaries count on this node
+ *   support.c       which of them count together
  *   report.c        the summary of this node's own writes
  *   purge.c         the summary of all that this node knows
  *   legacy.c        the records of releases 0.3 and 0.4 */
@@ -126,6 +127,8 @@ static inline bool gb_values_are_dirty(const gb_engine *e)
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes);
 /* Call when the node has caught up, before it counts as synced. Errors: GB_ENOMEM. */
 gb_err gb_values_finish_sync(gb_engine *e);
+/* Whether some system lane is known to be incomplete here. */
+bool gb_values_is_pulling(const gb_engine *e);
 /* gb_history_review, for the present moment. */
 gb_err gb_values_review(gb_engine *e);
 void gb_values_follow_config(gb_engine *e);

@@ -204,9 +204,6 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish(e, full_group, key, write, ttl_ms);
-    if (err == GB_OK && held != NULL) {
-        gb_report_add(&v->report, held->id, write->id);
-    }
     bool may_have_lost =
         write->stamp <= v->history.purged_until && !atomic_load(&e->shared.is_synced);
     entry = may_have_lost ? gb_shared_find(&v->table, full_group, key) : entry;

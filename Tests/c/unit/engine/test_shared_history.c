@@ -29,6 +29,16 @@ static void crash(world *w, uint32_t index)
     w->nodes[index].part = 0;
 }
 
+static void restore(world *w, uint32_t index, const gb_record *record)
+{
+    gb_test *t = w->test;
+    const gb_delta delta = {.type = record->type,
+                            .group = gb_record_group(record),
+                            .key = gb_record_key(record),
+                            .value = gb_record_value(record)};
+    expect_ok(gb_engine_restore_shared(engine(w, index), w->now, &delta, false));
+}
+
 static void count_drops(void *user, gb_record *const *records, size_t count)
 {
     (void)records;
@@ -127,15 +137,76 @@ GB_TEST(shared_history, two_reports_that_need_each_other_are_adopted_together)
     expect_old_values_to_stay_deleted(w, &old);
 }
 
-GB_TEST(shared_history, the_loser_of_concurrent_writes_is_shared_before_a_leave)
+GB_TEST(shared_history, the_loser_of_two_restored_writes_is_shared_before_a_leave)
+{
+    world *w = open_world(t, 4);
+    directory stored[2];
+    for (uint32_t i = 0; i < 2; i++) {
+        start(w, i, i, (start_options){0});
+        set(w, i, "a", numbered(i));
+        stored[i] = save(w, i);
+        world_kill(w, i);
+    }
+    start(w, 0, 0, (start_options){.stored = &stored[1]});
+    restore(w, 0, stored[0].records[0]);
+    discard(&stored[1]);
+    join(w, 1, 0, (start_options){0});
+    expect_old_values_to_stay_deleted(w, &stored[0]);
+}
+
+GB_TEST(shared_history, a_long_chain_of_reports_that_lacks_its_end_blocks_no_other_summary)
 {
     world *w = open_cluster(t, 2, 4);
+    set(w, 0, "a", "1");
+    set(w, 0, "b", "1");
+    directory old = save(w, 0);
+    start(w, 2, 2, (start_options){0});
+    for (uint32_t turn = 0; turn < 100; turn++) {
+        for (uint32_t i = 0; i < 40; i++) {
+            expect_ok(gb_engine_set_shared(engine(w, 2), w->now, GROUP, TEXT(numbered(i / 2)),
+                                           GB_VALUE_STRING, TEXT("v"), 0, NULL));
+        }
+        world_flush(w, 2);
+    }
+    directory chain = save(w, 2);
+    world_kill(w, 2);
+    for (uint32_t i = 0; i < chain.count; i++) {
+        if (gb_record_key(chain.records[i]).base[0] != 'k') {
+            restore(w, 0, chain.records[i]);
+        }
+    }
+    discard(&chain);
+    for (uint32_t i = 0; i < 4; i++) {
+        set(w, i % 2, "a", "2");
+        set(w, 1 - i % 2, "b", "2");
+    }
+    world_run(w, 3 * WORLD_S);
+    expect_uint(gb_values_of(engine(w, 1))->history.waiting_count, 100);
+    expect_old_values_to_stay_deleted(w, &old);
+}
+
+GB_TEST(shared_history, a_crash_of_all_nodes_after_a_conflict_keeps_the_purges)
+{
+    world *w = open_cluster(t, 2, 3);
+    set(w, 0, "deleted", "v");
+    directory old = save(w, 0);
+    set(w, 0, "a", "1");
+    set(w, 0, "deleted", NULL);
+    force_purge(w, 0);
+    set(w, 0, "a", "2");
     gb_engine_set_clock(engine(w, 1), w->now, EPOCH + w->now + WORLD_S);
     expect_ok(try_set(w, 0, "a", "loses", 0, NULL));
-    directory old = save(w, 0);
     expect_ok(try_set(w, 1, "a", "wins", 0, NULL));
-    world_run(w, 10 * WORLD_MS);
-    expect_old_values_to_stay_deleted(w, &old);
+    world_run(w, 100 * WORLD_MS);
+    directory stored = save(w, 0);
+    world_kill(w, 0);
+    world_kill(w, 1);
+    start(w, 0, 0, (start_options){.stored = &stored});
+    join(w, 2, 0, (start_options){.stored = &old});
+    expect_slice(get(w, 2, "deleted"), TEXT("not set"));
+    discard(&old);
+    discard(&stored);
+    world_close(w);
 }
 
 GB_TEST(shared_history, a_full_summary_does_not_replace_a_later_edition_of_a_report)
@@ -156,12 +227,7 @@ GB_TEST(shared_history, a_full_summary_does_not_replace_a_later_edition_of_a_rep
     world_kill(w, 1);
     start(w, 2, 2, (start_options){.stored = &purger});
     for (uint32_t i = 0; i < writer.count; i++) {
-        const gb_record *r = writer.records[i];
-        const gb_delta delta = {.type = r->type,
-                                .group = gb_record_group(r),
-                                .key = gb_record_key(r),
-                                .value = gb_record_value(r)};
-        expect_ok(gb_engine_restore_shared(engine(w, 2), w->now, &delta, false));
+        restore(w, 2, writer.records[i]);
     }
     force_purge(w, 2);
     join(w, 0, 2, (start_options){.stored = &old});
@@ -415,20 +481,43 @@ GB_TEST(shared_history, a_mark_of_release_0_4_without_its_replacement_erases_not
     world_close(w);
 }
 
+GB_TEST(shared_history, nor_does_it_on_a_node_that_purges_while_the_holder_is_away)
+{
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        world *w = open_world(t, 3);
+        directory stored = {.allocator = w->allocator};
+        add_mark(&stored, (gb_write_id){OF_0_4, 1});
+        start(w, 0, 0, (start_options){.stored = &stored});
+        if (!is_alone) {
+            join(w, 1, 0, (start_options){0});
+            join(w, 2, 0, (start_options){0});
+            crash(w, 2);
+        }
+        force_purge(w, 0);
+        add_value(&stored, "k", (gb_write_id){OF_0_4, 1});
+        join(w, 2, 0, (start_options){.stored = &stored});
+        discard(&stored);
+        world_run(w, 30 * WORLD_S);
+        expect_everywhere(w, "k", "old");
+        world_close(w);
+    }
+}
+
 GB_TEST(shared_history, a_mark_of_release_0_4_keeps_a_deleted_value_deleted)
 {
-    world *w = open_world(t, 2);
+    world *w = open_world(t, 3);
     directory old = {.allocator = w->allocator};
     directory recent = {.allocator = w->allocator};
     add_value(&old, "k", (gb_write_id){OF_0_4, 1});
     add_value(&recent, "k", (gb_write_id){OF_0_4, 2});
     add_mark(&recent, (gb_write_id){OF_0_4, 1});
     start(w, 0, 0, (start_options){.stored = &recent});
+    join(w, 2, 0, (start_options){0});
     set(w, 0, "k", NULL);
     force_purge(w, 0);
     expect_uint(gb_values_of(engine(w, 0))->bookkeeping_weight, 1);
     join(w, 1, 0, (start_options){.stored = &old});
-    expect_slice(get(w, 1, "k"), TEXT("not set"));
+    expect_everywhere(w, "k", "not set");
     discard(&old);
     discard(&recent);
     world_close(w);

@@ -3,6 +3,7 @@
 #include "shared_world.h"
 
 #include "engine/shared/legacy.h"
+#include "engine/shared/support.h"
 
 enum { IDS = 36, NUMBERS = 12 };
 enum { OBSOLETE, NEEDED, UNKNOWN };
@@ -12,11 +13,11 @@ static gb_write_id id_at(uint32_t i)
     return (gb_write_id){GB_PROCESS_RECORDS_ALL + i / NUMBERS, i % NUMBERS + 1};
 }
 
-static uint64_t random_set(gb_test *t, gb_buf *set)
+static uint64_t random_set(gb_test *t, gb_buf *set, uint32_t count_max)
 {
     uint64_t bits = 0;
     gb_id_set_init(set, t->allocator);
-    for (uint64_t count = gb_rng_below(&t->rng, 60); count > 0; count--) {
+    for (uint64_t count = gb_rng_below(&t->rng, count_max); count > 0; count--) {
         uint32_t i = (uint32_t)gb_rng_below(&t->rng, IDS);
         gb_id_set_add(set, id_at(i));
         bits |= UINT64_C(1) << i;
@@ -30,8 +31,8 @@ GB_TEST(shared_summary, id_sets_agree_with_bit_sets)
     for (uint32_t round = 0; round < 2000; round++) {
         gb_buf a;
         gb_buf b;
-        uint64_t a_bits = random_set(t, &a);
-        uint64_t b_bits = random_set(t, &b);
+        uint64_t a_bits = random_set(t, &a, 60);
+        uint64_t b_bits = random_set(t, &b, 60);
         expect_true(gb_id_set_has_all(&a, &b) == ((b_bits & ~a_bits) == 0));
         expect_true(gb_id_set_has_any(&a, &b) == ((b_bits & a_bits) != 0));
         uint32_t last = gb_id_set_last(&a, id_at(0).process);
@@ -129,4 +130,40 @@ GB_TEST(shared_summary, a_purge_record_of_release_0_4_is_read_as_a_summary)
     expect_false(gb_legacy_is_valid(&purge));
     gb_summary_deinit(&read);
     gb_buf_deinit(&bytes);
+}
+
+GB_TEST(shared_summary, the_largest_group_that_supports_itself_is_adopted)
+{
+    enum { CLAIMS = 6 };
+    uint32_t mixed_count = 0;
+    for (uint32_t round = 0; round < 2000; round++) {
+        uint64_t named[CLAIMS];
+        uint64_t missing[CLAIMS];
+        gb_adoption adoption;
+        gb_id_set_init(&adoption.held, t->allocator);
+        gb_buf_init(&adoption.claims, t->allocator, CLAIMS * sizeof(gb_claim));
+        for (uint32_t i = 0; i < CLAIMS; i++) {
+            gb_claim claim = {.state = GB_CLAIM_ADOPTED_NOW};
+            gb_summary_init(&claim.summary, GB_SUMMARY_REPORT, t->allocator);
+            named[i] = random_set(t, &claim.summary.obsolete, 30);
+            missing[i] = random_set(t, &claim.missing, 5);
+            gb_buf_append(&adoption.claims, &claim, sizeof claim);
+        }
+        uint32_t group = (1u << CLAIMS) - 1;
+        for (uint32_t step = 0; step < CLAIMS * CLAIMS; step++) {
+            uint64_t all = 0;
+            for (uint32_t i = 0; i < CLAIMS; i++) {
+                all |= (group >> i & 1) != 0 ? named[i] : 0;
+            }
+            group &= (missing[step % CLAIMS] & ~all) != 0 ? ~(1u << step % CLAIMS) : ~0u;
+        }
+        expect_ok(gb_support_settle(&adoption));
+        for (uint32_t i = 0; i < CLAIMS; i++) {
+            bool is_adopted = gb_adoption_at(&adoption, i)->state == GB_CLAIM_ADOPTED_NOW;
+            expect_true(is_adopted == ((group >> i & 1) != 0));
+        }
+        mixed_count += group != 0 && group != (1u << CLAIMS) - 1;
+        gb_adoption_close(&adoption);
+    }
+    expect_true(mixed_count > 500);
 }
